@@ -20,7 +20,6 @@ from peerd.model.gateway_config import (
     OwnGateway,
 )
 from peerd.model.generated import Generated
-from peerd.model.obstacles import Obstacle
 from peerd.model.record import Record
 from peerd.model.routing import Affected, ClusterRoute
 from peerd.model.trust_domains import Refusal
@@ -71,7 +70,7 @@ class Commit(Record, frozen=True):
     # The routes that need an explanation, by the name's resource name and the link's key.
     routes: tuple[tuple[tuple[str, str], ClusterRoute | None], ...] = ()
     # What keeps other clusters from our services, by `<namespace>/<name>`.
-    obstacles: tuple[tuple[str, tuple[Obstacle, ...] | None], ...] = ()
+    obstacles: tuple[tuple[str, tuple[Diagnostic, ...] | None], ...] = ()
     # How many names the fault of a peer affects, by the link's key.
     affected: tuple[tuple[str, Affected | None], ...] = ()
     # Why a peer would refuse our ztunnels' certificates, by the link's key.

@@ -6,6 +6,8 @@ from peerd.limits import STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import KubeObject, ObjectKey
+from peerd.model.printable import some
+from peerd.model.problems.services import ServiceProblem
 
 
 def name_of(kind: str, obj: KubeObject) -> str:
@@ -25,18 +27,15 @@ def warning(obj: str, field: str, message: str, fix: str) -> Diagnostic:
 
 def some_of(names: Iterable[str]) -> str:
     """Return the first of the sorted *names*, for a message."""
-    ordered = sorted(names)
-    shown, more = ", ".join(ordered[: STATUS_NAMES.value]), len(ordered) - STATUS_NAMES.value
-    return f"{shown} and {more} more" if more > 0 else shown
+    return some(sorted(names), most=STATUS_NAMES.value)
 
 
 def keyed(diagnostics: Iterable[Diagnostic], topic: str = "") -> dict[str, Diagnostic]:
-    """Return diagnostics keyed by object and field, so that a problem keeps its key while it lasts.
+    """Return diagnostics keyed by code, object and field, so that a problem keeps its key while it lasts.
 
-    *topic* keeps the keys distinct if several collections report on the same field.
+    *topic* keeps the keys distinct if one field can have a problem several times.
     """
-    prefix = f"{topic} " if topic else ""
-    return {f"{prefix}{diagnostic.object}: {diagnostic.field}": diagnostic for diagnostic in diagnostics}
+    return {f"{each.code} {topic} {each.object}: {each.field}": each for each in diagnostics}
 
 
 def has_valid_name(kind: str, key: ObjectKey) -> bool:
@@ -51,15 +50,11 @@ def has_valid_name(kind: str, key: ObjectKey) -> bool:
 
 def invalid_name(kind: str, key: ObjectKey) -> Diagnostic:
     field = "metadata.name" if not key.name or "/" in key.name else "metadata.namespace"
-    text = "is missing or contains a slash"
-    return error(f"{kind}/{key}", field, text, "use a DNS label; the object is not served until then")
+    return ServiceProblem.ObjectNameInvalid(f"{kind}/{key}", field)
 
 
 def fault(table: str, key: object, problem: Exception) -> Diagnostic:
     """Report an exception in the derivation of one object. Other objects are still served."""
-    return error(
-        f"{table}/{key}",
-        "(whole object)",
-        f"could not be derived: {type(problem).__name__}: {problem}",
-        "this is a bug in peerd: please report it, with the object",
+    return ServiceProblem.DerivationFailed(
+        f"{table}/{key}", "(whole object)", type(problem).__name__, problem
     )

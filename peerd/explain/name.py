@@ -5,9 +5,8 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from peerd.derive.exports.audiences import LEFT_OUT
 from peerd.derive.local.cluster_lists import TO_NOBODY
-from peerd.derive.names.narrow_names import CLUSTER_NAMES, NOT_MADE
+from peerd.derive.names.narrow_names import CLUSTER_NAMES
 from peerd.derive.names.scope import SCOPE
 from peerd.explain.facts import Call, Tree, dig
 from peerd.explain.hops import Hop, Result, Step, listed
@@ -16,6 +15,7 @@ from peerd.explain.view import View
 from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
 from peerd.model.audience import EVERYBODY, EXPORT_TO, NOBODY, split_list
 from peerd.model.federation import DEFAULT_DOMAIN
+from peerd.model.problems.names import NarrowNameProblem
 
 _DNS_CAPTURE = "ambient.istio.io/dns-capture"
 _Cause = tuple[str, str]  # a text and its fix
@@ -199,7 +199,7 @@ def _no_narrow_name(call: Call, front: str, views: Sequence[View]) -> _Cause:
         for problem in (
             view.served.problems_of(service) if view.cluster in {cluster, views[0].cluster} else ()
         ):
-            if NOT_MADE in problem.message:
+            if NarrowNameProblem.has(problem):
                 return f"{service} in {view.cluster} reports: {problem.message}", problem.fix
     if hostname:
         fix = "check the cluster and the hostname; only Pods of a headless Service have names"
@@ -246,9 +246,7 @@ def _not_chosen(call: Call, home: View, far: View) -> _Cause | None:
         objects = (f"{kind}/{namespace}/{name}" for kind in ("Service", "ServiceEntry"))
         for problem in far.served.problems_of(*objects):
             is_mistake = problem.message.endswith(TO_NOBODY)
-            if is_mistake or (
-                is_listed and problem.message.startswith(LEFT_OUT) and home.cluster in problem.message
-            ):
+            if is_mistake or (is_listed and home.cluster in problem.clusters):
                 return f"{far.cluster} withholds it ({problem.field}: {problem.message})", problem.fix
     fix = f"add {home.cluster} to the annotation {EXPORT_TO} there, on the Service or its Namespace"
     return f"{far.cluster} exports it only to {listed(listed_there) or NOBODY}", fix

@@ -29,6 +29,7 @@ class Severity(StrEnum):
 
     ERROR = "error"
     WARNING = "warning"
+    INFO = "info"
 
 
 class Diagnostic(Record, frozen=True, order=True):
@@ -44,6 +45,7 @@ class Diagnostic(Record, frozen=True, order=True):
     # instead, so peerd does not become ready (decision D7).
     blocks_start: bool = False
     code: str = ""  # its name in peerd/model/problems
+    clusters: tuple[str, ...] = ()  # if it concerns only some other clusters
 
     def __str__(self) -> str:
         place = f"{self.where}: " if self.where else ""

@@ -6,10 +6,10 @@ from enum import StrEnum
 from peerd.model.address import AppProtocol, GatewayAddress, IPFamilies, Locality
 from peerd.model.audience import Audience, Visibility
 from peerd.model.bridge import Bridge
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.differences import Difference, NotCompared, PolicyDigests
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.obstacles import Obstacle
 from peerd.model.record import Record
 from peerd.model.routing import ClusterRoute, Effect, Health, Reason
 from peerd.model.steering import Steering
@@ -117,7 +117,7 @@ class FederatedName(Record, frozen=True):
     own: bool  # whether our cluster exports the service
     clusters: tuple[str, ...]  # other clusters that export it, sorted; at most STATUS_NAMES of them
     others: int  # the number of all other clusters that export it
-    obstacles: tuple[Obstacle, ...] = ()  # between other clusters and our endpoints, the worst first
+    obstacles: tuple[Diagnostic, ...] = ()  # between other clusters and our endpoints, the worst first
     bridge: Bridge | None = None
     # Clusters that export the service, but have no usable endpoint:
     idle_here: bool = False

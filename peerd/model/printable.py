@@ -10,7 +10,6 @@ import msgspec
 # control a terminal: DEL, the C1 control characters, line separators, and marks that change the writing
 # direction.
 _CONTROL_IN_JSON = re.compile(rb"\x7f|\xc2[\x80-\x9f]|\xe2\x80[\x8e\x8f\xa8-\xae]|\xe2\x81[\xa6-\xa9]")
-_LISTED = 3
 
 
 def printable(text: str, keep: str = "") -> str:
@@ -43,7 +42,7 @@ def moment(seconds: float) -> str:
         return "an unknown time"
 
 
-def some(names: Sequence[str], total: int = 0) -> str:
+def some(names: Sequence[str], total: int = 0, most: int = 3) -> str:
     """List the first few *names*, and count the others. Pass the *total* if *names* are only the first."""
-    more = (total or len(names)) - _LISTED
-    return ", ".join(names[:_LISTED]) + (f" and {more:,} more" if more > 0 else "")
+    more = (total or len(names)) - most
+    return ", ".join(names[:most]) + (f" and {more:,} more" if more > 0 else "")

@@ -3,17 +3,17 @@
 The conditions contain no counts or Pod names, so they do not change while Pods come and go.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
-from peerd.derive.exports.obstacles import OF_OBSTACLE
 from peerd.derive.names.clusterset import DOMAIN
-from peerd.derive.names.service_exports import FAILED, MISSING, TYPE
 from peerd.limits import STATUS_NAMES, hit
 from peerd.model.bridge import OPEN, Bridge
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import FederatedName
-from peerd.model.obstacles import NO_READY_POD, Cause, Obstacle
 from peerd.model.printable import some
+from peerd.model.problems.catalogue import PROBLEMS
+from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.names import ConflictProblem, ServiceExportProblem
 from peerd.model.routing import REFUSALS, Effect, Reason
 from peerd.publish.conditions import Condition, false, problem, true
 
@@ -32,6 +32,7 @@ WAITING = "Waiting"
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, CONFLICT)
 
 _ROUTED_REASONS = (NO_WAY, "NoEndpoints", "Moved", "AsUsual")  # the worst is first
+_TAKEOVER_FIELD = "metadata.labels[solo.io/service-takeover]"
 _MARKED = REFUSALS | {Reason.UNREACHABLE, Reason.NO_GATEWAY}
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
@@ -47,7 +48,7 @@ _CONFLICT_REASONS = {
 def service_conditions(
     cluster: str,
     names: Sequence[FederatedName],
-    diagnostics: Mapping[str, Diagnostic],
+    diagnostics: Collection[Diagnostic],
     stale: Collection[str],
     *,
     external: bool = False,
@@ -58,45 +59,42 @@ def service_conditions(
     Args:
         cluster: the id of this cluster.
         names: the global names of the Service.
-        diagnostics: the problems of the Service, each under the key that derivation gave it.
+        diagnostics: the problems of the Service.
         stale: clusters that are marked as stale.
         external: whether the Service has the type ExternalName.
         is_new: whether the Service has only just got its names.
     """
-    topics = _by_topic(diagnostics)
     conditions: list[Condition] = []
     if names:
         conditions.append(_federated(cluster, names, stale, external=external))
     routed = _routed(names)
     if any(name.own for name in names):
-        conditions += [_conflict(topics.get("conflict", ())), _reachable(names, routed)]
+        conditions += [_conflict(diagnostics), _reachable(names, routed)]
     if routed is not None:
         conditions.append(routed)
-    if "takeover" in topics:
-        conditions.append(false(TAKEOVER, "Refused", _text(topics["takeover"])))
-    return (*(map(_waiting, conditions) if is_new else conditions), *problem(topics.get("", ())))
+    if refused := [each for each in diagnostics if each.field == _TAKEOVER_FIELD]:
+        conditions.append(false(TAKEOVER, "Refused", _text(refused)))
+    return (*(map(_waiting, conditions) if is_new else conditions), *_others(diagnostics))
 
 
 def export_conditions(
     cluster: str,
     names: Sequence[FederatedName],
-    diagnostics: Mapping[str, Diagnostic],
+    diagnostics: Collection[Diagnostic],
     stale: Collection[str],
 ) -> tuple[Condition, ...]:
     """Return the conditions of a ServiceExport, as defined by the Multi-Cluster Services API."""
-    topics = _by_topic(diagnostics)
-    for topic, reason in ((MISSING, "NoService"), (TYPE, "InvalidServiceType")):
-        if topic in topics:
-            text = _text(topics[topic])
-            return false("Valid", reason, text), false("Ready", "Failed", text)
     valid = true("Valid", "Valid", "the Service can be exported")
-    if FAILED in topics:
-        return valid, false("Ready", "Failed", _text(topics[FAILED]))
+    for each in filter(ServiceExportProblem.has, diagnostics):
+        if each.severity is Severity.ERROR:
+            ready = false("Ready", "Failed", _text([each]))
+            reason = PROBLEMS[each.code].reason
+            return valid if reason == ready.reason else false("Valid", reason, ready.message), ready
     name = next((name for name in names if name.own and name.host.endswith(f".{DOMAIN}")), None)
     if name is None:
         return valid, false("Ready", "Pending", "the Service is not exported yet")
     ready = true("Ready", "Exported", _served_by(name.host, name, cluster, stale))
-    return valid, ready, _conflict(topics.get("conflict", ())), *problem(topics.get("", ()))
+    return valid, ready, _conflict(diagnostics), *_others(diagnostics)
 
 
 def list_clusters(clusters: Iterable[str], total: int) -> str:
@@ -129,20 +127,13 @@ def _served_by(hosts: str, name: FederatedName, cluster: str, stale: Collection[
     return text
 
 
-def _by_topic(diagnostics: Mapping[str, Diagnostic]) -> dict[str, list[Diagnostic]]:
-    topics: dict[str, list[Diagnostic]] = {}
-    for key, diagnostic in sorted(diagnostics.items()):
-        topics.setdefault(_topic(key, diagnostic), []).append(diagnostic)
-    return topics
-
-
-def _topic(key: str, diagnostic: Diagnostic) -> str:
-    """The topic decides which condition shows a diagnostic. The empty topic stands for PROBLEM."""
-    if "service-takeover" in diagnostic.field:
-        return "takeover"
-    word = key.partition(" ")[0]
-    # Obstacles are kept out of PROBLEM, because REACHABLE shows them.
-    return word if word in {"conflict", OF_OBSTACLE, MISSING, TYPE, FAILED} else ""
+def _others(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
+    """Show the problems that have no condition of their own."""
+    return problem(
+        each
+        for each in diagnostics
+        if not (ReachProblem.has(each) or ConflictProblem.has(each) or each.field == _TAKEOVER_FIELD)
+    )
 
 
 def _federated(
@@ -191,7 +182,8 @@ def _routed_reason(name: FederatedName) -> str:
     return "Moved" if name.effect is Effect.MOVED else "AsUsual"
 
 
-def _conflict(diagnostics: Sequence[Diagnostic]) -> Condition:
+def _conflict(every: Iterable[Diagnostic]) -> Condition:
+    diagnostics = sorted(filter(ConflictProblem.has, every))
     if not diagnostics:
         return false(CONFLICT, "NoConflicts", "the service is the same in all clusters")
     reason = _CONFLICT_REASONS.get(diagnostics[0].field, "Conflict")
@@ -200,12 +192,13 @@ def _conflict(diagnostics: Sequence[Diagnostic]) -> Condition:
 
 def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Condition:
     obstacles, bridge = next((name.obstacles, name.bridge) for name in names if name.own)
-    is_in_order = all(each.cause in {Cause.ONLY_ELSEWHERE, Cause.NO_ENDPOINTS} for each in obstacles)
-    if routed is not None and routed.reason == NO_WAY and is_in_order:
+    reasons = [PROBLEMS[each.code].reason for each in obstacles]
+    if routed is not None and routed.reason == NO_WAY and {*reasons} <= {"OnlyElsewhere", "NoEndpoints"}:
         return false(REACHABLE, NO_WAY, routed.message)  # users read this condition as "calls work"
     if obstacles:
         also = "" if bridge is None else f"; {_bridged(bridge)}"
-        return false(REACHABLE, obstacles[0].cause.value, _text(obstacles) + also)
+        status = true if obstacles[0].severity is Severity.INFO else false
+        return status(REACHABLE, reasons[0], _text(obstacles) + also)
     if bridge is not None:
         return true(REACHABLE, "Bridged", _bridged(bridge))
     return true(REACHABLE, "InMesh", "other clusters reach all of its Pods")
@@ -221,10 +214,10 @@ def _bridged(bridge: Bridge) -> str:
 
 def _waiting(condition: Condition) -> Condition:
     """The first Pods of a new Service need time to start. That is no failure yet."""
-    if condition.reason not in NO_READY_POD:
+    if condition.reason not in {"NotReady", "NoEndpoints", "OnlyElsewhere"}:
         return condition
     return Condition(condition.type, "Unknown", WAITING, condition.message)
 
 
-def _text(problems: Sequence[Diagnostic | Obstacle]) -> str:
+def _text(problems: Sequence[Diagnostic]) -> str:
     return " | ".join(f"{each.message}; {each.fix}" for each in problems)

@@ -219,10 +219,10 @@ class StatusPublisher:
         keys = self._service_names.get(name, {})
         names = [self._names.shown[key] for key in keys]
         if isinstance(value, ServiceExport):
-            problems = self._diagnostics.get(f"ServiceExport/{name}", {})
+            problems = self._diagnostics.get(f"ServiceExport/{name}", {}).values()
             return export_conditions(self._cluster, names, problems, self._stale)
         external = isinstance(value, Service) and value.spec.type == "ExternalName"
-        problems = self._diagnostics.get(f"Service/{name}", {})
+        problems = self._diagnostics.get(f"Service/{name}", {}).values()
         return service_conditions(
             self._cluster,
             names,

@@ -12,10 +12,11 @@ from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
 from peerd.model.kube.meta import oldest_first
+from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
 
 # (the peer's Gateway, service, alias). The Gateway is empty for a claim of this cluster.
@@ -113,17 +114,12 @@ def _conflicts(_ctx: Context, alias: str, claims: tuple[Claim, ...]) -> dict[str
     """Return a warning for each local Service that loses the alias, or wins it against a peer's service."""
     owner = _owner(claims)
     own = [claim.service for claim in claims if not claim.definition.peer]
-    messages = {
-        service: f"alias {alias} belongs to {owner}, which is older" for service in own if service != owner
-    }
+    field = "metadata.labels"
+    problems = [
+        NameProblem.AliasTaken(f"Service/{each}", field, alias, owner) for each in own if each != owner
+    ]
     other = min((claim for claim in claims if claim.service != owner), key=lambda c: c.rank, default=None)
     if own and other is not None and other.definition.peer:
-        cluster = other.definition.cluster
-        text = f"alias {alias} leads to {owner} here, but to {other.service} in cluster {cluster}"
-        messages.setdefault(owner, text)
-    fix = "add {service} or a label to the Segment's template, so that the services get different aliases"
-    diagnostics: dict[str, Diagnostic] = {}
-    for service, text in messages.items():
-        problem = warning(f"Service/{service}", "metadata.labels", text, fix)
-        diagnostics |= keyed((problem,), f"alias {alias}")
-    return diagnostics
+        theirs = other.service, other.definition.cluster
+        problems.append(NameProblem.AliasDiffers(f"Service/{owner}", field, alias, owner, *theirs))
+    return keyed(problems, alias)

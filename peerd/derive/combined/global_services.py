@@ -35,7 +35,7 @@ from peerd.derive.names.scope import check_labels
 from peerd.derive.names.scoped_services import ScopedService, ScopedServices
 from peerd.derive.names.segments import Segments
 from peerd.derive.names.service_exports import ServiceExports
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.model.address import Mode, ServicePorts, Workload
 from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
@@ -45,6 +45,7 @@ from peerd.model.kube.core import Service
 from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
+from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
 from peerd.model.trust_domains import Admission
 
@@ -342,17 +343,12 @@ class GlobalServices:
             return {}
         host = info.service.hostname
         shared = self._of_other_namespace(ctx, info.service)
+        where, field = info.where, f"spec.hosts[{host}]"
         if shared is not None:
-            text = f"is also the global service {shared.namespace}/{shared.name};"
-            text += " outside its own namespace, callers reach that service, not this ServiceEntry"
-            fix = "use a host name of your own"
-        elif owner := self._aliases.owner(ctx, host):
-            text = f"is also an alias of service {owner} in another cluster; here, this ServiceEntry wins"
-            fix = "use a host name that no template of the Segment makes"
-        else:
-            return {}
-        problem = warning(f"{info.source}/{info.object}", f"spec.hosts[{host}]", text, fix)
-        return keyed((problem,), "shared")
+            return keyed([NameProblem.HostIsGlobalName(where, field, shared.namespace, shared.name)])
+        if owner := self._aliases.owner(ctx, host):
+            return keyed([NameProblem.HostIsAlias(where, field, owner)])
+        return {}
 
     def _membership(
         self, ctx: Context, _key: str, scoped: ScopedService
@@ -383,7 +379,7 @@ def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnost
     """Aliases are skipped, because they would repeat the conflicts of their global name."""
     if name.is_alias:
         return {}
-    return keyed(name.diagnostics, f"conflict {name.host}")
+    return keyed(name.diagnostics, name.host)
 
 
 def _ports(_ctx: Context, key: str, service: WireService) -> ServicePorts:

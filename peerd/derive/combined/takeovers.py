@@ -16,11 +16,12 @@ from peerd.derive.names import scope
 from peerd.derive.names.global_names import Definition, GlobalName
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
 from peerd.model.generated import Generate
 from peerd.model.mesh import Settings
+from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record, shared
 
 
@@ -146,10 +147,11 @@ class Takeovers:
         if is_narrow(key[1]) or not self.policy(ctx, key[1]).requested:
             return {}
         service, cluster = imported.service, imported.origin.cluster
-        problem = warning(
+        problem = NameProblem.TakeoverOtherDomain(
             f"Service/{service.namespace}/{service.name}",
             f"metadata.labels[{scope.TAKEOVER}]",
-            f"in cluster {cluster} its local name is {service.local_host}, in another cluster domain",
-            f"use {service.global_host} to reach that cluster",
+            cluster,
+            service.local_host,
+            service.global_host,
         )
-        return keyed((problem,), f"takeover {cluster}")
+        return keyed([problem], cluster)

@@ -5,7 +5,7 @@ say which CA belongs to an id: by pinning a link, or in the annotation `importer
 does not tell the cluster from one that is not listed, the cluster is left out.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 import msgspec
 
@@ -14,19 +14,13 @@ from peerd.derive.local.cluster_lists import ClusterList
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts, NamespaceFacts
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import error, keyed, some_of, warning
+from peerd.derive.problems import keyed, some_of
 from peerd.model.audience import EXPORT_TO, IMPORTERS, Audience, KnownCluster
-from peerd.model.diagnostic import Diagnostic, annotation_field
+from peerd.model.diagnostic import Diagnostic, Severity, annotation_field
 from peerd.model.federation import PeerView, RemotePeer
 from peerd.model.mesh import Settings
+from peerd.model.problems.exports import ExportProblem
 from peerd.model.record import Record
-
-LEFT_OUT = "left out"
-
-_PIN = (
-    "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
-    f" {IMPORTERS} of the system Namespace"
-)
 
 
 class _Peer(Record, frozen=True):
@@ -144,14 +138,17 @@ class Audiences:
         known = [KnownCluster(name, issuer) for name in wanted for issuer in peers.vouched.get(name, ())]
         twins = {each: others for each in known if (others := peers.holders[each.issuer] - wanted)}
         chosen = tuple(sorted(each for each in known if each not in twins))
-        problems = _problems(
-            barred=listed - wanted,
-            unlinked=[name for name in wanted if name not in peers.vouched],
-            unknown=[name for name in wanted if peers.vouched.get(name) == set()],
-            shared={f"{each.cluster} (like {min(others)})" for each, others in twins.items()},
-            unpinned=peers.unpinned - wanted if chosen else (),
-            flat=peers.flat.difference(each.cluster for each in chosen),
-        )
+        concerned = {
+            ExportProblem.ClusterNotImporter: listed - wanted,
+            ExportProblem.ClusterNotLinked: wanted.difference(peers.vouched),
+            ExportProblem.ClusterNotPinned: {name for name in wanted if peers.vouched.get(name) == set()},
+            ExportProblem.UnpinnedMayCall: peers.unpinned - wanted if chosen else set(),
+            ExportProblem.SameNetworkMayCall: peers.flat.difference(each.cluster for each in chosen),
+        }
+        problems = [_about(some, kind("", "", some_of(some))) for kind, some in concerned.items() if some]
+        if twins:
+            pairs = some_of({f"{each.cluster} (like {min(others)})" for each, others in twins.items()})
+            problems.append(_about({e.cluster for e in twins}, ExportProblem.ClusterSharesCa("", "", pairs)))
         return _Choice(Audience(chosen, peers.own_issuer), tuple(problems))
 
     def _check_service(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
@@ -169,9 +166,7 @@ class Audiences:
             return {}
         problems = ctx.ask(self._choices, listed.names).problems
         if ctx.get(self._sidecar_port, ONLY):
-            text = "the gateway's port for sidecars sees no certificate, so every cluster can call through it"
-            fix = "remove the gateway's TLS listener, or protect the sidecars with AuthorizationPolicies"
-            problems = (*problems, warning("", "", text, fix))
+            problems = (*problems, ExportProblem.SidecarPortAdmitsAll("", ""))
         return _placed(problems, listed.object, annotation_field(IMPORTERS))
 
     def _check_namespace(self, _ctx: Context, name: str, facts: NamespaceFacts) -> dict[str, Diagnostic]:
@@ -180,13 +175,14 @@ class Audiences:
         if name == self._settings.system_namespace:
             lists.append(facts.importers)
             if facts.export_to is not None and facts.export_to.names is not None:
-                text = "has no effect here, and does not apply to other namespaces"
-                fix = f"write it on those namespaces, or write {IMPORTERS} here"
-                problems.append(warning(f"Namespace/{name}", annotation_field(EXPORT_TO), text, fix))
+                problems.append(
+                    ExportProblem.ExportToOnSystemNamespace(f"Namespace/{name}", annotation_field(EXPORT_TO))
+                )
         elif facts.importers is not None:
-            fix = f"annotate Namespace {self._settings.system_namespace}, or write {EXPORT_TO} here"
             problems.append(
-                warning(f"Namespace/{name}", annotation_field(IMPORTERS), "has no effect here", fix)
+                ExportProblem.ImportersMisplaced(
+                    f"Namespace/{name}", annotation_field(IMPORTERS), self._settings.system_namespace
+                )
             )
         problems += [each.mistake for each in lists if each is not None and each.mistake is not None]
         return keyed(problems, "cluster list")
@@ -198,39 +194,11 @@ def _is_restricted(scoped: ScopedService) -> bool:
     return scoped.export_to is not None and definition is not None and not is_narrow(definition.name)
 
 
-def _problems(**names: Iterable[str]) -> Iterator[Diagnostic]:
-    """Yield a problem for each kind in `_PROBLEMS` that concerns some clusters."""
-    for kind, (make, text, fix) in _PROBLEMS.items():
-        if names[kind]:
-            yield make("", "", text.format(some_of(names[kind])), fix)
-
-
-_PROBLEMS = {
-    "barred": (error, f"{LEFT_OUT}, because {IMPORTERS} does not list them: {{}}", "list them there, too"),
-    "unlinked": (error, f"{LEFT_OUT}, because no link has this cluster id: {{}}", f"correct it, or {_PIN}"),
-    "unknown": (error, f"{LEFT_OUT}, because you have not pinned their CA: {{}}", _PIN),
-    "shared": (
-        error,
-        f"{LEFT_OUT}, because a cluster that is not listed has the same CA: {{}}",
-        "give each cluster its own CA (`peerd certs cluster`), or list all clusters that share one",
-    ),
-    "unpinned": (
-        warning,
-        "these clusters are not pinned, and could call if they had the CA of a listed cluster: {}",
-        f"{_PIN}; until then, our own machines on other networks are refused",
-    ),
-    "flat": (
-        warning,
-        "these clusters are on our network, and can call the Pods' addresses without a gateway: {}",
-        "keep them out with a NetworkPolicy",
-    ),
-}
-
-
 def _placed(problems: Iterable[Diagnostic], where: str, field: str) -> dict[str, Diagnostic]:
-    return {
-        f"audience {where}: {each.message.partition(':')[0]}": msgspec.structs.replace(
-            each, object=where, field=field
-        )
-        for each in problems
-    }
+    return keyed((msgspec.structs.replace(each, object=where, field=field) for each in problems), "audience")
+
+
+def _about(clusters: Iterable[str], problem: Diagnostic) -> Diagnostic:
+    """A warning may concern all peers, so only an error lists the clusters, which it leaves out."""
+    left_out = sorted(clusters) if problem.severity is Severity.ERROR else ()
+    return msgspec.structs.replace(problem, clusters=tuple(left_out))

@@ -12,20 +12,13 @@ from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.admission import Connection, verdict
 from peerd.model.authorization import Action, Authorization
 from peerd.model.bridge import BRIDGE, Bridge
-from peerd.model.diagnostic import annotation_field
+from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.identity import parse_spiffe_id
-from peerd.model.obstacles import Cause, Obstacle
 from peerd.model.printable import some
+from peerd.model.problems.exports import ReachProblem
 
 _ENVOY_VERSION = re.compile(r":(?:[a-z]+-)*v?1\.(\d+)[^/]*$")  # in the tag of an image
 _READS_SERIALS = 37  # the first minor version that can read the serial number of a sidecar's certificate
-_OLD_ENVOY = Obstacle(
-    Cause.BRIDGE_ENVOY,
-    annotation_field(BRIDGE),
-    "the bridge refuses all callers with a sidecar: a certificate is revoked, and the gateway's Envoy is too"
-    " old to tell whether it is theirs",
-    f"let an operator set peerd's --envoy-image to Envoy 1.{_READS_SERIALS} or later",
-)
 
 
 class BridgeRefusals:
@@ -55,21 +48,23 @@ class BridgeRefusals:
         self._is_envoy_old = version is not None and int(version[1]) < _READS_SERIALS
         self.table = engine.derive("refusals of bridges", bridges, self._obstacles)
 
-    def _obstacles(self, ctx: Context, key: str, bridge: Bridge) -> tuple[Obstacle, ...] | None:
+    def _obstacles(self, ctx: Context, key: str, bridge: Bridge) -> tuple[Diagnostic, ...] | None:
         scoped = ctx.get(self._scoped, key)
         if scoped is None:
             return None
         found = self._by_policies(ctx, scoped, bridge), self._by_envoy(ctx, scoped)
         return tuple(filter(None, found)) or None
 
-    def _by_envoy(self, ctx: Context, scoped: ScopedService) -> Obstacle | None:
+    def _by_envoy(self, ctx: Context, scoped: ScopedService) -> Diagnostic | None:
         if not self._is_envoy_old or not ctx.get(self._has_revocations, ONLY):
             return None
         # Sidecars need the bridge only on their way to a waypoint or a ztunnel.
         kinds = ctx.find(self._endpoints.kinds, scoped.info.key)
-        return _OLD_ENVOY if waypoints_of(scoped.info) or any(each.has_ztunnel for each in kinds) else None
+        if not waypoints_of(scoped.info) and not any(each.has_ztunnel for each in kinds):
+            return None
+        return ReachProblem.BridgeEnvoy(scoped.info.where, annotation_field(BRIDGE), _READS_SERIALS)
 
-    def _by_policies(self, ctx: Context, scoped: ScopedService, bridge: Bridge) -> Obstacle | None:
+    def _by_policies(self, ctx: Context, scoped: ScopedService, bridge: Bridge) -> Diagnostic | None:
         if waypoints_of(scoped.info):
             return None
         gateways = [parse_spiffe_id(each) for each in bridge.identities]
@@ -90,13 +85,7 @@ class BridgeRefusals:
                     return None
                 refusing += answer.policies
                 principals.add(call.principal)
-        return _obstacle(refusing, some(sorted(principals))) if refusing else None
-
-
-def _obstacle(policies: list[Authorization], gateway: str) -> Obstacle:
-    names = some(policy_names(policies))
-    text = f"AuthorizationPolicy {names} does not admit the gateway, so calls over the bridge fail"
-    fix = f"allow the principal {gateway}"
-    if any(policy.action is Action.DENY for policy in policies):
-        fix = f"narrow the DENY rule: it matches {gateway}"
-    return Obstacle(Cause.BRIDGE_POLICY, "spec.selector", text, fix)
+        denies = any(policy.action is Action.DENY for policy in refusing)
+        problem = ReachProblem.BridgeDenied if denies else ReachProblem.BridgeNotAllowed
+        names = some(policy_names(refusing)), some(sorted(principals))
+        return problem(scoped.info.where, "spec.selector", *names) if refusing else None

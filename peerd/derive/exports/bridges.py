@@ -13,19 +13,19 @@ from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.local.services import SERVICE
-from peerd.derive.names.scope import SCOPE
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import error, keyed
+from peerd.derive.problems import keyed
 from peerd.limits import BRIDGE_CALLERS, hit
-from peerd.model.audience import EXPORT_TO, IMPORTERS, split_list
+from peerd.model.audience import split_list
 from peerd.model.bridge import ANY, BRIDGE, Bridge, Callers
 from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
+from peerd.model.problems.base import Problem
+from peerd.model.problems.exports import ExportProblem
 
 _ENTRY = re.compile(r"([a-z0-9][a-z0-9-]{0,62})/(\*|[a-z0-9][a-z0-9.-]{0,252})")
-_EXAMPLE = f'list the callers as <namespace>/<service account>, such as "web/front,shop/*", or write "{ANY}"'
 
 
 def read_callers(text: str) -> tuple[Callers, ...]:
@@ -78,15 +78,13 @@ class Bridges:
         self.diagnostics = engine.derive_many("closed bridges", answers, _closed)
 
     def _answer(self, ctx: Context, key: str, text: str) -> Bridge | Diagnostic:
-        def closed(why: str, fix: str) -> Diagnostic:
-            return error(f"{SERVICE}/{key}", annotation_field(BRIDGE), f"the bridge is closed: {why}", fix)
-
+        place = f"{SERVICE}/{key}", annotation_field(BRIDGE)
         try:
             callers = read_callers(text)
         except ValueError as problem:
-            return closed(str(problem), _EXAMPLE)
+            return ExportProblem.BridgeCallersInvalid(*place, str(problem))
         if obstacle := self._obstacle(ctx, key):
-            return closed(*obstacle)
+            return obstacle(*place)
         domain = self._mesh.of(ctx).identity_domain
         identities = {
             str(SpiffeId(domain, gateway.metadata.namespace, gateway_service_account(gateway)))
@@ -94,19 +92,18 @@ class Bridges:
         }
         return Bridge(callers, tuple(sorted(identities)))
 
-    def _obstacle(self, ctx: Context, key: str) -> tuple[str, str] | None:
+    def _obstacle(self, ctx: Context, key: str) -> Problem[()] | None:
         scoped = ctx.get(self._scoped, key)
         if scoped is None or scoped.definition is None or scoped.info.source != SERVICE:
-            return "the Service is not global", f"add the label {SCOPE}=global"
+            return ExportProblem.BridgeNotGlobal
         if self._audiences.of(ctx, scoped) is not None:
-            return f"it cannot enforce {EXPORT_TO}", "remove one of the two annotations"
+            return ExportProblem.BridgeWithExportTo
         if ctx.get(self._audiences.importers, ONLY) is not None:
-            return f"it cannot enforce this cluster's {IMPORTERS}", "put a waypoint in front of the Service"
+            return ExportProblem.BridgeWithImporters
         if not ctx.get(self._sidecar_port, ONLY):
-            fix = "let an operator set eastwest.sidecars=true in the chart peering"
-            return "the east-west gateway has no port for sidecars", fix
+            return ExportProblem.BridgeWithoutPort
         if not all(map(is_own, ctx.find(self._gateways, ONLY))):
-            return "istiod configures an east-west gateway", "use only gateways of class istio-eastwest"
+            return ExportProblem.BridgeOnIstiodGateway
         return None
 
 
@@ -115,4 +112,4 @@ def _open(_ctx: Context, _key: str, answer: Bridge | Diagnostic) -> Bridge | Non
 
 
 def _closed(_ctx: Context, _key: str, answer: Bridge | Diagnostic) -> dict[str, Diagnostic]:
-    return {} if isinstance(answer, Bridge) else keyed((answer,), "bridge")
+    return {} if isinstance(answer, Bridge) else keyed([answer])

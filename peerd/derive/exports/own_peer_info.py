@@ -16,13 +16,14 @@ from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.segments import Segments
-from peerd.derive.problems import error, keyed, warning
+from peerd.derive.problems import keyed
 from peerd.limits import TOLD_NODES
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DataPlaneAddress, PeerInfo
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
+from peerd.model.problems.links import LinkProblem
 
 
 class OwnPeerInfo:
@@ -87,27 +88,22 @@ class OwnPeerInfo:
         label, network = gateway.metadata.labels.get(labels.NETWORK, ""), self._mesh.of(ctx).network
         if not label or label == network:
             return {}
-        problem = error(
+        problem = LinkProblem.GatewayNetworkDiffers(
             f"Gateway/{key}",
             f"metadata.labels[{labels.NETWORK}]",
-            f"is {label!r}, but this cluster's network is {network!r}"
-            f" (label {labels.NETWORK} of Namespace {self._settings.system_namespace})",
-            "make both labels equal; peers receive the label of the Namespace",
+            label,
+            network,
+            self._settings.system_namespace,
         )
-        return keyed((problem,), "own gateway")
+        return keyed([problem])
 
     def _check_port(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
         """Peers use one sidecar port on all our gateways, so report a gateway that lacks it."""
         announced = ctx.get(self.sidecar_port, ONLY)
         if not announced or self._sidecar_port_of(ctx, gateway):
             return {}
-        problem = warning(
-            f"Gateway/{key}",
-            "spec.listeners",
-            f"has no port for sidecars, but another gateway has {announced}: calls from sidecars fail here",
-            "add the same listener with protocol TLS",
-        )
-        return keyed((problem,), "port for sidecars")
+        problem = LinkProblem.GatewayLacksSidecarPort(f"Gateway/{key}", "spec.listeners", announced)
+        return keyed([problem])
 
     def _addresses(self, ctx: Context, gateway: Gateway) -> tuple[DataPlaneAddress, ...]:
         """Return the load balancer's addresses, or the nodes' addresses if an annotation selects NodePort."""

@@ -11,16 +11,14 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.callers import Callers, reads_addresses, refusing
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.model.authorization import Action, Authorization, PolicyScope
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import RemotePeer
-from peerd.model.obstacles import Cause, Obstacle
 from peerd.model.printable import some
+from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.policies import PolicyProblem
 from peerd.model.record import Record
-
-_BY_ADDRESS = "calls from other networks arrive from the address of our east-west gateway"
-_USE_IDENTITIES = "name callers by principals or namespaces, not by ipBlocks"
 
 
 class Refusal(Record, frozen=True):
@@ -28,7 +26,7 @@ class Refusal(Record, frozen=True):
 
     service: str  # `<kind>/<namespace>/<name>`
     policies: tuple[str, ...]
-    obstacle: Obstacle | None = None
+    obstacle: Diagnostic | None = None
 
 
 class Refusals:
@@ -78,7 +76,9 @@ class Refusals:
         where, domains = f"{scoped.info.source}/{key}", ctx.find(self._domains, ONLY)
         if refusers := _refusers(targets, domains, in_blocks=True):
             return Refusal(
-                where, policy_names(refusers), _obstacle(refusers, domains, [port for _, port in targets])
+                where,
+                policy_names(refusers),
+                _obstacle(where, refusers, domains, [port for _, port in targets]),
             )
         # Do not report an ALLOW policy that also admits callers by their identity.
         denying = (each for policies, _ in targets for each in policies if each.action is Action.DENY)
@@ -107,32 +107,37 @@ def _refusers(
     return [policy for policy in refusers if policy.rules] or refusers
 
 
-def _obstacle(policies: Sequence[Authorization], domains: Sequence[str], ports: Iterable[int]) -> Obstacle:
-    text = f"AuthorizationPolicy {some(policy_names(policies))} admits no caller from another cluster"
-    numbers = some([str(port) for port in sorted(set(ports))])
-    fix = f"allow a principal such as {domains[0]}/ns/NAMESPACE/sa/ACCOUNT on the Pods' port {numbers}"
+def _obstacle(
+    where: str, policies: Sequence[Authorization], domains: Sequence[str], ports: Iterable[int]
+) -> Diagnostic:
+    names, numbers = some(policy_names(policies)), some([str(port) for port in sorted(set(ports))])
     if any(policy.action is Action.DENY for policy in policies):
-        fix = f"narrow the DENY rule: it matches all callers of trust domain {some(domains)}"
-    return Obstacle(Cause.POLICY, "spec.selector", text, fix)
+        return ReachProblem.PeersDenied(where, "spec.selector", names, some(domains))
+    return ReachProblem.PeersNotAllowed(where, "spec.selector", names, domains[0], numbers)
 
 
 def _of_policy(_ctx: Context, policy: str, refusals: Sequence[Refusal]) -> dict[str, Diagnostic]:
     where = f"AuthorizationPolicy/{policy}"
     problems: dict[str, Diagnostic] = {}
     if refused := [(each.service, each.obstacle) for each in refusals if each.obstacle is not None]:
-        text = f"no caller from another cluster is admitted to {some([service for service, _ in refused])}"
-        problems |= keyed((warning(where, "spec.rules", text, refused[0][1].fix),), "refuses")
+        problems |= keyed(
+            [
+                PolicyProblem.PolicyRefusesPeers(
+                    where, "spec.rules", some([service for service, _ in refused]), refused[0][1].fix
+                )
+            ]
+        )
     if services := [each.service for each in refusals if each.obstacle is None]:
-        text = f"cannot tell the callers of {some(services)} apart: {_BY_ADDRESS}"
-        problems |= keyed((warning(where, "spec.rules", text, _USE_IDENTITIES),), "addresses")
+        problems |= keyed([PolicyProblem.PolicyReadsAddresses(where, "spec.rules", some(services))])
     return problems
 
 
 def _of_service(_ctx: Context, _key: str, refusal: Refusal) -> dict[str, Diagnostic]:
     if refusal.obstacle is not None:
         return {}
-    text = f"AuthorizationPolicy {some(refusal.policies)} looks at addresses, but {_BY_ADDRESS}"
-    return keyed((warning(refusal.service, "spec.selector", text, _USE_IDENTITIES),), "addresses")
+    return keyed(
+        [PolicyProblem.CallersJudgedByAddress(refusal.service, "spec.selector", some(refusal.policies))]
+    )
 
 
 def policy_names(policies: Iterable[Authorization]) -> tuple[str, ...]:

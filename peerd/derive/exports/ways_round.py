@@ -16,10 +16,11 @@ from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed, some_of, warning
+from peerd.derive.problems import keyed, some_of
 from peerd.model.address import GatewayAddress, Workload
 from peerd.model.audience import EXPORT_TO, Audience
 from peerd.model.diagnostic import Diagnostic, annotation_field
+from peerd.model.problems.exports import ExportProblem
 
 
 class WaysRound:
@@ -63,14 +64,10 @@ class WaysRound:
         for shared, keys in entrances.items():
             exports = (export for each in keys for export in ctx.find(self._exports, each))
             if wider := {str(each.info.object) for each in exports if self._is_wider(ctx, each, audience)}:
-                text = (
-                    f"is not enforced: more clusters get {some_of(wider)}, and can call this service through"
-                    f" the {shared} that they share with it"
+                problem = ExportProblem.ExportToBypassed(
+                    where, annotation_field(EXPORT_TO), some_of(wider), shared
                 )
-                fix = f"export them to the same clusters, or give this service its own {shared}"
-                problems |= keyed(
-                    (warning(where, annotation_field(EXPORT_TO), text, fix),), f"shared {shared}"
-                )
+                problems |= keyed([problem], shared)
         return problems
 
     def _waypoints(

@@ -20,7 +20,7 @@ from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import global_load_balancing
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import error, keyed, name_of
+from peerd.derive.problems import keyed, name_of
 from peerd.derive.workloads.endpoints import takes_names
 from peerd.model.address import (
     GatewayAddress,
@@ -49,6 +49,7 @@ from peerd.model.gateway_config import (
 )
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
+from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record
 
 
@@ -371,9 +372,9 @@ def _check_ports(_ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagno
     hbone, exposed = hbone_port(gateway), exposed_port(gateway)
     if exposed is None:
         value = gateway.metadata.labels[labels.EXPOSE_ISTIOD]
-        text = f"{value!r} is not a port, so peers cannot connect through this gateway"
-        return keyed((error(where, field, text, 'write a port, usually "15012"'),))
+        return keyed([LinkProblem.ExposedPortInvalid(where, field, value)])
     if exposed and exposed in {hbone, sidecar_port(gateway)}:
-        text = f"port {exposed} is also that of the {'HBONE' if exposed == hbone else 'TLS'} listener"
-        return keyed((error(where, field, text, "use different ports for peers and workloads"),))
+        return keyed(
+            [LinkProblem.ExposedPortInUse(where, field, exposed, "HBONE" if exposed == hbone else "TLS")]
+        )
     return {}

@@ -2,24 +2,22 @@
 
 from collections.abc import Iterable
 
-from peerd.derive.generated.istiod_flags import MULTI_NETWORK, SELECT
 from peerd.derive.generated.names import service_entry_name
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
-from peerd.derive.labels import USE_WAYPOINT
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scope import TAKEOVER
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.several_uris import find_misread_rules
-from peerd.derive.problems import keyed, name_of, warning
+from peerd.derive.problems import keyed, name_of
 from peerd.model.address import Workload
-from peerd.model.bridge import BRIDGE
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
 from peerd.model.generated import Generate, IstiodFlags
 from peerd.model.kube.istio import AuthorizationPolicy
+from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.trust_domains import Party
 
 
@@ -27,20 +25,14 @@ def check_flags(flags: IstiodFlags, generate: Generate) -> dict[str, Diagnostic]
     if flags.safe:
         return {}
     multi_network = "true" if generate is Generate.SPLIT else "false"
-    fix = (
-        f"set {SELECT}=false and {MULTI_NETWORK}={multi_network} on istiod;"
-        " until then, global names have no endpoints of this cluster"
-    )
     where = flags.where or "Deployment/istiod"
-    return keyed((warning(where, "spec.template", flags.problem, fix),), "istiod")
+    return keyed([IstiodProblem.IstiodFlagsWrong(where, "spec.template", flags.problem, multi_network)])
 
 
 def check_takeover(_ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
     if not scoped.reach.takeover:
         return {}
-    text = "beside istiod, the name of a Service is not taken over: istiod gives a Service no identities"
-    fix = "call its global name, or delete the Service if all endpoints are in other clusters"
-    return keyed((warning(f"Service/{key}", f"metadata.labels[{TAKEOVER}]", text, fix),), "beside")
+    return keyed([IstiodProblem.TakeoverBesideIstiod(f"Service/{key}", f"metadata.labels[{TAKEOVER}]")])
 
 
 class LostFields:
@@ -65,19 +57,14 @@ class LostFields:
         service, host = scoped.info.service, scoped.definition.host
         where, callers = f"Service/{key}", self._generate.istiods_callers
         problems = []
-        if service.publishes_unready:
-            text = f"{callers} in this cluster reach only its ready Pods by {host}"
-            fix = "let them call the ordinary name; other clusters reach all Pods"
-            if service.has_waypoint:
-                text = f"its waypoint passes calls to {host} only to ready Pods"
-                fix = f"label the Service {USE_WAYPOINT}=none, if unready Pods need calls"
-            problems.append(warning(where, "spec.publishNotReadyAddresses", text, fix))
+        field = "spec.publishNotReadyAddresses"
+        if service.publishes_unready and not service.has_waypoint:
+            problems.append(IstiodProblem.UnreadyPodsSkipped(where, field, callers, host))
+        elif service.publishes_unready:
+            problems.append(IstiodProblem.WaypointSkipsUnreadyPods(where, field, host))
         if service.ip_families.single and ctx.get(self._dual_stack, service.resource_name) is not None:
-            text = f"{callers} that call {host} in this network may reach its Pods on the other IP family"
-            problems.append(
-                warning(where, "spec.ipFamilies", text, "let the program listen on both families")
-            )
-        return keyed(problems, "istiod")
+            problems.append(IstiodProblem.IpFamilyIgnored(where, "spec.ipFamilies", callers, host))
+        return keyed(problems)
 
 
 def _services_of_dual_stack(_uid: str, workload: Workload) -> Iterable[tuple[str, int]]:
@@ -117,8 +104,7 @@ class PolicyTargets:
             return {}
         hosts, entries = (", ".join(names) for names in zip(*missing, strict=True))
         where = name_of("AuthorizationPolicy", policy)
-        text = f"does not apply to calls from other clusters: they call {hosts}"
-        return keyed((warning(where, "spec.targetRefs", text, f"add ServiceEntry {entries}"),), "targets")
+        return keyed([IstiodProblem.PolicyMissesGlobalName(where, "spec.targetRefs", hosts, entries)])
 
 
 class MisreadPolicies:
@@ -153,7 +139,7 @@ class MisreadPolicies:
         scope = ONLY if namespace == self._mesh.of(ctx).config.root_namespace else namespace
         has_sidecars = ctx.get(self._sidecars, scope) is not None
         if policy.spec.target_refs or policy.spec.target_ref or has_sidecars:
-            return keyed(find_misread_rules(policy, domains), "placeholders")
+            return keyed(find_misread_rules(policy, domains))
         return {}
 
 
@@ -185,12 +171,10 @@ class SidecarCallers:
     def _check(self, ctx: Context, namespace: str, _total: Total) -> dict[str, Diagnostic]:
         if not ctx.get(self._has_any, ONLY):
             return {}
-        text = "its Pods with a sidecar do not reach all global services of other clusters"
-        fix = f"move the callers to ambient, or annotate the called Services with {BRIDGE}"
+        place, field = f"Namespace/{namespace}", "metadata.labels[istio-injection]"
         if not self._is_split:
-            text = "its Pods with a sidecar reach global names in this network only"
-            fix = "move Pods that call other clusters to ambient, or run peerd with --mode=split"
-        return keyed((warning(f"Namespace/{namespace}", "metadata.labels[istio-injection]", text, fix),))
+            return keyed([IstiodProblem.SidecarsStayInNetwork(place, field)])
+        return keyed([IstiodProblem.SidecarsNeedBridge(place, field)])
 
 
 def _namespace_of_sidecar(_uid: str, workload: Workload) -> Iterable[tuple[str, int]]:

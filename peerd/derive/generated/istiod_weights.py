@@ -10,13 +10,14 @@ import msgspec
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.generated.placement import Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.shares import Plan
 from peerd.derive.routing.weights import Weights, spread
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import Generate
+from peerd.model.problems.routing import SteeringProblem
 
 # The weight of all remote endpoints if ours get no calls. istiod multiplies it, and Envoy allows 32 bits.
 _MOST = 1_000_000
@@ -93,21 +94,17 @@ class IstiodWeights:
         scoped = ctx.get(self._global_services.scoped, wish.service)
         where = f"{'Service' if scoped is None else scoped.info.source}/{wish.service}"
         callers = "ingress gateways and waypoints" if self._generate is Generate.SPLIT else "its proxies"
-        problems: dict[str, Diagnostic] = {}
-        for topic, text, fix in self._problems(ctx, wish):
-            problem = warning(where, wish.steering.field, f"istiod cannot steer {callers} so: {text}", fix)
-            problems |= keyed((problem,), f"steering {topic}")
-        return problems
+        return keyed(self._problems(ctx, wish, where, callers))
 
-    def _problems(self, ctx: Context, wish: Wish) -> Iterator[tuple[str, str, str]]:
+    def _problems(self, ctx: Context, wish: Wish, where: str, callers: str) -> Iterator[Diagnostic]:
         if other := self._placement.same_selector(ctx, wish.service):
             text = f"Service {other} has the same selector, so the annotations of the older apply to both"
-            yield "selector", text, "give both the same annotations, or make only one of them global"
+            yield SteeringProblem.SteeringSharesSelector(where, wish.steering.field, callers, text)
         for each in ctx.find(self._global_services.definitions, wish.key):
             imported = ctx.get(self._global_services.imports, (each.peer, wish.service))
             if imported is not None and imported.service.sidecars and self._generate is Generate.SPLIT:
                 text = "the annotations do not apply to Pods with a sidecar in other clusters"
-                yield "sidecars", text, "move these Pods to ambient mode"
+                yield SteeringProblem.SteeringSkipsSidecars(where, wish.steering.field, callers, text)
                 break
         plan = ctx.same(self._weights.plans)
         if plan is None:
@@ -118,9 +115,9 @@ class IstiodWeights:
         errors = (abs(totals[each.cluster] / whole - (each.route.part or 0)) for each in plan.routes.values())
         if whole and max(errors) > _TOLERANCE:
             text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
-            yield "coarse", text, "run more Pods here, or choose shares that are multiples of one Pod's share"
+            yield SteeringProblem.WeightsTooCoarse(where, wish.steering.field, callers, text)
         remote = (each for cluster in endpoints.keys() - {self._cluster} for each in endpoints[cluster])
         names = {entry.service for workload in remote if workload.addresses for entry in workload.services}
         if others := {self._service_of(ctx, name) for name in sorted(names)} - {wish.service}:
             text = f"Pods of other clusters also serve {min(others)}, and have one weight for both"
-            yield "overlap", text, "give each Service Pods of its own"
+            yield SteeringProblem.WeightsSharePods(where, wish.steering.field, callers, text)

@@ -13,7 +13,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.mesh import Mesh
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import Ranks
 from peerd.derive.routing.remote_endpoints import (
@@ -27,6 +27,7 @@ from peerd.limits import PLACES
 from peerd.model.address import NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.istiod import IstiodProblem
 
 
 class RemoteSidecars:
@@ -120,11 +121,7 @@ class RemoteSidecars:
         gateway, cluster, network = peer
         if self._addresses(ctx, gateway, network) or not self._gateways.for_calls(ctx, gateway, network):
             return {}
-        text = (
-            f"sidecars cannot call sidecars in cluster {cluster}: istiod needs an IP address for its gateway"
-        )
-        fix = "write the IP addresses of its gateway"
-        return keyed((warning(f"Gateway/{gateway}", "spec.addresses", text, fix),), "sidecars")
+        return keyed([IstiodProblem.SidecarsNeedGatewayIp(f"Gateway/{gateway}", "spec.addresses", cluster)])
 
 
 def _of_bridged(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, str]]:

@@ -24,13 +24,14 @@ from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, 
 from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.derive.routing.shares import Plan
 from peerd.model.address import AppProtocol
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
 from peerd.model.kube.core import Service
 from peerd.model.mesh import Settings
+from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.record import Record
 
 DISTRIBUTION = "networking.istio.io/traffic-distribution"
@@ -241,38 +242,33 @@ class GeneratedServices:
         )
         problems = self._check_visibility(ctx, where, entry)
         if not group.source:
-            return keyed(problems, "generated")
-        if group.place.problem:
-            text = f"its global name has no endpoints of this cluster: {group.place.problem}"
-            fix = "remove this cause; the endpoints of other clusters are not affected"
-            if not group.place.has_workload_entries:
-                text = f"its global name has no endpoints of other clusters: {group.place.problem}"
-                fix = "select its endpoints with a global Service instead; local endpoints are not affected"
-            problems.append(warning(where, "spec.selector", text, fix))
+            return keyed(problems)
+        if group.place.problem and group.place.has_workload_entries:
+            problems.append(IstiodProblem.LocalEndpointsLeftOut(where, "spec.selector", group.place.problem))
+        elif group.place.problem:
+            problems.append(IstiodProblem.RemoteEndpointsLeftOut(where, "spec.selector", group.place.problem))
         if group.separate:
             hosts = ", ".join(group.separate)
-            text = f"{hosts} has no endpoints of this cluster: some clusters with this service lack that name"
-            fix = "use the same aliases in all clusters, or use the global name"
-            problems.append(warning(where, "metadata.labels", text, fix))
+            problems.append(IstiodProblem.AliasWithoutLocalEndpoints(where, "metadata.labels", hosts))
         if group.ingress_uses_waypoint:
             # istiod asks the waypoint for 0.0.0.0 if an entry has its address only in its status. With
             # `spec.addresses`, istiod would erase the status, which is our record of the address (D28).
-            text = f"ingress gateways cannot call {entry.hosts[0]}: istiod gives them no address to ask for"
-            fix = 'route them to the Service itself, or write "false" if they may skip the waypoint'
-            problems.append(warning(where, f"metadata.labels[{labels.INGRESS_USE_WAYPOINT}]", text, fix))
+            problems.append(
+                IstiodProblem.IngressCannotUseWaypoint(
+                    where, f"metadata.labels[{labels.INGRESS_USE_WAYPOINT}]", entry.hosts[0]
+                )
+            )
         original = ctx.get(self._objects, service)
         if original is None:
-            return keyed(problems, "generated")
+            return keyed(problems)
         distribution = original.spec.traffic_distribution or original.metadata.known.traffic_distribution
         if distribution.lower() in _UNKNOWN_TO_ISTIOD:
-            text = f"istiod serves {distribution} as PreferClose"
-            fix = "write PreferClose, which has the same effect"
-            problems.append(warning(where, "spec.trafficDistribution", text, fix))
+            problems.append(
+                IstiodProblem.DistributionUnknownToIstiod(where, "spec.trafficDistribution", distribution)
+            )
         if original.spec.internal_traffic_policy == "Local":
-            text = "a ServiceEntry has no such field: the global name only prefers endpoints on the same node"
-            fix = "use the local name to stay on the node"
-            problems.append(warning(where, "spec.internalTrafficPolicy", text, fix))
-        return keyed(problems, "generated")
+            problems.append(IstiodProblem.NodeLocalOnlyPreferred(where, "spec.internalTrafficPolicy"))
+        return keyed(problems)
 
     def _check_visibility(self, ctx: Context, where: str, entry: GeneratedServiceEntry) -> list[Diagnostic]:
         """Warn if istiod hides the host from other namespaces. No field of the entry can change that."""
@@ -280,11 +276,16 @@ class GeneratedServices:
         if visibility not in {"NAMESPACE", "NONE"}:
             return []
         callers = "nobody" if visibility == "NONE" else f"only namespace {entry.namespace}"
-        text = (
-            f"{callers} can call {entry.hosts[0]}: istiod's mesh configuration sets visibility {visibility}"
-        )
-        fix = f"add a policy that makes ServiceEntries of namespace {entry.namespace} PUBLIC"
-        return [warning(where, "MeshConfig.serviceEntryVisibility", text, fix)]
+        return [
+            IstiodProblem.GlobalNameHidden(
+                where,
+                "MeshConfig.serviceEntryVisibility",
+                callers,
+                entry.hosts[0],
+                visibility,
+                entry.namespace,
+            )
+        ]
 
 
 def _split_if_refused(

@@ -18,7 +18,7 @@ from peerd.derive.names.alias_templates import TemplateValues, accept_aliases
 from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.segments import Segments
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.model.address import IPFamilies, Locality, ServicePorts, Workload, WorkloadStatus
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
@@ -27,6 +27,7 @@ from peerd.model.identity import parse_spiffe_id
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import Settings
+from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record, shared
 from peerd.model.routing import Health, Reason
 from peerd.model.trust_domains import Admission
@@ -83,14 +84,12 @@ class Links:
         others = ", ".join(link.gateway for link in links if link != own)
         if not others:
             return {}
+        where, used = f"Gateway/{own.gateway}", links[0].gateway
         if len({link.lineage for link in links}) > 1:
             text = f"two clusters have the id {own.cluster}: one behind this Gateway, one behind {others}"
-            fix = "give each cluster an id of its own"
-        else:
-            text = f"{others} leads to the same cluster {own.cluster}"
-            fix = "keep one Gateway for each cluster, with all its addresses"
-        text = f"{text}; only {links[0].gateway} is used"
-        return keyed((warning(f"Gateway/{own.gateway}", "spec.addresses", text, fix),), "double")
+            return keyed([LinkProblem.ClusterIdUsedTwice(where, "spec.addresses", text, used)])
+        text = f"{others} leads to the same cluster {own.cluster}"
+        return keyed([LinkProblem.ClusterLinkedTwice(where, "spec.addresses", text, used)])
 
 
 class Origin(Record, frozen=True):

@@ -4,11 +4,12 @@ import msgspec
 
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY, Mesh
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import PeerView, Trust
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
+from peerd.model.problems.links import LinkProblem
 from peerd.model.trust_domains import Admission, Party, Refusal, find_admission, find_refusal
 
 _FIELD = "metadata.annotations[gateway.istio.io/trust-domain]"
@@ -62,18 +63,16 @@ class LinkTrust:
         cluster, admission = ends[1].cluster, self._admission(ctx, key, ends) or Admission()
         if refusal := find_refusal(*ends):
             but = "" if admission.ztunnel_to_waypoint else ", except at its waypoints"
-            text, fix = f"{cluster} gets no calls{but}: {refusal.message}", refusal.fix
-        elif refusal := find_refusal(*ends, at_waypoint=True):
-            text, fix = f"services with a waypoint get no calls: {refusal.message}", refusal.fix
-        elif admission.envoy_to_pod:
-            text = (
-                f"our waypoints, ingress gateways and sidecars do not call the Pods of {cluster}: istiod"
-                " signs their certificates, which do not fit that cluster's trust domain or root"
+            problem = LinkProblem.PodsDistrustUs(
+                f"Gateway/{key}", _FIELD, cluster, but, refusal.message, refusal.fix
             )
-            fix = "call from ambient Pods, with no waypoint in this cluster; or use one trust domain and root"
+        elif refusal := find_refusal(*ends, at_waypoint=True):
+            problem = LinkProblem.WaypointsDistrustUs(f"Gateway/{key}", _FIELD, refusal.message, refusal.fix)
+        elif admission.envoy_to_pod:
+            problem = LinkProblem.PodsDistrustEnvoys(f"Gateway/{key}", _FIELD, cluster)
         else:
             return {}
-        return keyed((warning(f"Gateway/{key}", _FIELD, text, fix),), "trust")
+        return keyed([problem])
 
 
 def _named(_key: str, ends: tuple[Party, Party]) -> list[tuple[str, int]]:

@@ -12,13 +12,14 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import USE_WAYPOINT
 from peerd.derive.names.alias_templates import is_label
-from peerd.derive.names.narrow_names import NO_LABEL, NOT_MADE, narrow_hosts, narrow_name
+from peerd.derive.names.narrow_names import narrow_hosts, narrow_name
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.model.address import Locality
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedService, NamedPod
+from peerd.model.problems.names import NarrowNameProblem
 from peerd.model.routing import WHOLE
 
 _Key = tuple[str, str]  # the Gateway's key and the service's `<namespace>/<name>`
@@ -60,18 +61,12 @@ class NarrowImports:
     def _check(self, ctx: Context, key: _Key, imported: Import) -> dict[str, Diagnostic]:
         cluster = imported.origin.cluster
         if not is_label(cluster):
-            text = (
-                f"the cluster id {cluster!r} {NO_LABEL}, so there are no names for that cluster or its Pods"
-            )
-            fix = "give that cluster such an id, and link it again"
             field = "metadata.labels[topology.istio.io/cluster]"
-            return keyed((warning(f"Gateway/{key[0]}", field, text, fix),), "narrow")
+            return keyed([NarrowNameProblem.PeerIdNoDnsLabel(f"Gateway/{key[0]}", field, cluster)])
         own = ctx.get(self._scoped, key[1])
         if own is not None and own.definition is not None and own.info.service.has_waypoint:
-            text = f"names of other clusters and their Pods: {NOT_MADE} calls would bypass its waypoint"
-            fix = f"if you need these names, remove the waypoint with the label {USE_WAYPOINT}=none"
             field = f"metadata.labels[{USE_WAYPOINT}]"
-            return keyed((warning(f"{own.info.source}/{key[1]}", field, text, fix),), "narrow import")
+            return keyed([NarrowNameProblem.PeerNamesBypassWaypoint(f"{own.info.source}/{key[1]}", field)])
         return {}
 
 

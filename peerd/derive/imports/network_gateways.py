@@ -15,13 +15,14 @@ from peerd.derive.imports.health import LinkHealth, address_text, link_health, w
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
 from peerd.derive.local.own_addresses import OwnAddresses
-from peerd.derive.problems import error, keyed, warning
+from peerd.derive.problems import keyed
 from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Workload, WorkloadType
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Freshness, GatewayHistory, NetworkGateway, PeerView
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey, oldest_first
 from peerd.model.mesh import Settings
+from peerd.model.problems.links import LinkProblem
 from peerd.model.routing import Health, Probed
 
 REMOTE_CLASS = "istio-remote"
@@ -45,11 +46,12 @@ def untrusted(gateway: Gateway, settings: Settings) -> Diagnostic | None:
     trusted = trusted_namespaces(gateway_class, settings)
     if namespace in trusted:
         return None
-    fix = f"move the Gateway there, or add {namespace} to --trusted-gateway-namespaces"
+    flag = "--trusted-gateway-namespaces"
     if gateway_class == EAST_WEST_CLASS:
-        fix += " (or to --gateway-namespaces, so that peerd also runs the gateway)"
-    text = f"Gateways of class {gateway_class} have an effect in {', '.join(trusted)} only"
-    return error(f"Gateway/{gateway.key}", "metadata.namespace", text, fix)
+        flag += " (or to --gateway-namespaces, so that peerd also runs the gateway)"
+    return LinkProblem.NamespaceNotTrusted(
+        f"Gateway/{gateway.key}", "metadata.namespace", gateway_class, ", ".join(trusted), namespace, flag
+    )
 
 
 def remote_network(gateway: Gateway, view: PeerView | None) -> str:
@@ -305,11 +307,9 @@ def _check_entrances(_ctx: Context, key: str, entrances: Entrances) -> dict[str,
     where, field = f"Gateway/{key}", "spec.addresses"
     problems: dict[str, Diagnostic] = {}
     if entrances.outdated is not None:
-        problem = warning(where, field, entrances.outdated.message, entrances.outdated.fix)
-        problems.update(keyed((problem,), "outdated"))
+        problem = LinkProblem.LinkOutdated(where, field, entrances.outdated.message, entrances.outdated.fix)
+        problems.update(keyed([problem]))
     if entrances.refused:
         addresses = ", ".join(entrances.refused)
-        text = f"peerd ignores the peer's gateway address {addresses}: it has another owner or a bad port"
-        fix = "write the gateway's address into spec.addresses, or stop using that address elsewhere"
-        problems.update(keyed((warning(where, field, text, fix),), "gateway"))
+        problems.update(keyed([LinkProblem.AnnouncedAddressRefused(where, field, addresses)]))
     return problems

@@ -9,12 +9,13 @@ from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.names.segments import Segments
-from peerd.derive.problems import error, keyed, name_of
+from peerd.derive.problems import keyed, name_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DEFAULT_DOMAIN, HostPort, PeerView, RemotePeer
 from peerd.model.gateway_history import host_port
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
+from peerd.model.problems.links import LinkProblem
 
 EXPIRE_AFTER = 86_400
 """By default, a peer expires after this many seconds of silence."""
@@ -47,22 +48,19 @@ def check(gateway: Gateway) -> tuple[Diagnostic, ...]:
     where = name_of("Gateway", gateway)
     problems: list[Diagnostic] = []
     if not _addresses(gateway):
-        fix = "write the address of the peer's east-west gateway; until then, peerd does not connect"
-        problems.append(error(where, "spec.addresses", "is empty", fix))
+        problems.append(LinkProblem.LinkWithoutAddress(where, "spec.addresses"))
     port = xds_port(gateway)
     if not 0 < port < 65536:
         field = f"spec.listeners[{XDS_LISTENER}].port"
-        problems.append(error(where, field, f"{port} is not a port", "write the peer's port, usually 15012"))
+        problems.append(LinkProblem.LinkPortInvalid(where, field, port))
     expiry = gateway.metadata.annotations.peer_expiry
     if parse_expiry(expiry) is None:
         field = "metadata.annotations[peering.peerd.io/expire-after]"
-        fix = "write a duration like 90, 90s, 10m or 24h; 0 means never. Until this is corrected, 24h is used"
-        problems.append(error(where, field, f"{expiry!r} is not a duration", fix))
+        problems.append(LinkProblem.ExpiryInvalid(where, field, expiry))
     issuer = _issuer(gateway)
     if issuer and not _SHA256.fullmatch(issuer):
         field = "metadata.annotations[peering.peerd.io/issuer-sha256]"
-        fix = "write the 64 hex digits of the issuer key's SHA-256; until then, peerd does not connect"
-        problems.append(error(where, field, "is not a SHA-256", fix))
+        problems.append(LinkProblem.IssuerInvalid(where, field))
     return tuple(problems)
 
 

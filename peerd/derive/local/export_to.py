@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-from peerd.derive.problems import warning
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.services import ServiceProblem
 
 _ANNOTATION = "networking.istio.io/exportTo"
 
@@ -20,13 +20,7 @@ def check_export_to(
     if limited_to:
         if set(namespaces) <= {".", limited_to}:
             return ()
-        text = f"has no effect on ztunnels: serviceEntryVisibility limits the entry to namespace {limited_to}"
-        return (warning(where, field, text, "remove it, or change the mesh configuration"),)
+        return (ServiceProblem.IstioExportToOverruled(where, field, limited_to),)
     if not namespaces or "*" in namespaces:
         return ()
-    text = "has no effect on ztunnels, so it hides no service from any namespace"
-    fix = (
-        "refuse callers with an AuthorizationPolicy; to limit ServiceEntries to their namespace,"
-        " set serviceEntryVisibility in the mesh configuration"
-    )
-    return (warning(where, field, text, fix),)
+    return (ServiceProblem.IstioExportToIgnored(where, field),)

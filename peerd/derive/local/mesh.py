@@ -10,13 +10,15 @@ from peerd.derive import labels
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.cluster_lists import ClusterList, read_list
 from peerd.derive.local.export_to import check_export_to
-from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.derive.problems import keyed, name_of
 from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.kube.core import ConfigMap, Namespace
 from peerd.model.kube.meta import Annotations
 from peerd.model.mesh import MeshConfig, Settings
+from peerd.model.problems.istiod import IstiodProblem
+from peerd.model.problems.services import MeshProblem
 from peerd.model.record import Record, shared
 
 # A table that holds only one record uses this key.
@@ -91,11 +93,11 @@ def parse_mesh(config_map: ConfigMap) -> ParsedMesh:
     try:
         tree = read_settings(config_map.data.get("mesh", "").encode(errors="surrogatepass"))
     except UnreadableFileError as reason:
-        return _unreadable(where, str(reason), "fix it; the last good configuration stays in force")
+        return _unreadable(where, str(reason))
     if tree is None:
         tree = {}
     if not isinstance(tree, dict):
-        return _unreadable(where, "is not a YAML mapping", "write MeshConfig fields there")
+        return _unreadable(where, "is not a YAML mapping of MeshConfig fields")
     diagnostics = list(_check_names(where, tree))
     values: dict[str, Any] = {}
     for name, field in _FIELDS.items():
@@ -105,39 +107,36 @@ def parse_mesh(config_map: ConfigMap) -> ParsedMesh:
         try:
             values[field.name] = msgspec.convert(_without_nulls(value), field.type)
         except msgspec.ValidationError as problem:
-            fix = "see Istio's MeshConfig reference; the default is used"
-            diagnostics.append(error(where, f"data.mesh.{name}", str(problem), fix))
+            diagnostics.append(MeshProblem.MeshFieldInvalid(where, f"data.mesh.{name}", str(problem)))
     config = MeshConfig(**values)
     return ParsedMesh(config, (*diagnostics, *_check_values(where, config)))
 
 
-def _unreadable(where: str, message: str, fix: str) -> ParsedMesh:
+def _unreadable(where: str, message: str) -> ParsedMesh:
     """With the default root namespace, a policy for the whole mesh might apply to one namespace only."""
-    return ParsedMesh(None, (Diagnostic(where, "data.mesh", message, fix, blocks_start=True),))
+    return ParsedMesh(
+        None, (MeshProblem.MeshConfigUnreadable(where, "data.mesh", message, blocks_start=True),)
+    )
 
 
 def _check_names(where: str, tree: dict[Any, Any]) -> Iterator[Diagnostic]:
     known = {name.lower(): name for name in _FIELDS}
     for name in tree:
         if isinstance(name, DuplicateField):
-            text = "is written twice; the last one is used"
-            yield error(where, f"data.mesh.{name.name}", text, "remove one of the two")
+            yield MeshProblem.MeshFieldTwice(where, f"data.mesh.{name.name}")
         elif name not in _FIELDS and (likely := difflib.get_close_matches(str(name).lower(), known, 1, 0.9)):
-            fix = f"write {known[likely[0]]}, if you mean that"
-            yield error(where, f"data.mesh.{name}", "is not a field that peerd reads", fix)
+            yield MeshProblem.MeshFieldMisspelt(where, f"data.mesh.{name}", known[likely[0]])
 
 
 def _check_values(where: str, config: MeshConfig) -> Iterator[Diagnostic]:
     visibility = config.service_entry_visibility
     for word in (visibility.default_visibility, *(policy.visibility for policy in visibility.policies)):
         if word not in {"", "UNSPECIFIED", "PUBLIC", "NAMESPACE", "NONE"}:
-            fix = "use PUBLIC, NAMESPACE or NONE; until then, PUBLIC is used"
-            yield error(where, "data.mesh.serviceEntryVisibility", f"unknown {word!r}", fix)
+            yield MeshProblem.VisibilityUnknown(where, "data.mesh.serviceEntryVisibility", word)
     yield from check_export_to(where, "data.mesh.defaultServiceExportTo", config.default_service_export_to)
     for rule in config.service_scope_configs:
         if rule.scope not in {"GLOBAL", "LOCAL"}:
-            text = f"unknown scope {rule.scope!r}, taken as LOCAL"
-            yield error(where, "data.mesh.serviceScopeConfigs", text, "write GLOBAL or LOCAL")
+            yield MeshProblem.MeshScopeUnknown(where, "data.mesh.serviceScopeConfigs", rule.scope)
 
 
 def _without_nulls(tree: Any) -> Any:
@@ -255,10 +254,11 @@ class Mesh:
         label = self._network_label(ctx)
         if label is not None and network and label != network:
             field = f"metadata.labels[{labels.NETWORK}]"
-            text = f"is {label!r}, but the setting is {network!r}; the label is used"
-            diagnostics.append(warning(f"Namespace/{system}", field, text, "make both equal"))
+            diagnostics.append(
+                MeshProblem.NetworkSettingDiffers(f"Namespace/{system}", field, label, network)
+            )
         if self._settings.generate.for_istiod and not ctx.ask(self.discovered, system):
-            text = "discoverySelectors exclude this namespace, so istiod ignores everything peerd writes here"
-            fix = "add a discovery selector for this namespace's label kubernetes.io/metadata.name"
-            diagnostics.append(warning(f"Namespace/{system}", "metadata.labels", text, fix))
+            diagnostics.append(
+                IstiodProblem.SystemNamespaceNotDiscovered(f"Namespace/{system}", "metadata.labels")
+            )
         return keyed(diagnostics)

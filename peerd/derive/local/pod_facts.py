@@ -7,12 +7,13 @@ from collections.abc import Callable
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.local.services import valid_port
-from peerd.derive.problems import error, name_of
+from peerd.derive.problems import name_of
 from peerd.model.address import (
     Locality,
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import Node, Pod
+from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record
 
 _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
@@ -166,8 +167,9 @@ def pod_facts(
     for text in texts:
         address = parse_address(text)
         if address is None:
-            message, fix = f"{text!r} is not an IP address", "write one; the Pod is not served until then"
-            return None, (error(name_of("Pod", pod), "status.podIPs", message, fix),)
+            return None, (
+                ServiceProblem.AddressInvalid(name_of("Pod", pod), "status.podIPs", text, "the Pod"),
+            )
         addresses.append(address)
     return (
         # The arguments here and in `Pods._workload` are positional, because a call with keyword arguments

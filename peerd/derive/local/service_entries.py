@@ -20,7 +20,7 @@ from peerd.derive.local.services import (
     valid_port,
 )
 from peerd.derive.local.waypoints import Waypoints, binding_diagnostics
-from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.derive.problems import keyed, name_of
 from peerd.limits import ENTRY_PORTS
 from peerd.model.address import (
     HealthPolicy,
@@ -35,6 +35,7 @@ from peerd.model.address import (
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation
 from peerd.model.kube.istio import ServiceEntry, ServiceEntryPort
+from peerd.model.problems.services import ServiceProblem
 from peerd.model.ztunnel_features import VISIBILITY
 
 # Users' ServiceEntries get addresses from the same pool that istiod uses (decision D28).
@@ -85,31 +86,29 @@ def _check_endpoints(where: str, entry: ServiceEntry) -> list[Diagnostic]:
     spec = entry.spec
     problems: list[Diagnostic] = []
     if len(spec.endpoints) > most_endpoints(entry):
-        message = (
-            f"{len(spec.endpoints)} endpoints are too many for an entry with {len(spec.hosts)} hosts"
-            f" and {len(spec.ports)} ports"
+        problems.append(
+            ServiceProblem.TooManyEndpoints(
+                where,
+                "spec.endpoints",
+                len(spec.endpoints),
+                len(spec.hosts),
+                len(spec.ports),
+                most_endpoints(entry),
+            )
         )
-        fix = f"split the entry by host; only the first {most_endpoints(entry)} endpoints are served"
-        problems.append(error(where, "spec.endpoints", message, fix))
     seen: set[str] = set()
     for at, endpoint in enumerate(spec.endpoints):
         field = f"spec.endpoints[{at}]"
         if not endpoint.address and "" in seen:
-            message = "several endpoints have no address; only the last one is used, even if networks differ"
-            fix = "give each an address, or use a workloadSelector and one WorkloadEntry for each"
-            problems.append(error(where, f"{field}.address", message, fix))
+            problems.append(ServiceProblem.EndpointsWithoutAddress(where, f"{field}.address"))
         elif endpoint.address in seen:
-            message = f"{endpoint.address!r} is listed twice; the last one is used"
-            problems.append(error(where, f"{field}.address", message, "remove one"))
+            problems.append(ServiceProblem.EndpointListedTwice(where, f"{field}.address", endpoint.address))
         seen.add(endpoint.address)
         for name, number in endpoint.ports.items():
             if not valid_port(number):
-                fix = "use ports from 1 to 65535"
-                problems.append(error(where, f"{field}.ports[{name}]", f"{number} is not a port", fix))
+                problems.append(ServiceProblem.PortInvalid(where, f"{field}.ports[{name}]", number))
         if not 0 <= endpoint.weight < 1 << 32:
-            problems.append(
-                warning(where, f"{field}.weight", f"{endpoint.weight} is not a weight", "use 1 or more")
-            )
+            problems.append(ServiceProblem.WeightInvalid(where, f"{field}.weight", endpoint.weight))
     return problems
 
 
@@ -118,20 +117,18 @@ def check(entry: ServiceEntry) -> tuple[Diagnostic, ...]:
     spec = entry.spec
     problems: list[Diagnostic] = []
     if not spec.hosts:
-        problems.append(error(where, "spec.hosts", "is empty", "name at least one host"))
+        problems.append(ServiceProblem.NoHosts(where, "spec.hosts"))
     for at, host in enumerate(spec.hosts):
         if not _usable_host(host):
-            problems.append(
-                error(where, f"spec.hosts[{at}]", f"{host!r} is not a host name", "write a DNS name")
-            )
+            problems.append(ServiceProblem.HostInvalid(where, f"spec.hosts[{at}]", host))
     for at, text in enumerate(spec.addresses):
         if parse_block(text, "") is None:
-            fix = "write an IP address or CIDR block; the entry is not served"
-            problems.append(error(where, f"spec.addresses[{at}]", f"{text!r} is neither", fix))
+            problems.append(ServiceProblem.EntryAddressInvalid(where, f"spec.addresses[{at}]", text))
     for at, port in enumerate(spec.ports):
         if not _usable_port(port):
-            message = f"port {port.number} or its target port {port.target_port} is out of range"
-            problems.append(error(where, f"spec.ports[{at}]", message, "use ports from 1 to 65535"))
+            problems.append(
+                ServiceProblem.ServicePortInvalid(where, f"spec.ports[{at}]", port.number, port.target_port)
+            )
     return (*problems, *_check_endpoints(where, entry))
 
 
@@ -223,15 +220,13 @@ class ServiceEntries:
             return info
         owner, field = self._owner(ctx, service, info.created)
         if owner:
-            text = (
-                f"belongs to {owner}, so the host is known in namespace {namespace} only;"
-                f" by default, ztunnels before {VISIBILITY.since} or without a version do not get it at all"
-            )
-            fix = "use hosts and addresses that have no other owner"
             return msgspec.structs.replace(
                 info,
                 service=msgspec.structs.replace(service, visibility=Visibility.NAMESPACE),
-                diagnostics=(*info.diagnostics, warning(f"{info.source}/{info.object}", field, text, fix)),
+                diagnostics=(
+                    *info.diagnostics,
+                    ServiceProblem.HostOrAddressTaken(info.where, field, owner, namespace, VISIBILITY.since),
+                ),
             )
         contested = any(
             (first := ctx.get(self.first, address)) is None
@@ -368,11 +363,8 @@ class Hostnames:
         served = ctx.get(self.table, info.key)
         if served is not None and (served.source, served.object) != (info.source, info.object):
             problems.append(
-                warning(
-                    f"{info.source}/{info.object}",
-                    f"spec.hosts[{info.service.hostname}]",
-                    f"is already defined by {served.source} {served.object}, which wins",
-                    "remove one of the two",
+                ServiceProblem.HostDefinedTwice(
+                    info.where, f"spec.hosts[{info.service.hostname}]", served.source, served.object
                 )
             )
         return keyed(problems)

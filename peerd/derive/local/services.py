@@ -8,7 +8,7 @@ from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.export_to import check_annotation
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.waypoints import Waypoints, binding_diagnostics
-from peerd.derive.problems import error, name_of
+from peerd.derive.problems import name_of
 from peerd.model.address import (
     AppProtocol,
     HealthPolicy,
@@ -23,6 +23,7 @@ from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import Service, ServicePort
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record
 
 SAME_ZONE = LoadBalancing((Scope.NETWORK, Scope.REGION, Scope.ZONE), Mode.FAILOVER)
@@ -111,6 +112,11 @@ class ServiceInfo(Record, frozen=True):
     contested: bool = False
 
     @property
+    def where(self) -> str:
+        """The object as a `Diagnostic` names it."""
+        return f"{self.source}/{self.object}"
+
+    @property
     def key(self) -> str:
         return self.service.resource_name
 
@@ -137,9 +143,8 @@ def _ports(where: str, service: Service) -> tuple[list[Port], list[tuple[str, st
     for at, port in enumerate(service.spec.ports):
         target = port.target_port or port.port
         if not valid_port(port.port) or (isinstance(target, int) and not valid_port(target)):
-            fix = "use a port from 1 to 65535; the port is left out"
             diagnostics.append(
-                error(where, f"spec.ports[{at}]", f"port {port.port} or its target {target} is invalid", fix)
+                ServiceProblem.ServicePortInvalid(where, f"spec.ports[{at}]", port.port, target)
             )
             continue
         # A named target port is sent as 0, because each endpoint has its own number for that name.
@@ -215,8 +220,7 @@ class Services:
         for text in service_addresses(service):
             address = parse_address(text)
             if address is None:
-                fix = "remove it or write an IP; the Service is served without this address"
-                broken.append(error(where, "spec.clusterIPs", f"{text!r} is not an IP address", fix))
+                broken.append(ServiceProblem.AddressInvalid(where, "spec.clusterIPs", text, "this address"))
             else:
                 addresses.append(NetworkAddress(network, address))
         ports, port_names, diagnostics = _ports(where, service)

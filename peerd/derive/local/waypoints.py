@@ -8,7 +8,7 @@ from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
-from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.derive.problems import keyed, name_of
 from peerd.model.address import (
     ApplicationTunnel,
     ApplicationTunnelProtocol,
@@ -21,6 +21,7 @@ from peerd.model.address import (
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.gateway import Gateway, GatewayClass, Listener
 from peerd.model.kube.meta import LabelSelector
+from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record
 
 HBONE_PORT = 15008
@@ -163,14 +164,12 @@ class Waypoints:
         where = name_of("Gateway", gateway)
         diagnostics: list[Diagnostic] = []
         if waypoint.address is None:
-            fix = "give it an address of type IPAddress or Hostname"
-            diagnostics.append(error(where, "status.addresses", "has no IP address and no host name", fix))
+            diagnostics.append(ServiceProblem.WaypointWithoutAddress(where, "status.addresses"))
         binding = gateway.metadata.annotations.waypoint_inbound_binding
         port = binding.partition("/")[2]
         if binding and (waypoint.tunnel is None or (port and not waypoint.tunnel.port)):
             field = "metadata.annotations[ambient.istio.io/waypoint-inbound-binding]"
-            fix = "write NONE, PROXY or PROXY/<port>"
-            diagnostics.append(error(where, field, f"{binding!r} is not a valid binding", fix))
+            diagnostics.append(ServiceProblem.WaypointBindingInvalid(where, field, binding))
         return keyed(diagnostics)
 
     def _allows(self, ctx: Context, waypoint: Waypoint, namespace: str) -> bool:
@@ -295,8 +294,5 @@ def _weight(text: str) -> int | None:
 
 
 def binding_diagnostics(where: str, primary: Binding, canary: Binding) -> tuple[Diagnostic, ...]:
-    fixes = (
-        (primary, "fix the label or the waypoint; until then, traffic bypasses the waypoint"),
-        (canary, "fix the canary or its weight; until then, the primary waypoint gets all traffic"),
-    )
-    return tuple(warning(where, each.field, each.problem, fix) for each, fix in fixes if each.problem)
+    kinds = (primary, ServiceProblem.WaypointBypassed), (canary, ServiceProblem.CanaryWaypointUnused)
+    return tuple(kind(where, each.field, each.problem) for each, kind in kinds if each.problem)

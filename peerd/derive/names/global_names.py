@@ -10,7 +10,6 @@ import msgspec
 
 from peerd.derive.local.services import SAME_NODE, SAME_ZONE, SERVICE, ServiceInfo
 from peerd.derive.names.clusterset import DOMAIN, all_ports
-from peerd.derive.problems import warning
 from peerd.model.address import (
     HealthPolicy,
     IPFamilies,
@@ -24,6 +23,7 @@ from peerd.model.address import (
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedPort, FederationScope
 from peerd.model.kube.meta import oldest_first
+from peerd.model.problems.names import ConflictProblem
 from peerd.model.record import Record, shared
 from peerd.model.steering import Steering
 
@@ -198,24 +198,21 @@ def _conflicts(
         )
         if others:
             differing = ", ".join(f"{text} in cluster {definition.cluster}" for definition, text in others)
-            yield warning(
+            yield ConflictProblem.DefinitionsDiffer(
                 f"{own.source}/{own.namespace}/{own.name}",
                 field,
-                f"Conflict: {own.host} has {expected} in cluster {oldest.cluster} (the oldest definition),"
-                f" but {differing}",
-                "use the same value in all clusters; the oldest one wins",
+                own.host,
+                expected,
+                oldest.cluster,
+                differing,
             )
     other = own.ip_family and min(
         (each.cluster for each in filter(_FAMILY, definitions) if each.ip_family is not own.ip_family),
         default="",
     )
     if other:
-        yield warning(
-            f"{own.source}/{own.namespace}/{own.name}",
-            "spec.ipFamilies",
-            f"Conflict: {own.host} has another IP family in cluster {other}, which is on this network;"
-            " its Pods are called on the family of this Service",
-            "use the same family in both clusters, or both families in one of them",
+        yield ConflictProblem.IPFamilyConflict(
+            f"{own.source}/{own.namespace}/{own.name}", "spec.ipFamilies", own.host, other
         )
 
 

@@ -6,8 +6,6 @@ service of its own, which one cluster serves. Its name is `<cluster>.<service>` 
 as a service: they build it from the summary of the whole service (imports/narrow_imports.py).
 """
 
-from enum import Enum
-
 import msgspec
 
 from peerd.derive import labels
@@ -21,18 +19,20 @@ from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.scope import Reach
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.limits import POD_NAMES, hit
 from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.generated import Generate
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.mesh import Settings
+from peerd.model.printable import some
+from peerd.model.problems.base import Problem
+from peerd.model.problems.istiod import IstiodProblem
+from peerd.model.problems.names import NarrowNameProblem
 from peerd.model.record import Record
 
 CLUSTER_NAMES = "peering.peerd.io/cluster-names"
-NOT_MADE = "not made, because"  # `peerd explain` finds the reason for a missing name by these words
-NO_LABEL = "is not a DNS label (lower-case letters, digits and dashes)"
 
 _CLUSTER_FIELD = annotation_field(CLUSTER_NAMES)
 _POD_FIELD = "spec.clusterIP"
@@ -80,35 +80,7 @@ class PodService(Record, frozen=True):
     local: str
 
 
-class _Problem(Enum):
-    """Why a name is missing or limited, and the fix."""
-
-    WAYPOINT = (
-        f"{NOT_MADE} the policies of the waypoint would not cover such a name",
-        f"if you need the name, remove the waypoint with the label {labels.USE_WAYPOINT}=none",
-    )
-    CLUSTER_ID = (f"{NOT_MADE} the id of this cluster {NO_LABEL}", "give the cluster such an id")
-    HOSTNAME = (f"{NOT_MADE} the Pod's hostname {NO_LABEL}", "correct spec.hostname")
-    LENGTH = (f"{NOT_MADE} it would have more than {LONGEST_HOST} characters", "use shorter names")
-    QUOTA = (
-        f"{NOT_MADE} at most {POD_NAMES.value} Pods of a Service get a name",
-        "divide the Pods among several headless Services",
-    )
-    NAMED_PORT = (
-        f"{NOT_MADE} istiod cannot find the endpoints of such a name, and so not their named ports",
-        "write each targetPort as a number, or run peerd with --mode=split",
-    )
-    NOT_HERE = (
-        "only other clusters reach it, because istiod cannot tell its endpoints from those of peers",
-        "call the ordinary name in this cluster, or run peerd with --mode=split",
-    )
-    NOT_FOR_ENVOYS = (
-        "this cluster's waypoints, ingress gateways and sidecars do not reach it, because istiod serves them",
-        "let them call the ordinary name; all other callers reach it",
-    )
-
-
-_STILL_MADE = (None, _Problem.NOT_HERE, _Problem.NOT_FOR_ENVOYS)
+_STILL_MADE = (None, IstiodProblem.NameOnlyForPeers, IstiodProblem.NameNotForEnvoys)
 
 
 class NarrowNames:
@@ -142,7 +114,7 @@ class NarrowNames:
             "narrow name diagnostics", self.table, lambda _ctx, _key, narrowed: narrowed.diagnostics
         )
 
-    def _narrow(self, ctx: Context, key: str, whole: ScopedService) -> Narrowed | None:
+    def _narrow(self, ctx: Context, _key: str, whole: ScopedService) -> Narrowed | None:
         definition = whole.definition
         if definition is None or is_narrow(definition.name):
             return None
@@ -153,7 +125,7 @@ class NarrowNames:
             return None
         told: dict[str, tuple[PodName, ...]] = {}
         services: dict[str, ScopedService] = {}
-        problems: dict[_Problem, list[str]] = {}
+        problems: dict[Problem[str], list[str]] = {}
         count = 0
         for hostname, pods in wanted.items():
             count += len(pods)
@@ -165,12 +137,14 @@ class NarrowNames:
                 problems.setdefault(problem, []).append(f"{name}.{definition.host.partition('.')[2]}")
             if problem in _STILL_MADE:
                 services[hostname] = _service(whole, definition, name, hosts, selector)
-            if problem in _STILL_MADE or problem is _Problem.CLUSTER_ID:
+            if problem in _STILL_MADE or problem is NarrowNameProblem.ClusterIdNoDnsLabel:
                 told[hostname] = pods
-        if _Problem.QUOTA in problems:
+        if NarrowNameProblem.TooManyPodNames in problems:
             hit(POD_NAMES)
         field = _CLUSTER_FIELD if len(wanted) == 1 and "" in wanted else _POD_FIELD
-        diagnostics = _report(f"{whole.info.source}/{key}", field, problems)
+        diagnostics = keyed(
+            kind(whole.info.where, field, some(hosts, most=1)) for kind, hosts in problems.items()
+        )
         return Narrowed(told.pop("", None) is not None, told, services, diagnostics)
 
     def _wants_cluster_name(self, ctx: Context, whole: ScopedService) -> bool:
@@ -198,30 +172,30 @@ class NarrowNames:
 
     def _refusal(
         self, ctx: Context, whole: ScopedService, pods: tuple[PodName, ...], count: int
-    ) -> _Problem | None:
+    ) -> Problem[str] | None:
         """*count* includes the *pods* of this name, and those of all names before it."""
         if count > POD_NAMES.value:
-            return _Problem.QUOTA
+            return NarrowNameProblem.TooManyPodNames
         # A call to a Pod's ordinary name goes through the waypoint of the Pod, not that of the Service.
         if whole.info.service.has_waypoint or any(
             self._waypoints.for_workload(ctx, pod.namespace, pod.labels).waypoint for pod in pods
         ):
-            return _Problem.WAYPOINT
+            return NarrowNameProblem.NameBypassesWaypoint
         if pods and not is_label(pods[0].hostname):
-            return _Problem.HOSTNAME
-        return None if is_label(self._cluster) else _Problem.CLUSTER_ID
+            return NarrowNameProblem.HostnameNoDnsLabel
+        return None if is_label(self._cluster) else NarrowNameProblem.ClusterIdNoDnsLabel
 
     def _limitation(
         self, whole: ScopedService, hosts: tuple[str, ...], selector: labels.Labels
-    ) -> _Problem | None:
+    ) -> Problem[str] | None:
         if not hosts:
-            return _Problem.LENGTH
+            return NarrowNameProblem.NameTooLong
         if selector or not self._generate.for_istiod:
             return None
         if self._generate is Generate.SPLIT:
-            return _Problem.NOT_FOR_ENVOYS
+            return IstiodProblem.NameNotForEnvoys
         has_named_port = any(target for _, target in whole.info.port_names)
-        return _Problem.NAMED_PORT if has_named_port else _Problem.NOT_HERE
+        return NarrowNameProblem.NameNeedsPortNumbers if has_named_port else IstiodProblem.NameOnlyForPeers
 
     def _by_pod(self, ctx: Context, _key: str, narrowed: Narrowed) -> dict[str, PodService]:
         whole = ctx.same(self._wholes)
@@ -265,12 +239,3 @@ def _by_key(_ctx: Context, _key: str, narrowed: Narrowed) -> dict[str, ScopedSer
     return {
         f"{each.info.service.namespace}/{each.info.service.name}": each for each in narrowed.services.values()
     }
-
-
-def _report(where: str, field: str, problems: dict[_Problem, list[str]]) -> dict[str, Diagnostic]:
-    diagnostics: dict[str, Diagnostic] = {}
-    for problem, (host, *more) in problems.items():
-        text, fix = problem.value
-        names = f"{host} and {len(more)} more" if more else host
-        diagnostics |= keyed((warning(where, field, f"{names}: {text}", fix),), f"narrow {problem.name}")
-    return diagnostics

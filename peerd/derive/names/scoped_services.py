@@ -18,7 +18,7 @@ from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import DISTRIBUTIONS, Definition, is_distribution
 from peerd.derive.names.scope import SCOPE, TAKEOVER, Reach, check_labels, exported_labels, read_reach
 from peerd.derive.names.segments import Segments
-from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.derive.problems import keyed, name_of
 from peerd.model.address import NamespacedHostname, ip_text
 from peerd.model.audience import EXPORT_TO
 from peerd.model.diagnostic import Diagnostic, annotation_field
@@ -28,12 +28,13 @@ from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
 from peerd.model.kube.meta import Annotations, ObjectMeta
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
+from peerd.model.problems.exports import ExportProblem
+from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
 from peerd.model.steering import Steering, read_steering
 
 _SCOPE_FIELD = f"metadata.labels[{SCOPE}]"
 _AFFINITY_SECONDS = 10_800  # the default of Kubernetes
-_NO_TCP_PORT = "has no TCP port, but other clusters can only be reached by TCP"
 
 
 class ScopedService(Record, frozen=True):
@@ -79,7 +80,7 @@ class ScopedServices:
         self._hostnames = hostnames
 
         def problems(_ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-            return keyed(scoped.diagnostics, "scope")
+            return keyed(scoped.diagnostics)
 
         scoped = engine.derive("scoped services", services.table, self._service, joined=(objects, exports))
         scoped_entries = engine.derive("scoped service entries", entries.admitted, self._entry)
@@ -100,9 +101,7 @@ class ScopedServices:
         reach = read_reach(meta.labels, inherited, self._mesh.of(ctx).config.service_scope_configs)
         if reach.scope is None and not reach.takeover:
             return {}
-        text = "an ExternalName has no endpoints, so it cannot be global"
-        fix = f"set {SCOPE}=global on a ServiceEntry for that host, or {SCOPE}=cluster on this Service"
-        return keyed((error(name_of("Service", service), "spec.type", text, fix),), "scope")
+        return keyed([NameProblem.ExternalNameNotGlobal(name_of("Service", service), "spec.type")])
 
     def _service(self, ctx: Context, _key: str, info: ServiceInfo) -> ScopedService | None:
         service = ctx.same(self._objects)
@@ -117,24 +116,23 @@ class ScopedServices:
         requests_takeover = reach.takeover and read_reach(meta.labels, {}, rules).takeover
         diagnostics = list(check_labels(where, meta.labels))
         if reach.takeover and service.spec.cluster_ip == "None":
-            text = f"{info.service.hostname} is headless: it resolves only to Pods of this cluster"
-            fix = "call other clusters by the global name, or give the Service a cluster IP"
-            diagnostics.append(warning(where, f"metadata.labels[{TAKEOVER}]", text, fix))
+            diagnostics.append(
+                NameProblem.TakeoverHeadless(where, f"metadata.labels[{TAKEOVER}]", info.service.hostname)
+            )
         tcp_ports = ((port.port, port.name) for port in service.spec.ports if port.protocol == "TCP")
         ports = _federated_ports(info, tcp_ports)
         if reach.scope is not None and not ports:
-            fix = f"add one, or write {SCOPE}=cluster"
-            diagnostics.append(error(where, "spec.ports", _NO_TCP_PORT, fix))
+            diagnostics.append(NameProblem.NoTcpPort(where, "spec.ports"))
             reach = msgspec.structs.replace(reach, scope=None)
         elif reach.scope is not None:
             diagnostics += _check_other_protocols(where, service)
         if meta.namespace == self._settings.system_namespace:
             if read_reach(meta.labels, {}, rules).scope is not None:
-                diagnostics.append(_in_system_namespace(where, "Services"))
+                diagnostics.append(NameProblem.SystemNamespaceNotShared(where, _SCOPE_FIELD, "Services"))
             reach = msgspec.structs.replace(reach, scope=None)
         export_to = read_list(EXPORT_TO, where, meta)
         if export_to is not None and reach.scope is None and not reach.opted_out:
-            diagnostics.append(_not_global(where))
+            diagnostics.append(ExportProblem.ExportToNotGlobal(where, annotation_field(EXPORT_TO)))
         if reach.scope is None and not reach.takeover and not reach.opted_out and not diagnostics:
             return None
         definition = None
@@ -147,9 +145,11 @@ class ScopedServices:
             )
             if distribution and not is_distribution(distribution):
                 if distribution == service.spec.traffic_distribution:  # `find_typos` checks annotations
-                    text = f"unknown {distribution!r}; the global name uses PreferNetwork"
-                    fix = f"write one of {', '.join(DISTRIBUTIONS)}"
-                    diagnostics.append(warning(where, "spec.trafficDistribution", text, fix))
+                    diagnostics.append(
+                        NameProblem.DistributionUnknown(
+                            where, "spec.trafficDistribution", distribution, ", ".join(DISTRIBUTIONS)
+                        )
+                    )
                 distribution = ""
             # With a solo.io label, the default is PreferNetwork, even for a local name. With a mesh rule,
             # there is no such default (D26).
@@ -202,25 +202,20 @@ class ScopedServices:
         scope = read_reach(meta.labels, {}).scope
         diagnostics = list(check_labels(where, meta.labels))
         if SCOPE not in meta.labels:
-            diagnostics.append(_not_global(where))
+            diagnostics.append(ExportProblem.ExportToNotGlobal(where, annotation_field(EXPORT_TO)))
         namespace = ctx.get(self._namespaces, meta.namespace)
         tcp_ports = ((port.number, port.name) for port in entry.spec.ports if port.protocol.upper() != "UDP")
         ports = _federated_ports(info, tcp_ports)
         definition = None
         if scope is not None and resolution_of(entry) == "NONE":
-            fix = "use resolution STATIC, and either list endpoints or select workloads"
-            diagnostics.append(error(where, "spec.resolution", "NONE has no endpoints to share", fix))
+            diagnostics.append(NameProblem.ResolutionNone(where, "spec.resolution"))
         elif scope is not None and meta.namespace == self._settings.system_namespace:
-            diagnostics.append(_in_system_namespace(where, "ServiceEntries"))
+            diagnostics.append(NameProblem.SystemNamespaceNotShared(where, _SCOPE_FIELD, "ServiceEntries"))
         elif scope is not None and not ports:
-            fix = "add one, or remove the label"
-            diagnostics.append(error(where, "spec.ports", _NO_TCP_PORT, fix))
+            diagnostics.append(NameProblem.NoTcpPort(where, "spec.ports"))
         elif scope is not None:
             if "." in meta.name:
-                text = "has dots, and other clusters accept only names without them"
-                diagnostics.append(
-                    warning(where, "metadata.name", text, "give the ServiceEntry another name")
-                )
+                diagnostics.append(NameProblem.NameHasDots(where, "metadata.name"))
             distribution = meta.known.traffic_distribution or (
                 "" if namespace is None else namespace.traffic_distribution
             )
@@ -283,30 +278,16 @@ def _as_exported(definition: Definition, service: Service) -> Definition:
     return msgspec.structs.replace(definition, headless=spec.cluster_ip == "None", affinity_seconds=seconds)
 
 
-def _not_global(where: str) -> Diagnostic:
-    text = "only restricts a global service, and this one is not global"
-    return warning(where, annotation_field(EXPORT_TO), text, f"add the label {SCOPE}=global")
-
-
-def _in_system_namespace(where: str, kind: str) -> Diagnostic:
-    """Peers refuse services of the system namespace (D23)."""
-    text = f"{kind} of the system namespace are not shared with other clusters"
-    return error(where, _SCOPE_FIELD, text, "move it to another namespace, or remove the label")
-
-
 def _check_other_protocols(where: str, service: Service) -> Iterable[Diagnostic]:
     others = [f"{port.port}/{port.protocol}" for port in service.spec.ports if port.protocol != "TCP"]
     if others:
-        text = f"{', '.join(others)} can be called only in this cluster: only TCP crosses clusters"
-        yield warning(where, "spec.ports", text, "offer it over TCP too, if other clusters need it")
+        yield NameProblem.OnlyTcpCrosses(where, "spec.ports", ", ".join(others))
 
 
 def _check_workload_entry(_ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Diagnostic]:
     if SCOPE not in entry.metadata.labels:
         return {}
-    text = "has no effect: an endpoint gets its scope from its Service or ServiceEntry"
-    fix = "label that Service or ServiceEntry instead"
-    return keyed((warning(name_of("WorkloadEntry", entry), _SCOPE_FIELD, text, fix),), "scope")
+    return keyed([NameProblem.ScopeOnWorkloadEntry(name_of("WorkloadEntry", entry), _SCOPE_FIELD)])
 
 
 def _federated_ports(info: ServiceInfo, ports: Iterable[tuple[int, str]]) -> tuple[FederatedPort, ...]:

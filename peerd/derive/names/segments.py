@@ -3,11 +3,12 @@
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts, NamespaceFacts
 from peerd.derive.names.alias_templates import AliasTemplate, check_template, is_host, valid_templates
-from peerd.derive.problems import error, keyed, name_of
+from peerd.derive.problems import keyed, name_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DEFAULT_DOMAIN, Segment
 from peerd.model.kube.istio import Segment as SegmentObject
 from peerd.model.mesh import Settings
+from peerd.model.problems.names import NameProblem
 
 MEMBERSHIP = "admin.solo.io/segment"
 """This label on the system namespace names the cluster's segment."""
@@ -95,8 +96,7 @@ class Segments:
             return {}
         where, field = f"Namespace/{self._system}", f"metadata.labels[{MEMBERSHIP}]"
         reason = "does not exist" if segment is None else f"has no valid domain: spec.domain {problem}"
-        fix = f"create Segment {self._system}/{name} with a domain; until then, {DEFAULT_DOMAIN} is used"
-        return keyed((error(where, field, f"Segment {name} {reason}", fix),))
+        return keyed([NameProblem.SegmentUnusable(where, field, name, reason, self._system)])
 
 
 def check_domain(domain: str, cluster_domain: str) -> str:
@@ -113,10 +113,10 @@ def check_domain(domain: str, cluster_domain: str) -> str:
 def _check_segment(segment: SegmentObject, cluster_domain: str) -> tuple[Diagnostic, ...]:
     where, problems = name_of("Segment", segment), []
     if problem := check_domain(segment.spec.domain, cluster_domain):
-        fix = f"give the segment its own domain, like mesh.acme; until then, {DEFAULT_DOMAIN} is used"
-        problems.append(error(where, "spec.domain", problem, fix))
-    fix = "correct the template; until then, it makes no names"
+        problems.append(NameProblem.SegmentDomainInvalid(where, "spec.domain", problem))
     for position, alias in enumerate(segment.spec.aliases):
         if problem := check_template(alias.pattern):
-            problems.append(error(where, f"spec.aliases[{position}].pattern", problem, fix))
+            problems.append(
+                NameProblem.AliasTemplateInvalid(where, f"spec.aliases[{position}].pattern", problem)
+            )
     return tuple(problems)

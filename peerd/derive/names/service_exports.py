@@ -1,8 +1,4 @@
-"""Problems of ServiceExports (KEP-1645). scoped_services.py decides what is exported.
-
-The first word of a problem's key says which status condition shows the problem
-(peerd/publish/service_conditions.py).
-"""
+"""Problems of ServiceExports (KEP-1645). scoped_services.py decides what is exported."""
 
 from collections.abc import Iterable
 
@@ -13,14 +9,13 @@ from peerd.derive.names.clusterset import DOMAIN
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.scope import SCOPE
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.derive.problems import keyed, name_of
 from peerd.model.diagnostic import Diagnostic, annotation_field
 from peerd.model.kube.core import Service
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
-
-MISSING, TYPE, FAILED = "missing", "type", "failed"
-"""Why nothing is exported: no Service, a Service of a wrong type, or another reason."""
+from peerd.model.problems.base import Problem
+from peerd.model.problems.names import NameProblem, ServiceExportProblem
 
 
 class ServiceExports:
@@ -48,46 +43,38 @@ class ServiceExports:
         where, field = name_of("ServiceExport", export), "metadata.name"
         service, scoped = ctx.same(self._objects), ctx.same(self._scoped)
         if service is None:
-            text, fix = "this cluster has no Service of that name", "create it, or delete the ServiceExport"
-            return keyed((error(where, field, text, fix),), MISSING)
+            return keyed([ServiceExportProblem.NoService(where, field)])
         if service.spec.type == "ExternalName":
-            text, fix = "an ExternalName has no endpoints to share", "create that Service in each cluster"
-            return keyed((error(where, field, text, fix),), TYPE)
+            return keyed([ServiceExportProblem.InvalidServiceType(where, field)])
         if scoped is None or scoped.definition is None:
-            return keyed((error(where, field, *self._reason(service)),), FAILED)
+            return keyed([self._cause(service)(where, field)])
         # Repeat the Service's warning about its non-TCP ports on the ServiceExport.
-        ports = (each for each in scoped.diagnostics if each.field == "spec.ports")
+        ports = (each for each in scoped.diagnostics if each.code == NameProblem.OnlyTcpCrosses.code)
         moved = (msgspec.structs.replace(each, object=where) for each in ports)
         return keyed((*moved, *_without_effect(where, export, service)))
 
-    def _reason(self, service: Service) -> tuple[str, str]:
-        """Return why a Service is not exported, and how to change that."""
+    def _cause(self, service: Service) -> Problem[()]:
         if service.metadata.labels.get(SCOPE) == "cluster":
-            return f"the Service has the label {SCOPE}=cluster, which wins", "remove the label"
+            return ServiceExportProblem.ExportOverruled
         if service.metadata.namespace == self._system_namespace:
-            return "Services of the system namespace are not shared", "move it to another namespace"
-        return "the Service has no TCP port, and other clusters can only be reached by TCP", "add one"
+            return ServiceExportProblem.ExportInSystemNamespace
+        return ServiceExportProblem.ExportWithoutTcpPort
 
 
 def _without_effect(where: str, export: ServiceExport, service: Service) -> Iterable[Diagnostic]:
     if service.spec.cluster_ip == "None":
-        text = (
-            "the Service is headless, but its global name resolves to one address, not to the Pods' addresses"
-        )
-        fix = "a call to the global name reaches any Pod; call one Pod as <hostname>.<cluster>.<global name>"
-        yield warning(where, "metadata.name", text, fix)
+        yield ServiceExportProblem.ExportOfHeadless(where, "metadata.name")
     if service.spec.session_affinity == "ClientIP":
-        text = "the mesh does not always send a client to the same endpoint"
-        yield warning(where, "spec.sessionAffinity (Service)", text, "do not rely on it")
+        yield ServiceExportProblem.SessionAffinityIgnored(where, "spec.sessionAffinity (Service)")
     for field, value in (
         ("spec.exportedLabels", export.spec.exported_labels),
         ("spec.exportedAnnotations", export.spec.exported_annotations),
     ):
         if value:
-            yield warning(where, field, "is not copied to ServiceImports", "remove it")
+            yield ServiceExportProblem.NotCopiedToImports(where, field)
     for name in export.metadata.annotations:
         if name.startswith("peering.peerd.io/"):
-            yield warning(where, annotation_field(name), "is not read here", "move it to the Service")
+            yield ServiceExportProblem.AnnotationOnExport(where, annotation_field(name))
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
@@ -95,4 +82,4 @@ def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnost
         return {}
     where = f"ServiceExport/{name.namespace}/{name.name}"
     conflicts = (msgspec.structs.replace(each, object=where) for each in name.diagnostics)
-    return keyed(conflicts, "conflict")
+    return keyed(conflicts)

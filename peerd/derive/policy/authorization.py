@@ -6,7 +6,6 @@ choice. A DENY rule loses only its HTTP attributes, as in istiod, and so it deni
 
 from collections.abc import Iterable
 
-from peerd.derive.problems import error, warning
 from peerd.model.address import parse_ip, parse_number
 from peerd.model.authorization import (
     Action,
@@ -28,6 +27,8 @@ from peerd.model.kube.istio import (
     PolicyRule,
     PolicySource,
 )
+from peerd.model.problems.base import Problem
+from peerd.model.problems.policies import PolicyProblem
 
 _ACTIONS = {"": Action.ALLOW, "ALLOW": Action.ALLOW, "DENY": Action.DENY}
 
@@ -38,7 +39,6 @@ _FALSE = frozenset({"0", "f", "F", "FALSE", "false", "False", ""})
 _L4_CONDITIONS = frozenset(
     {"source.ip", "source.namespace", "source.principal", "destination.ip", "destination.port"}
 )
-_WAYPOINT = "name the Service or Gateway in targetRefs and let a waypoint enforce the policy"
 
 
 def convert_policy(
@@ -56,15 +56,13 @@ def convert_policy(
     name = f"AuthorizationPolicy/{policy.key}"
     action = _ACTIONS.get(spec.action)
     if action is None:
-        return None, (error(name, "spec.action", f"ztunnel knows no action {spec.action}", _WAYPOINT),)
+        return None, (PolicyProblem.ActionNeedsWaypoint(name, "spec.action", spec.action),)
     problems: list[Diagnostic] = []
     dry_run = _dry_run(policy, name, problems)
     if spec.selector is not None:
         scope = PolicyScope.WORKLOAD_SELECTOR
         if spec.selector.match_labels is None:
-            text = "has no matchLabels and selects no workload, so nothing enforces the policy"
-            fix = "write matchLabels, or remove the selector to cover the whole namespace"
-            problems.append(warning(name, "spec.selector", text, fix))
+            problems.append(PolicyProblem.SelectorEmpty(name, "spec.selector"))
     elif policy.metadata.namespace == root_namespace:
         scope = PolicyScope.GLOBAL
     else:
@@ -99,16 +97,15 @@ class _Place:
     def at(self, field: str) -> "_Place":
         return _Place(self._object, f"{self._field}.{field}", self._problems)
 
-    def warn(self, message: str, fix: str) -> None:
-        self._problems.append(warning(self._object, self._field, message, fix))
+    def warn(self, problem: Problem[str], value: str) -> None:
+        self._problems.append(problem(self._object, self._field, value))
 
 
 def _dry_run(policy: AuthorizationPolicy, name: str, problems: list[Diagnostic]) -> bool:
     word = policy.metadata.annotations.dry_run
     if word not in _TRUE and word not in _FALSE:
-        text = f"{word!r} is neither true nor false, so the policy is enforced"
         field = "metadata.annotations[istio.io/dry-run]"
-        problems.append(warning(name, field, text, 'write "true" or "false"'))
+        problems.append(PolicyProblem.DryRunInvalid(name, field, word))
     return word in _TRUE
 
 
@@ -140,12 +137,12 @@ def _rule(rule: PolicyRule, action: Action, namespace: str, place: _Place) -> Ru
     if unseen:
         words = ", ".join(sorted(unseen))
         if action is Action.ALLOW:
-            place.warn(f"ztunnel cannot see {words}, so this ALLOW rule is left out", _WAYPOINT)
+            place.warn(PolicyProblem.AllowRuleNeedsWaypoint, words)
             return None
         if any(all(match == _NEVER for match in clause.matches) for clause in clauses):
-            place.warn(f"ztunnel cannot see {words}, so this DENY rule never matches", _WAYPOINT)
+            place.warn(PolicyProblem.DenyRuleNeedsWaypoint, words)
         else:
-            place.warn(f"ztunnel cannot see {words} and checks only the other attributes", _WAYPOINT)
+            place.warn(PolicyProblem.RulePartlyEnforced, words)
     return Rule(tuple(clauses))
 
 
@@ -307,7 +304,7 @@ def _ports(values: Iterable[str], place: _Place) -> tuple[int, ...]:
         if (port := parse_number(value)) is not None:
             ports.append(port)
         else:
-            place.warn(f"{value!r} is not a port and is left out", "write a number from 1 to 65535")
+            place.warn(PolicyProblem.RulePortInvalid, value)
     return tuple(ports)
 
 
@@ -316,7 +313,7 @@ def _blocks(values: Iterable[str], place: _Place) -> tuple[AddressBlock, ...]:
     for value in values:
         block = _block(value)
         if block is None:
-            place.warn(f"{value!r} is not an IP or CIDR block and is left out", "write it as 10.0.0.0/8")
+            place.warn(PolicyProblem.RuleBlockInvalid, value)
         else:
             blocks.append(block)
     return tuple(blocks)

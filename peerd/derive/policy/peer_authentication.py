@@ -9,7 +9,6 @@ both policies, because ztunnel would apply both and deny the exempt ports too.
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
 
-from peerd.derive.problems import error, warning
 from peerd.model.address import parse_number
 from peerd.model.authorization import (
     Action,
@@ -23,6 +22,7 @@ from peerd.model.authorization import (
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.istio import MutualTls, PeerAuthentication
+from peerd.model.problems.policies import PolicyProblem
 
 # Users' objects cannot have underscores in their names, so these names are never taken.
 STATIC_STRICT = "istio_converted_static_strict"
@@ -210,15 +210,12 @@ def _problems(policy: PeerAuthentication, root_namespace: str) -> Iterable[Diagn
         if parse_number(port):
             modes[f"{field}.mode"] = mutual.mode
         else:
-            yield error(name, field, f"{port!r} is not a port", "write a number from 1 to 65535")
+            yield PolicyProblem.MtlsPortInvalid(name, field, port)
     for field, word in modes.items():
         if word not in _MODES:
-            text = f"unknown mode {word!r}, read as UNSET"
-            yield error(name, field, text, f"write one of {', '.join(MtlsMode)}")
+            yield PolicyProblem.MtlsModeUnknown(name, field, word, ", ".join(MtlsMode))
     if policy.metadata.namespace == root_namespace and spec.selector is not None:
         what = "selects nothing" if _selector(policy) else "selects the root namespace alone"
-        fix = "move it to the workloads' namespace, or drop the selector to mean the whole mesh"
-        yield warning(name, "spec.selector", f"a selector in the root namespace {what}", fix)
+        yield PolicyProblem.SelectorInRootNamespace(name, "spec.selector", what)
     elif spec.port_level_mtls and not _selector(policy):
-        text = "ports have an effect only in a policy that selects workloads"
-        yield warning(name, "spec.portLevelMtls", text, "add a selector, or remove the ports")
+        yield PolicyProblem.MtlsPortsNeedSelector(name, "spec.portLevelMtls")

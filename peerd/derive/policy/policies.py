@@ -18,11 +18,12 @@ from peerd.derive.policy.peer_authentication import (
     static_strict_policy,
 )
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN, TrustDomains, with_aliases
-from peerd.derive.problems import keyed, name_of, warning
+from peerd.derive.problems import keyed, name_of
 from peerd.model.authorization import Authorization
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.istio import AuthorizationPolicy, PeerAuthentication
+from peerd.model.problems.policies import PolicyProblem
 from peerd.model.record import Record
 
 _ISTIOS_ROOT = "istio-system"
@@ -109,9 +110,13 @@ class Policies:
     def _unused_alias(self, ctx: Context, _key: str, domains: TrustDomains) -> dict[str, Diagnostic]:
         if not domains.default_is_peers or DEFAULT_DOMAIN not in domains.aliases:
             return {}
-        text = f"{DEFAULT_DOMAIN} has no effect on ztunnels, because a peer has that trust domain"
-        fix = f"write {domains.own} in policies, and remove the alias"
-        return keyed([warning(self._mesh.source(ctx), "data.mesh.trustDomainAliases", text, fix)])
+        return keyed(
+            [
+                PolicyProblem.TrustDomainAliasUnused(
+                    self._mesh.source(ctx), "data.mesh.trustDomainAliases", domains.own
+                )
+            ]
+        )
 
     def _authorization(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> PolicyInfo | None:
         if not self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels):
@@ -187,12 +192,7 @@ def _not_for_the_mesh(where: str, mesh: MeshFacts) -> tuple[Diagnostic, ...]:
     root = mesh.config.root_namespace
     if mesh.root_is_named or root == _ISTIOS_ROOT or where.split("/")[1] != _ISTIOS_ROOT:
         return ()
-    text = (
-        f"applies to {_ISTIOS_ROOT} only: the mesh configuration names no rootNamespace,"
-        f" so the root namespace is {root}"
-    )
-    fix = f"if it is meant for the whole mesh, move it to {root}, or set rootNamespace: {_ISTIOS_ROOT}"
-    return (warning(where, "metadata.namespace", text, fix),)
+    return (PolicyProblem.NotTheRootNamespace(where, "metadata.namespace", root),)
 
 
 def _sent(_ctx: Context, _key: str, info: PolicyInfo) -> dict[str, Authorization]:

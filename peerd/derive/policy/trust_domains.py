@@ -9,9 +9,10 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from peerd.derive.problems import name_of, warning
+from peerd.derive.problems import name_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.istio import AuthorizationPolicy, PolicyCondition, PolicyFrom, PolicyRule
+from peerd.model.problems.policies import PolicyProblem
 from peerd.model.record import Record
 
 DEFAULT_DOMAIN = "cluster.local"
@@ -97,17 +98,14 @@ class _Rewriter:
 
     def _check(self, value: str, values: tuple[str, ...], field: str, *, refuses: bool) -> Diagnostic | None:
         if value.startswith(_SCHEME):
-            return warning(self._where, field, f"{value!r} matches no caller", f"write it without {_SCHEME}")
+            return PolicyProblem.PrincipalHasScheme(self._where, field, value)
         own, peers = self._domains.own, self._domains.default_is_peers
         meant = next(_spellings(value, field, (DEFAULT_DOMAIN,), (own,)), value)
         if meant == value or meant in values or (peers and not refuses):
             return None
         if peers:
-            text = f"{value!r} matches no caller of this cluster, because a peer has that trust domain"
-            return warning(self._where, field, text, f"add {meant}, if you mean this cluster's callers too")
-        text = f"{value!r} matches no caller, because the trust domain is {own}"
-        fix = f"write {meant}, or add {DEFAULT_DOMAIN} to trustDomainAliases in the mesh configuration"
-        return warning(self._where, field, text, fix)
+            return PolicyProblem.PrincipalMeansPeers(self._where, field, value, meant)
+        return PolicyProblem.PrincipalMatchesNobody(self._where, field, value, own, meant)
 
 
 def _spellings(value: str, field: str, domains: tuple[str, ...], names: tuple[str, ...]) -> Iterator[str]:

@@ -15,6 +15,7 @@ from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import Annotations, oldest_first
+from peerd.model.problems.routing import SteeringProblem
 from peerd.model.record import Record
 from peerd.model.steering import (
     ALLOW_STEERING,
@@ -120,7 +121,8 @@ class Wishes:
             if annotated.kind != "Namespace":
                 problems += self._check_service(ctx, where, key, steering)
             problems += self._check_links(ctx, where, steering)
-        return keyed(problems, "steering")
+        # A missing link is the cause of the other problems of its annotation, so it replaces them.
+        return keyed({each.field: each for each in problems}.values())
 
     def _check_links(self, ctx: Context, where: str, steering: Steering) -> Iterator[Diagnostic]:
         for name, clusters in ((FAILOVER, steering.failover), (WEIGHTS, dict(steering.weights))):
@@ -130,23 +132,22 @@ class Wishes:
                 if each != self._cluster and all(ctx.get(table, each) is None for table in self._linked)
             ]
             if unknown:
-                text = f"no link leads to {', '.join(map(repr, unknown))}, so calls go to the other clusters"
-                fix = f"write cluster ids exactly as the links have them; this cluster is {self._cluster!r}"
-                yield warning(where, annotation_field(name), text, fix)
+                yield SteeringProblem.SteeringNamesUnlinked(
+                    where, annotation_field(name), ", ".join(map(repr, unknown)), self._cluster
+                )
 
     def _check_service(self, ctx: Context, where: str, key: str, steering: Steering) -> Iterator[Diagnostic]:
         wishes = ctx.find(self._by_service, key)
         if not wishes:
-            text = "has no effect, because no cluster has made this service global"
-            yield warning(where, steering.field, text, "label it solo.io/service-scope=global")
+            yield SteeringProblem.SteeringNotGlobal(where, steering.field)
             return
         definitions = self._global_services.definitions
         serving = {each.cluster for wish in wishes for each in ctx.find(definitions, wish.key)}
         absent = [cluster for cluster, weight in steering.weights if weight and cluster not in serving]
         if absent:
-            text = f"the service is not global in {', '.join(map(repr, absent))}, so other clusters get more"
-            fix = "make the Service global there, and let its export-to name us; or remove the weight"
-            yield warning(where, annotation_field(WEIGHTS), text, fix)
+            yield SteeringProblem.WeightWithoutService(
+                where, annotation_field(WEIGHTS), ", ".join(map(repr, absent))
+            )
 
 
 def _steers(annotations: Annotations) -> bool:

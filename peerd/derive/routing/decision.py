@@ -18,13 +18,14 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.ranks import BEST, DRAINED, FAILING, Ranks, detour_key, rank_of
 from peerd.derive.routing.shares import Candidate, Plan, plan
 from peerd.model.address import Mode, Scope, ServicePorts
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
+from peerd.model.problems.routing import SteeringProblem
 from peerd.model.routing import WHOLE, Health, Reason, Route
 from peerd.model.steering import Steering
 
@@ -224,15 +225,12 @@ class Routing:
         info, steering = self._local(ctx, wish.service, key), wish.steering
         if info is None or not wish.binds_us:
             return {}
+        where = f"{info.source}/{wish.service}"
         if _stays_on_node(info):
-            text = "has no effect: internalTrafficPolicy keeps calls on the node"
-            fix = "remove one of the two"
-        elif info.service.has_waypoint and (steering.weights or steering.min_ready):
-            text = "takes no calls from ready Pods of this cluster, because the Service has a waypoint here"
-            fix = "steer from clusters that only call the service, or remove the waypoint"
-        else:
-            return {}
-        return keyed((warning(f"{info.source}/{wish.service}", steering.field, text, fix),), "steering own")
+            return keyed([SteeringProblem.SteeringStaysOnNode(where, steering.field)])
+        if info.service.has_waypoint and (steering.weights or steering.min_ready):
+            return keyed([SteeringProblem.SteeringBehindWaypoint(where, steering.field)])
+        return {}
 
     def _find_own(self, ctx: Context, place: tuple[str, str]) -> Reason:
         info = self._local(ctx, *place)

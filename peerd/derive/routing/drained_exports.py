@@ -11,11 +11,12 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.narrow_names import is_narrow
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import DRAINED
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, count_healthy
+from peerd.model.problems.routing import SteeringProblem
 from peerd.model.routing import Reason
 
 
@@ -71,9 +72,7 @@ class DrainedExports:
         if local is None or local.source != SERVICE:
             return {}
         name = key.partition("/")[2]
-        text = f"all clusters that serve {name} are drained, so they still get new connections"
-        fix = "stop draining one cluster (solo.io/draining-weight), or run the service elsewhere too"
-        return keyed((warning(f"Service/{service}", "(endpoints)", text, fix),), "draining")
+        return keyed([SteeringProblem.AllClustersDrained(f"Service/{service}", "(endpoints)", name)])
 
 
 def _drained(_key: tuple[str, str], imported: Import) -> Iterable[tuple[tuple[str, str], int]]:

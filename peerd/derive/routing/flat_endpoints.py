@@ -20,7 +20,7 @@ from peerd.derive.imports.network_gateways import NetworkGateways, gateway_workl
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.derive.routing.address_owners import AddressOwners, Candidate, Claimant, claimant_of
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.remote_endpoints import fill_locality
@@ -28,6 +28,7 @@ from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Wo
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
 from peerd.model.kube.meta import oldest_first
+from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record, shared
 from peerd.model.routing import WHOLE, Route
 
@@ -209,10 +210,10 @@ class FlatEndpoints:
         if self._owns_gateway(ctx, gateway, workload):
             return {}
         addresses = ", ".join(map(ip_text, workload.addresses))
-        text = f"peerd ignores the peer's gateway address {addresses}: it has another owner"
-        fix = "write the gateway's address into spec.addresses, or stop using that address elsewhere"
         where = f"Gateway/{gateway.gateway}"
-        return keyed((warning(where, "spec.addresses", text, fix),), f"gateway {addresses}")
+        return keyed(
+            [LinkProblem.GatewayAddressTaken(where, "spec.addresses", addresses)], f"gateway {addresses}"
+        )
 
     def _owns(self, ctx: Context, claimant: Claimant, workload: Workload) -> bool:
         addresses = (NetworkAddress(workload.network, ip) for ip in workload.addresses)
@@ -226,21 +227,24 @@ class FlatEndpoints:
         """Report one address conflict per pair of clusters, because thousands of addresses may conflict."""
         problems: dict[str, Diagnostic] = {}
         where, field = f"Gateway/{own.claimant.gateway}", "spec.addresses"
-        fix = "use Pod addresses that do not overlap, or put each cluster in its own network"
         for ip in own.workload.addresses:
             address = NetworkAddress(own.workload.network, ip)
-            conflict = f"endpoints of {own.workload.cluster_id} have addresses, like {ip_text(ip)}, that"
+            theirs = own.workload.cluster_id, ip_text(ip)
             if self._owners.is_ours(ctx, address, own.claimant):
-                text = f"{conflict} this cluster also has; only ours are used"
-                problems.update(keyed((warning(where, field, text, fix),), "flat"))
+                problems.update(keyed([LinkProblem.PodAddressesOverlap(where, field, *theirs)]))
             claimants = self._owners.claimants(ctx, address)
             other = next((each for each in claimants if each.gateway != own.claimant.gateway), None)
             if other is not None:
-                text = (
-                    f"{conflict} {other.cluster} also has; only those of {claimants[0].cluster} are used,"
-                    " because its Gateway is older or first by name"
+                problems.update(
+                    keyed(
+                        [
+                            LinkProblem.PeerAddressesOverlap(
+                                where, field, *theirs, other.cluster, claimants[0].cluster
+                            )
+                        ],
+                        f"flat {other.gateway}",
+                    )
                 )
-                problems.update(keyed((warning(where, field, text, fix),), f"flat {other.gateway}"))
         return problems
 
 

@@ -7,8 +7,8 @@ from peerd.derive.names.global_names import Definition
 from peerd.derive.routing.decision import Routing
 from peerd.limits import STATUS_NAMES
 from peerd.model.bridge import Bridge
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
-from peerd.model.obstacles import Obstacle
 from peerd.model.routing import ClusterRoute, Effect, Reason, effect_of
 
 
@@ -22,7 +22,7 @@ class NameStatus:
         global_services: GlobalServices,
         routing: Routing,
         unusual: Collection[str, tuple[ClusterRoute, ...]],
-        obstacles: Collection[str, tuple[Obstacle, ...]],
+        obstacles: Collection[str, tuple[Diagnostic, ...]],
         bridges: Collection[str, Bridge],
     ) -> None:
         self._bridges = bridges

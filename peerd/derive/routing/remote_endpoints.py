@@ -15,7 +15,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.mesh import Mesh
-from peerd.derive.problems import keyed, warning
+from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.detours import Detours
 from peerd.limits import PLACES
@@ -32,6 +32,8 @@ from peerd.model.address import (
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedPort, NetworkGateway
+from peerd.model.problems.istiod import IstiodProblem
+from peerd.model.problems.links import LinkProblem
 from peerd.model.record import shared
 from peerd.model.routing import Route
 
@@ -206,39 +208,17 @@ class RemoteEndpoints:
         for network in networks:
             if network == mesh.network == "":
                 problems.append(
-                    warning(
-                        where,
-                        "metadata.labels[topology.istio.io/network]",
-                        f"neither this cluster nor {cluster} has a network name, so peerd does not know"
-                        f" whether the Pods of {cluster} can be reached; it does not use them",
-                        "label both system namespaces with a network; use the same network if Pods can"
-                        " reach each other",
-                    )
+                    LinkProblem.NetworksUnnamed(where, "metadata.labels[topology.istio.io/network]", cluster)
                 )
             elif not needs_gateway or self._gateways.for_calls(ctx, peer, network):
                 continue
+            elif network == mesh.network and self._beside_istiod:
+                problems.append(IstiodProblem.WaypointsNeedSplit(where, "spec.listeners", cluster))
             elif network == mesh.network:
-                problems.append(self._waypoint_without_gateway(where, cluster))
+                problems.append(LinkProblem.WaypointsNeedGateway(where, "spec.listeners", cluster))
             else:
-                problems.append(
-                    warning(
-                        where,
-                        "spec.listeners",
-                        f"there is no gateway into network {network!r} of cluster {cluster}",
-                        "add an HBONE listener (port 15008) and an address, or expose the peer's gateway",
-                    )
-                )
-        return keyed(problems, "import")
-
-    def _waypoint_without_gateway(self, where: str, cluster: str) -> Diagnostic:
-        text = (
-            f"calls do not reach the services of cluster {cluster} that have a waypoint:"
-            " they need its east-west gateway, even within one network"
-        )
-        fix = f"run an east-west gateway in {cluster} (peerd multicluster expose), or remove the waypoints"
-        if self._beside_istiod:
-            fix = "run peerd with --mode=split, because istiod uses no gateway within one network"
-        return warning(where, "spec.listeners", text, fix)
+                problems.append(LinkProblem.NoGatewayIntoNetwork(where, "spec.listeners", network, cluster))
+        return keyed(problems)
 
 
 def _origin(_key: tuple[str, str], imported: Import) -> Iterable[tuple[_Origin, int]]:

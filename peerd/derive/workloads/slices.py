@@ -10,11 +10,12 @@ from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname, valid_port
-from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.derive.problems import keyed, name_of
 from peerd.model.address import NetworkMode, Port, ServicePorts, Workload, WorkloadStatus, WorkloadType
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import Endpoint, EndpointSlice
 from peerd.model.kube.meta import TargetReference
+from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record
 
 
@@ -56,9 +57,7 @@ def check(slice_: EndpointSlice) -> tuple[Diagnostic, ...]:
         return ()
     where = name_of("EndpointSlice", slice_)
     return tuple(
-        error(
-            where, f"endpoints[{at}].addresses", f"{text!r} is not an IP address", "write one, or remove it"
-        )
+        ServiceProblem.AddressInvalid(where, f"endpoints[{at}].addresses", text, "the endpoint")
         for at, endpoint in enumerate(slice_.endpoints)
         if not is_pod(endpoint)
         for text in endpoint.addresses
@@ -129,39 +128,39 @@ class Slices:
         problems = list(check(slice_))
         by_hand = not _is_made_by_kubernetes(slice_) and slice_.address_type != "FQDN"
         if by_hand and ctx.ask(self._mesh.selected, slice_.metadata.namespace):
-            where = name_of("EndpointSlice", slice_)
-            problems += (warning(where, *each) for each in self._strays(ctx, slice_))
+            problems += self._strays(ctx, name_of("EndpointSlice", slice_), slice_)
         return keyed(problems)
 
-    def _strays(self, ctx: Context, slice_: EndpointSlice) -> Iterator[tuple[str, str, str]]:
-        """Yield `(field, message, fix)` for each reference to a missing Service, port or Pod."""
+    def _strays(self, ctx: Context, where: str, slice_: EndpointSlice) -> Iterator[Diagnostic]:
+        """Yield a problem for each reference to a missing Service, port or Pod."""
         info = self._service(ctx, slice_)
         if info is None:
             field = f"metadata.labels[{labels.SLICE_SERVICE}]"
             name = slice_.metadata.labels.get(labels.SLICE_SERVICE)
             what = "is missing" if name is None else f"there is no Service {name} with endpoints"
-            yield field, f"{what}, so no caller reaches these endpoints", "name a Service of this namespace"
+            yield ServiceProblem.SliceWithoutService(where, field, what)
             return
         names = {name for name, _ in info.port_names}
         for at, port in enumerate(slice_.ports):
             if port.protocol == "TCP" and port.name not in names:
-                text = f"the Service {info.object.name} has no port of the name {port.name!r}; it is left out"
-                yield f"ports[{at}].name", text, f"write one of {', '.join(map(repr, sorted(names)))}"
+                yield ServiceProblem.SlicePortUnknown(
+                    where,
+                    f"ports[{at}].name",
+                    info.object.name,
+                    port.name,
+                    ", ".join(map(repr, sorted(names))),
+                )
         if not slice_.ports and not all(map(is_pod, slice_.endpoints)):
-            yield (
-                "ports",
-                "are missing, so no caller reaches these endpoints",
-                "write the ports they listen on",
-            )
+            yield ServiceProblem.SliceWithoutPorts(where, "ports")
         for at, endpoint in enumerate(slice_.endpoints):
             target = endpoint.target_ref
             if target is None or not is_pod(endpoint):
                 continue
             pod = ctx.get(self._pods, self._pod(slice_, target))
             if pod is None or (target.uid and target.uid != pod.uid):
-                text = f"there is no Pod {target.name}{' of this uid' if pod is not None else ''}"
-                fix = "name an existing Pod, or leave out the uid"
-                yield f"endpoints[{at}].targetRef", f"{text}; it is left out", fix
+                name = target.name if pod is None else f"{target.name} of this uid"
+                text = f"there is no Pod {name}"
+                yield ServiceProblem.SlicePodMissing(where, f"endpoints[{at}].targetRef", text)
 
     def _workloads(self, ctx: Context, _key: str, slice_: EndpointSlice) -> dict[str, Workload]:
         """Return one workload for each endpoint that is not a Pod.

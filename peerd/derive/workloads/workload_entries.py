@@ -10,7 +10,7 @@ from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.claims import Claims
 from peerd.derive.local.service_entries import ServiceEntries, most_endpoints, resolution_of
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, valid_port
-from peerd.derive.problems import error, keyed, name_of, warning
+from peerd.derive.problems import keyed, name_of
 from peerd.derive.workloads.endpoints import Endpoints, entry_ports
 from peerd.limits import ENTRY_PORTS, hit
 from peerd.model.address import (
@@ -25,6 +25,7 @@ from peerd.model.address import (
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry, WorkloadEntrySpec
 from peerd.model.kube.meta import ObjectMeta
+from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record
 
 _DNS = {"DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}
@@ -53,15 +54,14 @@ def check(entry: WorkloadEntry) -> tuple[Diagnostic, ...]:
     where = name_of("WorkloadEntry", entry)
     spec = entry.spec
     problems = [
-        error(where, f"spec.ports[{name}]", f"{number} is not a port", "use a port from 1 to 65535")
+        ServiceProblem.PortInvalid(where, f"spec.ports[{name}]", number)
         for name, number in spec.ports.items()
         if not valid_port(number)
     ]
     if not 0 <= spec.weight < 1 << 32:
-        problems.append(warning(where, "spec.weight", f"{spec.weight} is not a weight", "use 1 or more"))
+        problems.append(ServiceProblem.WeightInvalid(where, "spec.weight", spec.weight))
     if not spec.address and not spec.network:
-        message = "is empty, and no network is set, so no gateway leads to the workload"
-        problems.append(warning(where, "spec.address", message, "name an address, or the network"))
+        problems.append(ServiceProblem.WorkloadWithoutAddress(where, "spec.address"))
     return tuple(problems)
 
 
@@ -134,8 +134,9 @@ class WorkloadEntries:
         routes = self._endpoints.routes(ctx, entry.metadata.namespace, merged_labels(entry))
         if routes.problem:
             field = f"metadata.labels[{labels.USE_WAYPOINT}]"
-            fix = "fix the label or the waypoint; until then, traffic bypasses the waypoint"
-            problems.append(warning(name_of("WorkloadEntry", entry), field, routes.problem, fix))
+            problems.append(
+                ServiceProblem.WaypointBypassed(name_of("WorkloadEntry", entry), field, routes.problem)
+            )
         return keyed(problems)
 
     def _limited(self, ctx: Context, _uid: str, written: Written) -> Workload:

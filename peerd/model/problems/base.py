@@ -14,23 +14,28 @@ class Area:
     guide: ClassVar[str]
     """The page of the manual that explains the area, with or without an anchor."""
 
+    @classmethod
+    def has(cls, diagnostic: Diagnostic) -> bool:
+        return diagnostic.code in vars(cls)
+
 
 class Problem(Generic[*Arguments]):
     """One kind of problem. Its name in its `Area` is its code, which never changes after a release.
 
     *text* says what is wrong, and *fix* what to do. Both are templates for `str.format`. The type arguments
-    are the types of their placeholders, in the order in which these first appear.
+    are the types of their placeholders, in the order in which these first appear. *reason* is needed
+    only if a condition of its own shows the problem, under another word than the code.
     """
 
     severity: ClassVar[Severity]
 
-    def __init__(self, text: str, fix: str) -> None:
-        self.text, self.fix = text, fix
+    def __init__(self, text: str, fix: str, reason: str = "") -> None:
+        self.text, self.fix, self.reason = text, fix, reason
         names = (name for _, name, _, _ in Formatter().parse(f"{text} {fix}") if name)
         self.placeholders = tuple(dict.fromkeys(names))
 
     def __set_name__(self, area: type[Area], name: str) -> None:
-        self.area, self.code = area, name
+        self.code, self.reason = name, self.reason or name
 
     def __call__(
         self, obj: str, field: str, *arguments: *Arguments, where: str = "", blocks_start: bool = False
@@ -52,3 +57,9 @@ class Warn(Problem[*Arguments]):
     """peerd uses the object, but the effect is probably not what its owner meant."""
 
     severity = Severity.WARNING
+
+
+class Info(Problem[*Arguments]):
+    """Nothing is wrong, but the owner may want to know."""
+
+    severity = Severity.INFO

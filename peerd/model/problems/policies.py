@@ -1,6 +1,8 @@
 """Problems of AuthorizationPolicies and PeerAuthentications."""
 
-from peerd.model.problems.base import Area, Warn
+from peerd.model.problems.base import Area, Error, Warn
+
+_USE_A_WAYPOINT = "name the Service or Gateway in targetRefs and let a waypoint enforce the policy"
 
 
 class PolicyProblem(Area):
@@ -15,4 +17,63 @@ class PolicyProblem(Area):
     )
     NamespaceMatchesTrustDomain = Warn[str, str](
         "at a waypoint or sidecar, {value!r} also matches the trust domain {domain}", "name each namespace"
+    )
+    PolicyRefusesPeers = Warn[str, str]("no caller from another cluster is admitted to {services}", "{fix}")
+    PolicyReadsAddresses = Warn[str](
+        "cannot tell the callers of {services} apart: calls from other networks arrive from the address"
+        " of our east-west gateway",
+        "name callers by principals or namespaces, not by ipBlocks",
+    )
+    CallersJudgedByAddress = Warn[str](
+        "AuthorizationPolicy {names} looks at addresses, but calls from other networks arrive from the"
+        " address of our east-west gateway",
+        "name callers by principals or namespaces, not by ipBlocks",
+    )
+    ActionNeedsWaypoint = Error[str]("ztunnel knows no action {action}", _USE_A_WAYPOINT)
+    SelectorEmpty = Warn[()](
+        "has no matchLabels and selects no workload, so nothing enforces the policy",
+        "write matchLabels, or remove the selector to cover the whole namespace",
+    )
+    DryRunInvalid = Warn[str](
+        "{word!r} is neither true nor false, so the policy is enforced", 'write "true" or "false"'
+    )
+    AllowRuleNeedsWaypoint = Warn[str](
+        "ztunnel cannot see {attributes}, so this ALLOW rule is left out", _USE_A_WAYPOINT
+    )
+    DenyRuleNeedsWaypoint = Warn[str](
+        "ztunnel cannot see {attributes}, so this DENY rule never matches", _USE_A_WAYPOINT
+    )
+    RulePartlyEnforced = Warn[str](
+        "ztunnel cannot see {attributes} and checks only the other attributes", _USE_A_WAYPOINT
+    )
+    RulePortInvalid = Warn[str]("{value!r} is not a port and is left out", "write a number from 1 to 65535")
+    RuleBlockInvalid = Warn[str](
+        "{value!r} is not an IP or CIDR block and is left out", "write it as 10.0.0.0/8"
+    )
+    MtlsPortInvalid = Error[str]("{port!r} is not a port", "write a number from 1 to 65535")
+    MtlsModeUnknown = Error[str, str]("unknown mode {mode!r}, read as UNSET", "write one of {modes}")
+    SelectorInRootNamespace = Warn[str](
+        "a selector in the root namespace {effect}",
+        "move it to the workloads' namespace, or drop the selector to mean the whole mesh",
+    )
+    MtlsPortsNeedSelector = Warn[()](
+        "ports have an effect only in a policy that selects workloads", "add a selector, or remove the ports"
+    )
+    TrustDomainAliasUnused = Warn[str](
+        "cluster.local has no effect on ztunnels, because a peer has that trust domain",
+        "write {domain} in policies, and remove the alias",
+    )
+    NotTheRootNamespace = Warn[str](
+        "applies to istio-system only: the mesh configuration names no rootNamespace, so the root"
+        " namespace is {root}",
+        "if it is meant for the whole mesh, move it to {root}, or set rootNamespace: istio-system",
+    )
+    PrincipalHasScheme = Warn[str]("{value!r} matches no caller", "write it without spiffe://")
+    PrincipalMeansPeers = Warn[str, str](
+        "{value!r} matches no caller of this cluster, because a peer has that trust domain",
+        "add {meant}, if you mean this cluster's callers too",
+    )
+    PrincipalMatchesNobody = Warn[str, str, str](
+        "{value!r} matches no caller, because the trust domain is {domain}",
+        "write {meant}, or add cluster.local to trustDomainAliases in the mesh configuration",
     )

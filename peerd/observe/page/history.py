@@ -7,9 +7,9 @@ from peerd.derive.commit import Commit
 from peerd.derive.routing.served_names import ServedNames
 from peerd.limits import CHANGE_NAMES, CHANGES, hit
 from peerd.model.clock import Clock
+from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import ServedName
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.obstacles import Cause, Obstacle
 from peerd.model.record import Record, shared
 from peerd.model.routing import Effect, Route
 from peerd.observe.page import findings
@@ -110,8 +110,8 @@ def _of_route(route: Route) -> Finding:
     return Finding(_LEVELS[route.effect], word, f"it {route.text}")
 
 
-def _of_obstacles(obstacles: tuple[Obstacle, ...]) -> Finding:
+def _of_obstacles(obstacles: tuple[Diagnostic, ...]) -> Finding:
     first = obstacles[0]
-    if first.cause is Cause.ONLY_ELSEWHERE:
+    if first.severity is Severity.INFO:
         return Finding(Level.NONE, "no endpoints", first.message)
     return Finding(Level.WARNING, "not reachable", first.message)

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-from peerd.model.obstacles import Cause
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Finding, Level, Line, only, summary
 from peerd.operate.trees import Tree, conditions, key_of
@@ -31,20 +30,18 @@ _FIELDS = {
 """Maps the reason of a condition to the field that the user must correct."""
 
 _OBSTACLES = {
-    Cause.NO_TARGET_PORT: (Level.ERROR, "a port of {} leads to no Pod"),
-    Cause.NOT_READY: (Level.ERROR, "{} has no ready Pod"),
-    Cause.NO_ENDPOINTS: (Level.WARNING, "no cluster serves {}"),  # it may be scaled to zero
-    Cause.ONLY_ELSEWHERE: (Level.INFO, "only other clusters serve {}"),
-    Cause.POLICY: (Level.WARNING, "{} admits no caller from another cluster"),
-    Cause.BRIDGE_POLICY: (Level.WARNING, "{} admits no call over its bridge"),
-    Cause.BRIDGE_ENVOY: (Level.ERROR, "the bridge of {} refuses all sidecars"),
+    "NoTargetPort": (Level.ERROR, "a port of {} leads to no Pod"),
+    "NotReady": (Level.ERROR, "{} has no ready Pod"),
+    "NoEndpoints": (Level.WARNING, "no cluster serves {}"),  # it may be scaled to zero
+    "OnlyElsewhere": (Level.INFO, "only other clusters serve {}"),
+    "Policy": (Level.WARNING, "{} admits no caller from another cluster"),
+    "BridgePolicy": (Level.WARNING, "{} admits no call over its bridge"),
+    "BridgeEnvoy": (Level.ERROR, "the bridge of {} refuses all sidecars"),
     WAITING: (Level.UNKNOWN, "{} is new, and has no ready Pod yet"),
 }
 """The level and the text for those reasons that differ from their condition's."""
 
-_FIXED_ELSEWHERE = frozenset(
-    {Cause.NOT_READY, Cause.POLICY, Cause.BRIDGE_POLICY, Cause.BRIDGE_ENVOY, WAITING}
-)
+_FIXED_ELSEWHERE = frozenset({"NotReady", "Policy", "BridgePolicy", "BridgeEnvoy", WAITING})
 
 
 def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:

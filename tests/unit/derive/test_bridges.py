@@ -12,7 +12,6 @@ from peerd.model.changes import TrustChange
 from peerd.model.config import ServeConfig
 from peerd.model.federation import Trust
 from peerd.model.generated import Generate
-from peerd.model.obstacles import Cause
 from tests.support.builders import kube_objects
 from tests.support.oracles.beside import manifests
 from tests.support.rigs.clusters import Cluster, gone, pod, put, remote_gateway, service, sidecar, system
@@ -186,7 +185,11 @@ ONLY_GET = rule(principals=[PRINCIPAL]) | {"to": [{"operation": {"methods": ["GE
 
 
 def refusals(cluster):
-    return [each for each in cluster.federation[KEY].obstacles if each.cause is Cause.BRIDGE_POLICY]
+    return [
+        each
+        for each in cluster.federation[KEY].obstacles
+        if each.code in {"BridgeNotAllowed", "BridgeDenied"}
+    ]
 
 
 @pytest.mark.parametrize("callee", [SIDECAR, AMBIENT])
@@ -235,7 +238,7 @@ DEFAULT_ENVOY = ServeConfig(source="kube", state_dir="state").envoy_image
 
 
 def blames_envoy(cluster):
-    return any(each.cause is Cause.BRIDGE_ENVOY for each in cluster.federation[KEY].obstacles)
+    return any(each.code == "BridgeEnvoy" for each in cluster.federation[KEY].obstacles)
 
 
 @pytest.mark.parametrize(

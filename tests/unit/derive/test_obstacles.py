@@ -4,7 +4,6 @@ import pytest
 
 from peerd.model.generated import Generate
 from peerd.model.mesh import Settings
-from peerd.model.obstacles import Cause
 from tests.support.builders import kube_objects
 from tests.support.rigs.clusters import (
     Cluster,
@@ -34,7 +33,7 @@ def obstacles(cluster):
 
 
 def causes(cluster):
-    return [each.cause for each in obstacles(cluster)]
+    return [each.code for each in obstacles(cluster)]
 
 
 def make(kind, name, spec, place="shop", **metadata):
@@ -59,11 +58,11 @@ def targeting(*targets):
 @pytest.mark.parametrize(
     ("objects", "cause", "text"),
     [
-        ([REVIEWS, pod("a", "review", "10.5.0.1")], Cause.NO_ENDPOINTS, "the selector app=reviews"),
-        ([REVIEWS, pod("a", "reviews", "10.5.0.1", namespace="x")], Cause.NO_ENDPOINTS, "the selector"),
-        ([REVIEWS, pod("a", "reviews", "10.5.0.1", ready=False)], Cause.NOT_READY, "none of its Pods"),
-        ([service("reviews", GLOBAL, selector={}), POD], Cause.NO_ENDPOINTS, "it has no selector"),
-        ([targeting("htp"), changed_pod(ports={"http": 8080})], Cause.NO_TARGET_PORT, "'htp'"),
+        ([REVIEWS, pod("a", "review", "10.5.0.1")], "SelectorMatchesNothing", "app=reviews"),
+        ([REVIEWS, pod("a", "reviews", "10.5.0.1", namespace="x")], "SelectorMatchesNothing", "the selector"),
+        ([REVIEWS, pod("a", "reviews", "10.5.0.1", ready=False)], "NotReady", "none of its Pods"),
+        ([service("reviews", GLOBAL, selector={}), POD], "NoSelector", "it has no selector"),
+        ([targeting("htp"), changed_pod(ports={"http": 8080})], "NoTargetPort", "'htp'"),
     ],
 )
 def test_a_name_without_a_usable_endpoint_says_why(objects, cause, text):
@@ -83,9 +82,9 @@ def test_pods_that_are_stopping_are_not_called_unready():
 def test_a_service_without_pods_is_no_problem_while_a_peer_serves_the_name():
     cluster = east(REVIEWS, remote_gateway("west", "west", "198.51.100.20"))
     cluster.pull("west", Cluster("west", [system("west"), REVIEWS, POD]))
-    assert (causes(cluster), cluster.problems(SERVICE)) == ([Cause.ONLY_ELSEWHERE], [])
+    assert (causes(cluster), cluster.problems(SERVICE)) == (["OnlyElsewhere"], [])
     cluster.pull("west", Cluster("west", [system("west"), REVIEWS]))
-    assert (causes(cluster), cluster.federation[NAME].idle) == ([Cause.NO_ENDPOINTS], ("west",))
+    assert (causes(cluster), cluster.federation[NAME].idle) == (["SelectorMatchesNothing"], ("west",))
 
 
 def test_one_wrong_port_leaves_the_others_served():
@@ -155,7 +154,7 @@ def test_a_machine_in_another_network_is_said_not_to_be_offered():
     machine = make("WorkloadEntry", "vm", MACHINE | {"network": "vm-net"}, annotations=in_mesh)
     cluster = from_scratch([system("east"), REVIEWS, machine], Settings(generate=Generate.STANDALONE))
     assert cluster.exports["shop/reviews"].capacity == ()
-    assert causes(cluster) == [Cause.OTHER_NETWORK]
+    assert causes(cluster) == ["OtherNetwork"]
 
 
 # -- policies --------------------------------------------------------------------------------------------
@@ -234,7 +233,7 @@ def test_a_policy_that_admits_some_caller_is_left_alone(specs):
 
 
 def test_a_policy_of_the_whole_mesh_counts_and_a_dry_run_does_not():
-    assert causes(guarded(allow(), place="istio-system")) == [Cause.POLICY]
+    assert causes(guarded(allow(), place="istio-system")) == ["PeersNotAllowed"]
     assert causes(guarded(allow(), annotations={"istio.io/dry-run": "true"})) == []
 
 

@@ -6,9 +6,10 @@ It also reports conflicts and unreachable endpoints.
 import pytest
 
 from peerd.limits import STATUS_NAMES, hits
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
-from peerd.model.obstacles import Cause, Obstacle
+from peerd.model.problems.catalogue import AREAS, PROBLEMS
+from peerd.model.problems.exports import ReachProblem
 from peerd.publish.conditions import PROBLEM
 from peerd.publish.events import TRANSITION_REASONS
 from peerd.publish.service_conditions import (
@@ -29,9 +30,8 @@ def name(*clusters, own=True, others=None, host=HOST, **more):
     return FederatedName("shop/web", host, own, clusters, count, **more)
 
 
-def warning(topic, field, message):
-    problem = Diagnostic("Service/shop/web", field, message, "mend it", Severity.WARNING)
-    return {f"{topic}Service/shop/web: {field}": problem}
+def made(code, field, message):
+    return [Diagnostic("Service/shop/web", field, message, "mend it", PROBLEMS[code].severity, code=code)]
 
 
 def conditions(*names, diagnostics=None, stale=(), **options):
@@ -83,10 +83,9 @@ def test_a_local_name_with_takeover_is_named_after_the_global_one():
 
 def test_conflicts_have_the_reasons_of_the_multi_cluster_services_api():
     """The first conflicting field determines the reason. The message describes all conflicts."""
-    topic = f"conflict {HOST} "
-    ports = warning(topic, "spec.ports", "Conflict: ports")
-    scope = warning(topic, "metadata.labels[solo.io/service-scope]", "scope")
-    by_type = conditions(name("west"), diagnostics=ports | scope)
+    ports = made("DefinitionsDiffer", "spec.ports", "Conflict: ports")
+    scope = made("DefinitionsDiffer", "metadata.labels[solo.io/service-scope]", "scope")
+    by_type = conditions(name("west"), diagnostics=ports + scope)
     assert by_type[CONFLICT] == ("True, LabelsConflict", "scope; mend it | Conflict: ports; mend it")
     assert PROBLEM not in by_type
     assert conditions(name("west"), diagnostics=ports)[CONFLICT][0] == "True, PortConflict"
@@ -110,29 +109,30 @@ def test_only_clusters_with_endpoints_are_said_to_serve(idle, rest):
 
 
 def test_the_worst_obstacle_gives_the_reason_and_all_are_described_once():
-    obstacles = (
-        Obstacle(Cause.OUTSIDE_MESH, "f", "outside", "join"),
-        Obstacle(Cause.POLICY, "f", "no", "allow"),
-    )
-    by_type = conditions(name(obstacles=obstacles), diagnostics=warning("export 0 ", "f", "outside"))
-    assert by_type[REACHABLE] == ("False, OutsideMesh", "outside; join | no; allow")
+    obstacles = made("HostNetwork", "f", "outside") + made("PeersDenied", "f", "no")
+    by_type = conditions(name(obstacles=obstacles), diagnostics=obstacles)
+    assert by_type[REACHABLE] == ("False, OutsideMesh", "outside; mend it | no; mend it")
     assert PROBLEM not in by_type
 
 
-@pytest.mark.parametrize("cause", Cause)
-def test_every_obstacle_has_an_event(cause):
-    assert (REACHABLE, cause.value) in TRANSITION_REASONS
+def test_every_obstacle_has_an_event():
+    assert {(REACHABLE, each.reason) for each in AREAS[ReachProblem]} <= set(TRANSITION_REASONS)
+
+
+def test_a_service_that_only_other_clusters_serve_is_reachable():
+    elsewhere = name("west", called=("west",), obstacles=made("OnlyElsewhere", "f", "m"))
+    assert conditions(elsewhere)[REACHABLE][0] == "True, OnlyElsewhere"
 
 
 def test_a_refused_takeover_has_its_own_condition():
-    problem = warning("takeover west ", "metadata.labels[solo.io/service-takeover]", "why")
+    problem = made("TakeoverHeadless", "metadata.labels[solo.io/service-takeover]", "why")
     by_type = conditions(name("west"), diagnostics=problem)
     assert by_type[TAKEOVER] == ("False, Refused", "why; mend it")
     assert PROBLEM not in by_type
 
 
 def test_all_other_warnings_are_a_problem():
-    by_type = conditions(diagnostics=warning("", "spec.ports", "m"))
+    by_type = conditions(diagnostics=made("OnlyTcpCrosses", "spec.ports", "m"))
     assert {type_: state for type_, (state, _) in by_type.items()} == {PROBLEM: "True, NotAsMeant"}
 
 
@@ -144,18 +144,15 @@ READY = VALID | {"Ready": "True, Exported"}
 @pytest.mark.parametrize(
     ("hosts", "problem", "expected"),
     [
-        ([EXPORTED, HOST], {}, READY | {"Conflict": "False, NoConflicts"}),
-        ([EXPORTED], {"conflict": "spec.clusterIP"}, READY | {"Conflict": "True, TypeConflict"}),
-        ([HOST], {}, VALID | {"Ready": "False, Pending"}),
-        ([], {"failed": "f"}, VALID | {"Ready": "False, Failed"}),
-        ([], {"missing": "f"}, {"Valid": "False, NoService", "Ready": "False, Failed"}),
-        ([], {"type": "f"}, {"Valid": "False, InvalidServiceType", "Ready": "False, Failed"}),
+        ([EXPORTED, HOST], "", READY | {"Conflict": "False, NoConflicts"}),
+        ([EXPORTED], "DefinitionsDiffer", READY | {"Conflict": "True, TypeConflict"}),
+        ([HOST], "", VALID | {"Ready": "False, Pending"}),
+        ([], "ExportOverruled", VALID | {"Ready": "False, Failed"}),
+        ([], "NoService", {"Valid": "False, NoService", "Ready": "False, Failed"}),
+        ([], "InvalidServiceType", {"Valid": "False, InvalidServiceType", "Ready": "False, Failed"}),
     ],
 )
 def test_a_service_export_has_the_conditions_of_the_standard(hosts, problem, expected):
-    diagnostics = {
-        f"{topic} ServiceExport/shop/web: f": Diagnostic("Service/shop/web", field, "m", "mend it")
-        for topic, field in problem.items()
-    }
+    diagnostics = made(problem, "spec.clusterIP", "m") if problem else []
     listed = export_conditions("east", [name("west", host=host) for host in hosts], diagnostics, ())
     assert {each.type: f"{each.status}, {each.reason}" for each in listed} == expected

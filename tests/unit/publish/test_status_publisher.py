@@ -13,7 +13,7 @@ from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
-from peerd.model.obstacles import Cause, Obstacle
+from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.routing import ClusterRoute, Effect, Reason, Route
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
@@ -317,8 +317,8 @@ async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(clas
 # -- while Pods come and go ------------------------------------------------------------------------------
 
 
-def lacking(cause):
-    return msgspec.structs.replace(NAME, obstacles=(Obstacle(cause, "f", cause, "fix"),), idle_here=True)
+def lacking(cause="SelectorMatchesNothing"):
+    return msgspec.structs.replace(NAME, obstacles=(PROBLEMS[cause]("", "f", "m"),), idle_here=True)
 
 
 def with_west(reason, effect=Effect.NONE):
@@ -342,10 +342,7 @@ async def play(rig, first, *states):
 
 
 async def test_the_gap_between_an_old_pod_and_a_new_one_writes_nothing(rig):
-    assert (
-        await play(rig, NAME, (lacking(Cause.NO_ENDPOINTS), 3), (lacking(Cause.NOT_READY), 5), (NAME, 30))
-        == 0
-    )
+    assert await play(rig, NAME, (lacking(), 3), (lacking("NotReady"), 5), (NAME, 30)) == 0
 
 
 async def test_such_a_gap_in_another_cluster_writes_nothing(rig):
@@ -353,7 +350,7 @@ async def test_such_a_gap_in_another_cluster_writes_nothing(rig):
 
 
 async def test_scaling_to_zero_is_one_write_and_the_return_is_written_at_once(rig):
-    assert await play(rig, NAME, (lacking(Cause.NOT_READY), 4), (lacking(Cause.NO_ENDPOINTS), 7)) == 1
+    assert await play(rig, NAME, (lacking("NotReady"), 4), (lacking(), 7)) == 1
     assert rig.web[REACHABLE] == "False, NoEndpoints"
     rig.statuses.update_names([(KEY, NAME)])
     await rig.work()
@@ -367,16 +364,16 @@ async def test_the_fault_of_a_cluster_does_not_wait(rig):
 
 
 async def test_a_new_service_waits_for_its_first_pod(rig):
-    await play(rig, None, (lacking(Cause.NO_ENDPOINTS), 2), (lacking(Cause.NOT_READY), 2))
+    await play(rig, None, (lacking(), 2), (lacking("NotReady"), 2))
     assert rig.web[REACHABLE] == "Unknown, Waiting"
     await rig.work(7)
     assert rig.web[REACHABLE] == "False, NotReady"
 
 
 async def test_a_restart_does_not_wait_again(rig):
-    await play(rig, lacking(Cause.NO_ENDPOINTS))
+    await play(rig, lacking())
     again = rig.restarted()
     again.statuses.update_names([(KEY, NAME)])  # its objects are not all read yet
-    again.statuses.update_names([(KEY, lacking(Cause.NO_ENDPOINTS))])
+    again.statuses.update_names([(KEY, lacking())])
     await again.start(20)
     assert again.api.writes == []

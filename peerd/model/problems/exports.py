@@ -1,0 +1,182 @@
+"""Problems that concern other clusters' calls to our services."""
+
+from peerd.model.problems.base import Area, Error, Info, Warn
+
+
+class ReachProblem(Area):
+    """Endpoints that other clusters do not reach."""
+
+    guide = "status.md#why-a-service-is-not-reachable"
+
+    # From the worst to the mildest. No text has a count or names a Pod, so none changes in a rollout.
+    WaypointByAddress = Error[str](
+        "other clusters cannot reach it: waypoint {waypoint} accepts calls by address only",
+        "run peerd with --mode=split, or remove the label",
+        "Waypoint",
+    )
+    WaypointDown = Error[str](
+        "its waypoint {waypoint} has no healthy Pod: other clusters cannot reach it",
+        "repair the waypoint, or remove the label",
+        "Waypoint",
+    )
+    NoTargetPort = Error[int, str](
+        "port {port} has the targetPort {name!r}, but no Pod has a TCP port of that name",
+        "give the container's port that name, or write its number as targetPort",
+    )
+    NotReady = Error[str]("none of its Pods is ready", "see `kubectl describe pods {options}`")
+    SelectorMatchesNothing = Warn[str](
+        "no running Pod matches the selector {selector}", "correct it, or start Pods", "NoEndpoints"
+    )
+    NoSelector = Warn[()](
+        "it has no selector, and no EndpointSlice has a ready endpoint with one of its ports",
+        "add a selector, or such an EndpointSlice",
+        "NoEndpoints",
+    )
+    EntryWithoutEndpoints = Warn[()](
+        "it has no endpoints", "list endpoints, or add a workloadSelector", "NoEndpoints"
+    )
+    NamespaceOutsideMesh = Error[str](
+        "Pods of {owners} are outside ambient: other clusters do not reach them",
+        "label the namespace istio.io/dataplane-mode=ambient",
+        "OutsideMesh",
+    )
+    PodsOptedOut = Error[str, str](
+        "Pods of {owners} are outside ambient: other clusters do not reach them",
+        "remove their label istio.io/dataplane-mode={mode}, or set it to ambient",
+        "OutsideMesh",
+    )
+    PodsNotCaptured = Error[str](
+        "Pods of {owners} are outside ambient: other clusters do not reach them",
+        "they are labelled for the mesh, so see why istio-cni on their nodes has not added them",
+        "OutsideMesh",
+    )
+    HostNetwork = Error[str, str](
+        "Pods of {owners} use the host's network, so they cannot be in the mesh: other clusters do not"
+        " reach them",
+        "run them without hostNetwork, or {add_a_waypoint}",
+        "OutsideMesh",
+    )
+    MachineWithoutZtunnel = Error[str, str](
+        "the machines behind WorkloadEntry {names} run no ztunnel: other clusters do not reach them",
+        "connect them with `peerd machine`, or {add_a_waypoint}",
+        "OutsideMesh",
+    )
+    AddressWithoutZtunnel = Error[str, str](
+        "the addresses in {objects} have no ztunnel: other clusters do not reach them",
+        "{add_a_waypoint}",
+        "OutsideMesh",
+    )
+    Sidecars = Error[str, str, str](
+        "Pods of {owners} have a sidecar: {effect}",
+        "use ambient, or {add_a_waypoint}, or list the callers in the annotation peering.peerd.io/bridge",
+    )
+    OtherNetwork = Error[str](
+        "its endpoints in network {networks} are not offered to other clusters",
+        "if this cluster's gateway can reach them, remove their field `network`",
+    )
+    PeersNotAllowed = Warn[str, str, str](
+        "AuthorizationPolicy {names} admits no caller from another cluster",
+        "allow a principal such as {domain}/ns/NAMESPACE/sa/ACCOUNT on the Pods' port {ports}",
+        "Policy",
+    )
+    PeersDenied = Warn[str, str](
+        "AuthorizationPolicy {names} admits no caller from another cluster",
+        "narrow the DENY rule: it matches all callers of trust domain {domains}",
+        "Policy",
+    )
+    BridgeNotAllowed = Warn[str, str](
+        "AuthorizationPolicy {names} does not admit the gateway, so calls over the bridge fail",
+        "allow the principal {gateway}",
+        "BridgePolicy",
+    )
+    BridgeDenied = Warn[str, str](
+        "AuthorizationPolicy {names} does not admit the gateway, so calls over the bridge fail",
+        "narrow the DENY rule: it matches {gateway}",
+        "BridgePolicy",
+    )
+    BridgeEnvoy = Error[int](
+        "the bridge refuses all callers with a sidecar: a certificate is revoked, and the gateway's Envoy"
+        " is too old to tell whether it is theirs",
+        "let an operator set peerd's --envoy-image to Envoy 1.{minor} or later",
+    )
+    OnlyElsewhere = Info[str, str](
+        "{cause}, so only other clusters serve it", "if this cluster should serve it too: {fix}"
+    )
+
+
+class ExportProblem(Area):
+    """Restricted exports and bridges."""
+
+    guide = "identity.md#export-to-chosen-clusters"
+
+    ClusterNotImporter = Error[str](
+        "left out, because peering.peerd.io/importers does not list them: {clusters}", "list them there, too"
+    )
+    ClusterNotLinked = Error[str](
+        "left out, because no link has this cluster id: {clusters}",
+        "correct it, or run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the"
+        " annotation peering.peerd.io/importers of the system Namespace",
+    )
+    ClusterNotPinned = Error[str](
+        "left out, because you have not pinned their CA: {clusters}",
+        "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
+        " peering.peerd.io/importers of the system Namespace",
+    )
+    ClusterSharesCa = Error[str](
+        "left out, because a cluster that is not listed has the same CA: {clusters}",
+        "give each cluster its own CA (`peerd certs cluster`), or list all clusters that share one",
+    )
+    UnpinnedMayCall = Warn[str](
+        "these clusters are not pinned, and could call if they had the CA of a listed cluster: {clusters}",
+        "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
+        " peering.peerd.io/importers of the system Namespace; until then, our own machines on other"
+        " networks are refused",
+    )
+    SameNetworkMayCall = Warn[str](
+        "these clusters are on our network, and can call the Pods' addresses without a gateway: {clusters}",
+        "keep them out with a NetworkPolicy",
+    )
+    SidecarPortAdmitsAll = Warn[()](
+        "the gateway's port for sidecars sees no certificate, so every cluster can call through it",
+        "remove the gateway's TLS listener, or protect the sidecars with AuthorizationPolicies",
+    )
+    ExportToOnSystemNamespace = Warn[()](
+        "has no effect here, and does not apply to other namespaces",
+        "write it on those namespaces, or write peering.peerd.io/importers here",
+    )
+    ImportersMisplaced = Warn[str](
+        "has no effect here",
+        "annotate Namespace {system_namespace}, or write peering.peerd.io/export-to here",
+    )
+    BridgeCallersInvalid = Error[str](
+        "the bridge is closed: {error}",
+        'list the callers as <namespace>/<service account>, such as "web/front,shop/*", or write "*"',
+    )
+    BridgeNotGlobal = Error[()](
+        "the bridge is closed: the Service is not global", "add the label solo.io/service-scope=global"
+    )
+    BridgeWithExportTo = Error[()](
+        "the bridge is closed: it cannot enforce peering.peerd.io/export-to",
+        "remove one of the two annotations",
+    )
+    BridgeWithImporters = Error[()](
+        "the bridge is closed: it cannot enforce this cluster's peering.peerd.io/importers",
+        "put a waypoint in front of the Service",
+    )
+    BridgeWithoutPort = Error[()](
+        "the bridge is closed: the east-west gateway has no port for sidecars",
+        "let an operator set eastwest.sidecars=true in the chart peering",
+    )
+    BridgeOnIstiodGateway = Error[()](
+        "the bridge is closed: istiod configures an east-west gateway",
+        "use only gateways of class istio-eastwest",
+    )
+    ExportToBypassed = Warn[str, str](
+        "is not enforced: more clusters get {services}, and can call this service through the {part} that"
+        " they share with it",
+        "export them to the same clusters, or give this service its own {part}",
+    )
+    ExportToNotGlobal = Warn[()](
+        "only restricts a global service, and this one is not global",
+        "add the label solo.io/service-scope=global",
+    )

@@ -1,0 +1,91 @@
+"""What an istiod does differently from peerd."""
+
+from peerd.model.problems.base import Area, Error, Warn
+
+
+class IstiodProblem(Area):
+    """With istiod."""
+
+    guide = "beside-istiod.md"
+
+    IstiodFlagsWrong = Warn[str, str](
+        "{cause}",
+        "set PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES=false and AMBIENT_ENABLE_MULTI_NETWORK={value} on"
+        " istiod; until then, global names have no endpoints of this cluster",
+    )
+    TakeoverBesideIstiod = Error[()](
+        "beside istiod, the name of a Service is not taken over: istiod gives a Service no identities",
+        "call its global name, or delete the Service if all endpoints are in other clusters",
+    )
+    UnreadyPodsSkipped = Warn[str, str](
+        "{callers} in this cluster reach only its ready Pods by {host}",
+        "let them call the ordinary name; other clusters reach all Pods",
+    )
+    WaypointSkipsUnreadyPods = Warn[str](
+        "its waypoint passes calls to {host} only to ready Pods",
+        "label the Service istio.io/use-waypoint=none, if unready Pods need calls",
+    )
+    IpFamilyIgnored = Warn[str, str](
+        "{callers} that call {host} in this network may reach its Pods on the other IP family",
+        "let the program listen on both families",
+    )
+    PolicyMissesGlobalName = Warn[str, str](
+        "does not apply to calls from other clusters: they call {hosts}", "add ServiceEntry {entries}"
+    )
+    SidecarsStayInNetwork = Warn[()](
+        "its Pods with a sidecar reach global names in this network only",
+        "move Pods that call other clusters to ambient, or run peerd with --mode=split",
+    )
+    SidecarsNeedBridge = Warn[()](
+        "its Pods with a sidecar do not reach all global services of other clusters",
+        "move the callers to ambient, or annotate the called Services with peering.peerd.io/bridge",
+    )
+    SidecarsNeedGatewayIp = Warn[str](
+        "sidecars cannot call sidecars in cluster {cluster}: istiod needs an IP address for its gateway",
+        "write the IP addresses of its gateway",
+    )
+    LocalEndpointsLeftOut = Warn[str](
+        "its global name has no endpoints of this cluster: {cause}",
+        "remove this cause; the endpoints of other clusters are not affected",
+    )
+    RemoteEndpointsLeftOut = Warn[str](
+        "its global name has no endpoints of other clusters: {cause}",
+        "select its endpoints with a global Service instead; local endpoints are not affected",
+    )
+    AliasWithoutLocalEndpoints = Warn[str](
+        "{hosts} has no endpoints of this cluster: some clusters with this service lack that name",
+        "use the same aliases in all clusters, or use the global name",
+    )
+    IngressCannotUseWaypoint = Warn[str](
+        "ingress gateways cannot call {host}: istiod gives them no address to ask for",
+        'route them to the Service itself, or write "false" if they may skip the waypoint',
+    )
+    DistributionUnknownToIstiod = Warn[str](
+        "istiod serves {distribution} as PreferClose", "write PreferClose, which has the same effect"
+    )
+    NodeLocalOnlyPreferred = Warn[()](
+        "a ServiceEntry has no such field: the global name only prefers endpoints on the same node",
+        "use the local name to stay on the node",
+    )
+    GlobalNameHidden = Warn[str, str, str, str](
+        "{callers} can call {host}: istiod's mesh configuration sets visibility {visibility}",
+        "add a policy that makes ServiceEntries of namespace {namespace} PUBLIC",
+    )
+    SystemNamespaceNotDiscovered = Warn[()](
+        "discoverySelectors exclude this namespace, so istiod ignores everything peerd writes here",
+        "add a discovery selector for this namespace's label kubernetes.io/metadata.name",
+    )
+    NameOnlyForPeers = Warn[str](
+        "{names}: only other clusters reach it, because istiod cannot tell its endpoints from those of peers",
+        "call the ordinary name in this cluster, or run peerd with --mode=split",
+    )
+    NameNotForEnvoys = Warn[str](
+        "{names}: this cluster's waypoints, ingress gateways and sidecars do not reach it, because istiod"
+        " serves them",
+        "let them call the ordinary name; all other callers reach it",
+    )
+    WaypointsNeedSplit = Warn[str](
+        "calls do not reach the services of cluster {cluster} that have a waypoint: they need its"
+        " east-west gateway, even within one network",
+        "run peerd with --mode=split, because istiod uses no gateway within one network",
+    )

@@ -1,0 +1,86 @@
+"""Problems of the Gateways that connect clusters."""
+
+from peerd.model.problems.base import Area, Error, Warn
+
+
+class LinkProblem(Area):
+    """Links and east-west gateways."""
+
+    guide = "peering.md"
+
+    GatewayNetworkDiffers = Error[str, str, str](
+        "is {label!r}, but this cluster's network is {network!r} (label topology.istio.io/network of"
+        " Namespace {system_namespace})",
+        "make both labels equal; peers receive the label of the Namespace",
+    )
+    GatewayLacksSidecarPort = Warn[int](
+        "has no port for sidecars, but another gateway has {port}: calls from sidecars fail here",
+        "add the same listener with protocol TLS",
+    )
+    ExposedPortInvalid = Error[str](
+        "{value!r} is not a port, so peers cannot connect through this gateway",
+        'write a port, usually "15012"',
+    )
+    ExposedPortInUse = Error[int, str](
+        "port {port} is also that of the {protocol} listener", "use different ports for peers and workloads"
+    )
+    ClusterIdUsedTwice = Warn[str, str]("{text}; only {used} is used", "give each cluster an id of its own")
+    ClusterLinkedTwice = Warn[str, str](
+        "{text}; only {used} is used", "keep one Gateway for each cluster, with all its addresses"
+    )
+    PodsDistrustUs = Warn[str, str, str, str]("{cluster} gets no calls{exception}: {cause}", "{fix}")
+    WaypointsDistrustUs = Warn[str, str]("services with a waypoint get no calls: {cause}", "{fix}")
+    PodsDistrustEnvoys = Warn[str](
+        "our waypoints, ingress gateways and sidecars do not call the Pods of {cluster}: istiod signs"
+        " their certificates, which do not fit that cluster's trust domain or root",
+        "call from ambient Pods, with no waypoint in this cluster; or use one trust domain and root",
+    )
+    NamespaceNotTrusted = Error[str, str, str, str](
+        "Gateways of class {gateway_class} have an effect in {trusted} only",
+        "move the Gateway there, or add {namespace} to {flag}",
+    )
+    LinkOutdated = Warn[str, str]("{what_has_moved}", "{fix}")
+    AnnouncedAddressRefused = Warn[str](
+        "peerd ignores the peer's gateway address {addresses}: it has another owner or a bad port",
+        "write the gateway's address into spec.addresses, or stop using that address elsewhere",
+    )
+    LinkWithoutAddress = Error[()](
+        "is empty", "write the address of the peer's east-west gateway; until then, peerd does not connect"
+    )
+    LinkPortInvalid = Error[int]("{port} is not a port", "write the peer's port, usually 15012")
+    ExpiryInvalid = Error[str](
+        "{expiry!r} is not a duration",
+        "write a duration like 90, 90s, 10m or 24h; 0 means never. Until this is corrected, 24h is used",
+    )
+    IssuerInvalid = Error[()](
+        "is not a SHA-256",
+        "write the 64 hex digits of the issuer key's SHA-256; until then, peerd does not connect",
+    )
+    GatewayAddressTaken = Warn[str](
+        "peerd ignores the peer's gateway address {addresses}: it has another owner",
+        "write the gateway's address into spec.addresses, or stop using that address elsewhere",
+    )
+    PodAddressesOverlap = Warn[str, str](
+        "endpoints of {cluster} have addresses, like {address}, that this cluster also has; only ours are"
+        " used",
+        "use Pod addresses that do not overlap, or put each cluster in its own network",
+    )
+    PeerAddressesOverlap = Warn[str, str, str, str](
+        "endpoints of {cluster} have addresses, like {address}, that {other} also has; only those of"
+        " {winner} are used, because its Gateway is older or first by name",
+        "use Pod addresses that do not overlap, or put each cluster in its own network",
+    )
+    WaypointsNeedGateway = Warn[str](
+        "calls do not reach the services of cluster {cluster} that have a waypoint: they need its"
+        " east-west gateway, even within one network",
+        "run an east-west gateway in {cluster} (peerd multicluster expose), or remove the waypoints",
+    )
+    NetworksUnnamed = Warn[str](
+        "neither this cluster nor {cluster} has a network name, so peerd does not know whether the Pods"
+        " of {cluster} can be reached; it does not use them",
+        "label both system namespaces with a network; use the same network if Pods can reach each other",
+    )
+    NoGatewayIntoNetwork = Warn[str, str](
+        "there is no gateway into network {network!r} of cluster {cluster}",
+        "add an HBONE listener (port 15008) and an address, or expose the peer's gateway",
+    )

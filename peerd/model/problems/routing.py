@@ -1,0 +1,47 @@
+"""Problems with sharing calls among clusters."""
+
+from peerd.model.problems.base import Area, Warn
+
+
+class SteeringProblem(Area):
+    """Steering."""
+
+    guide = "steering.md"
+
+    SteeringSharesSelector = Warn[str, str](
+        "istiod cannot steer {callers} so: {text}",
+        "give both the same annotations, or make only one of them global",
+    )
+    SteeringSkipsSidecars = Warn[str, str](
+        "istiod cannot steer {callers} so: {text}", "move these Pods to ambient mode"
+    )
+    WeightsTooCoarse = Warn[str, str](
+        "istiod cannot steer {callers} so: {text}",
+        "run more Pods here, or choose shares that are multiples of one Pod's share",
+    )
+    WeightsSharePods = Warn[str, str](
+        "istiod cannot steer {callers} so: {service}", "give each Service Pods of its own"
+    )
+    SteeringNamesUnlinked = Warn[str, str](
+        "no link leads to {clusters}, so calls go to the other clusters",
+        "write cluster ids exactly as the links have them; this cluster is {own!r}",
+    )
+    SteeringNotGlobal = Warn[()](
+        "has no effect, because no cluster has made this service global",
+        "label it solo.io/service-scope=global",
+    )
+    WeightWithoutService = Warn[str](
+        "the service is not global in {clusters}, so other clusters get more",
+        "make the Service global there, and let its export-to name us; or remove the weight",
+    )
+    SteeringStaysOnNode = Warn[()](
+        "has no effect: internalTrafficPolicy keeps calls on the node", "remove one of the two"
+    )
+    SteeringBehindWaypoint = Warn[()](
+        "takes no calls from ready Pods of this cluster, because the Service has a waypoint here",
+        "steer from clusters that only call the service, or remove the waypoint",
+    )
+    AllClustersDrained = Warn[str](
+        "all clusters that serve {name} are drained, so they still get new connections",
+        "stop draining one cluster (solo.io/draining-weight), or run the service elsewhere too",
+    )
