@@ -3,15 +3,17 @@
 Like istiod, peerd stores addresses in `status.addresses`. The addresses of global names are in generated
 ServiceEntries. The addresses of the hosts in a user's ServiceEntry are in that ServiceEntry. Every replica
 reads `status.addresses`, so all replicas serve the same addresses. Only one replica chooses and writes new
-addresses. A recorded address always wins, no matter who wrote it. Derivation receives a new address only
-after peerd has read it back from the API server.
+addresses. A recorded address wins, unless the host belongs to another namespace or the address to another
+host. Derivation receives a new address only after peerd has read it back from the API server.
 
 A released address is not used again for an hour. Each process keeps the release times only in memory. So if
 all replicas restart within that hour, the address may be reused early, but only for a name that hashes to it.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
+from typing import Any
 
+from peerd.derive.addresses import GLOBAL_POOL
 from peerd.derive.local.service_entries import allocatable, status_addresses
 from peerd.model.address import ip_text, parse_ip
 from peerd.model.changes import AllocationChange, GeneratedChange, ObjectChange
@@ -19,6 +21,7 @@ from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation
 from peerd.model.kube.istio import ServiceEntry
+from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record
 from peerd.publish.disk_allocations import REST_SECONDS, Choose, addresses_of, exhausted
 
@@ -34,6 +37,7 @@ class _Entry(Record, frozen=True):
 
     hosts: tuple[str, ...]
     recorded: dict[str, Allocation]
+    created: str = ""
 
 
 class ClusterAllocations:
@@ -45,6 +49,7 @@ class ClusterAllocations:
         choose: picks addresses for a new host (peerd/derive/addresses.py).
         may_choose: returns whether this replica may choose and write addresses.
         clock: determines when a released address may be used again.
+        may_record: returns whether a generated entry in a namespace may record the address of a host.
     """
 
     def __init__(
@@ -55,7 +60,9 @@ class ClusterAllocations:
         choose: Choose,
         may_choose: Callable[[], bool],
         clock: Clock,
+        may_record: Callable[[str, str], bool],
     ) -> None:
+        self._may_record = may_record
         self._record = record
         self._emit = emit
         self._choose = choose
@@ -66,6 +73,7 @@ class ClusterAllocations:
         self._recorded: dict[str, dict[str, Allocation]] = {}  # keys: host, then generated entry
         self._served: dict[str, Allocation] = {}  # read back from generated entries
         self._chosen: dict[str, Allocation] = {}  # not read back yet
+        self._losers: set[str] = set()  # hosts whose recorded address another host has
         self._wanted: dict[str, str] = {}  # hosts and their pools
         self._resting: dict[str, tuple[Allocation, float]] = {}  # released addresses, with the release time
         self._exhausted: dict[str, str] = {}  # wanted hosts whose pool has no free address
@@ -89,7 +97,7 @@ class ClusterAllocations:
             for host, allocation in entry.recorded.items():
                 self._recorded.setdefault(host, {})[key] = allocation
                 hosts.add(host)
-        self._serve(hosts)
+        self.serve(hosts)
 
     def apply_users(self, changes: Iterable[ObjectChange]) -> None:
         """Receive the ServiceEntries of users. Derivation reads addresses directly from these entries."""
@@ -112,13 +120,33 @@ class ClusterAllocations:
                 del self._recorded[host]
         return set() if entry is None else set(entry.recorded)
 
-    def _serve(self, hosts: Set[str]) -> None:
-        """If the same address is recorded for two hosts, the host whose name sorts first gets it."""
+    def _records(self, host: str) -> dict[str, Allocation]:
+        """Return the records of a host that count, by entry."""
+        records = self._recorded.get(host, {})
+        return {key: each for key, each in records.items() if self._may_record(key.split("/")[1], host)}
+
+    def _rank(self, host: str, allocation: Allocation) -> tuple[bool, bool, str, str]:
+        """If an address is recorded for two hosts, the smaller rank gets it.
+
+        A host keeps the address that it has. After a start, nothing says which host that was. It is most
+        likely the one whose name hashes to the address, or else the one with the older entry.
+        """
+        is_in_use = host in self._wanted and self._served.get(host) == allocation
+        is_first_choice = self._choose(host, GLOBAL_POOL, set()) == allocation
+        created = min((self._generated[key].created for key in self._records(host)), default="")
+        return not is_in_use, not is_first_choice, oldest_first(created), host
+
+    def serve(self, hosts: Set[str]) -> None:
+        """Pass on the recorded addresses of *hosts*. Call it when `may_record` changes for them."""
+        if not hosts:
+            return
+        self._pending = True
+        losers, self._losers = self._losers, set()
         changes: list[AllocationChange] = []
         owners = {address: host for host, each in self._served.items() for address in addresses_of(each)}
-        for host in sorted(hosts):
-            records = self._recorded.get(host)
-            if records is None:
+        for host in (*sorted(hosts), *sorted(losers)):
+            records = self._records(host)
+            if not records:
                 if host not in self._wanted:
                     changes += self._release(host)
                 continue
@@ -129,14 +157,17 @@ class ClusterAllocations:
             if allocation is None:
                 continue
             rivals = {owners.get(address, host) for address in addresses_of(allocation)} - {host}
-            if any(rival < host for rival in rivals):
+            rivals = {rival for rival in rivals if rival in self._served}  # not released above
+            if any(self._rank(rival, self._served[rival]) < self._rank(host, allocation) for rival in rivals):
+                self._losers.add(host)
                 continue
+            self._losers |= rivals
             self._chosen.pop(host, None)
             self._resting.pop(host, None)
             if served == allocation:
                 continue
             # The rivals lose their addresses. `allocate` gives them new ones.
-            changes += [AllocationChange(rival, None) for rival in sorted(rivals & self._served.keys())]
+            changes += [AllocationChange(rival, None) for rival in sorted(rivals)]
             for name in self._served.keys() & {host, *rivals}:
                 for address in addresses_of(self._served.pop(name)):
                     owners.pop(address, None)
@@ -159,7 +190,7 @@ class ClusterAllocations:
             self._wanted.pop(host, None)
             self._chosen.pop(host, None)
             self._exhausted.pop(host, None)
-            if host not in self._recorded:
+            if not self._records(host):
                 changes += self._release(host)
         if changes:
             self._emit(changes)
@@ -234,7 +265,7 @@ class ClusterAllocations:
         return [AllocationChange(host, None)]
 
 
-def _generated_entry(tree: Mapping[str, object]) -> _Entry:
+def _generated_entry(tree: Mapping[str, Any]) -> _Entry:
     """Read a generated object. Ignore a status with an unknown structure, since peerd did not write it."""
     spec, status = tree.get("spec"), tree.get("status")
     hosts = spec.get("hosts") if isinstance(spec, Mapping) else None
@@ -246,9 +277,8 @@ def _generated_entry(tree: Mapping[str, object]) -> _Entry:
             if address is not None:
                 recorded.setdefault(str(item.get("host", "")), []).append(address)
     names = tuple(map(str, hosts)) if isinstance(hosts, list) else ()
-    return _Entry(
-        names, {host: _allocation(addresses) for host, addresses in recorded.items() if host in names}
-    )
+    allocations = {host: _allocation(addresses) for host, addresses in recorded.items() if host in names}
+    return _Entry(names, allocations, str(tree.get("metadata", {}).get("creationTimestamp") or ""))
 
 
 def _user_entry(entry: ServiceEntry) -> _Entry:

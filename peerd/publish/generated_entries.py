@@ -15,8 +15,9 @@ from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import Takeover
 from peerd.publish.allocator import Allocator
 from peerd.publish.cluster_allocations import ClusterAllocations
-from peerd.publish.generated_manifests import is_trusted, recorded_takeover
+from peerd.publish.generated_manifests import recorded_takeover
 from peerd.publish.generated_objects import GeneratedObjects
+from peerd.publish.host_owners import HostOwners
 
 log = structlog.get_logger("peerd.generated")
 
@@ -57,12 +58,14 @@ class GeneratedEntries(Allocator):
         """For each entry that records a takeover: the service that the entry belongs to."""
         self._emitted: dict[str, Takeover] = {}
         """The takeovers that were passed to derivation, by service."""
+        self._owners = HostOwners(system_namespace)
         self._allocations = ClusterAllocations(
             record=self._objects.set_addresses,
             emit=emit,
             choose=choose_allocation,
             may_choose=lambda: permit.remaining() > 0,
             clock=clock,
+            may_record=self._owners.may_record,
         )
 
     async def run(self) -> None:
@@ -75,6 +78,7 @@ class GeneratedEntries(Allocator):
 
     async def record(self, commit: Commit) -> Sequence[Change]:
         """Return nothing: derivation gets an address only after it is read from the API server."""
+        self._allocations.serve(self._owners.update(commit.generated))
         self._allocations.want(commit.wanted_hosts)
         self._allocations.allocate()
         return ()
@@ -86,15 +90,8 @@ class GeneratedEntries(Allocator):
     def apply_generated(self, changes: Sequence[GeneratedChange]) -> None:
         """Receive generated objects as they are in the cluster, and pass their records to derivation (D5)."""
         self._objects.observe(changes)
-        # Any user can copy our labels, so ignore an entry that describes a service of another namespace.
-        trusted = [
-            change
-            if is_trusted(change, self._system_namespace)
-            else GeneratedChange(change.kind, change.key, None)
-            for change in changes
-        ]
-        self._allocations.apply_generated(trusted)
-        takeovers = [takeover for change in trusted for takeover in self._apply_takeover(change)]
+        self._allocations.apply_generated(changes)
+        takeovers = [takeover for change in changes for takeover in self._apply_takeover(change)]
         if takeovers:
             self._emit(takeovers)
 
@@ -107,7 +104,9 @@ class GeneratedEntries(Allocator):
         previous_service = self._service_of.pop(name, None)
         if previous_service is not None:
             del self._takeovers[previous_service][name]
-        if takeover is not None:
+        # Any user can copy our labels, so ignore an entry that describes a service of another namespace.
+        is_trusted = change.key.namespace in {self._system_namespace, service.partition("/")[0]}
+        if takeover is not None and is_trusted:
             self._service_of[name] = service
             self._takeovers.setdefault(service, {})[name] = takeover
         for changed in sorted(self._takeovers.keys() & {previous_service, service}):

@@ -6,7 +6,6 @@ from typing import Any
 from peerd.kube.objects import Ref
 from peerd.kube.resources import SERVICE_ENTRY, SERVICE_IMPORT, WORKLOAD_ENTRY
 from peerd.model.address import AppProtocol
-from peerd.model.changes import GeneratedChange
 from peerd.model.federation import FederatedPort, Takeover
 from peerd.model.generated import (
     GENERATED_LABEL,
@@ -82,25 +81,6 @@ def recorded_takeover(tree: Mapping[str, Any]) -> tuple[str, Takeover | None]:
     annotations = tree["metadata"].get("annotations") or {}
     value = annotations.get(TAKEOVER, "")
     return annotations.get(SERVICE, ""), Takeover(by_rule=value == _BY_RULE) if value else None
-
-
-def is_trusted(change: GeneratedChange, system_namespace: str) -> bool:
-    """Trust a generated ServiceEntry only if it describes services of its own namespace.
-
-    Entries in the system namespace are always trusted, because tenants cannot write there.
-    """
-    tree, namespace = change.object, change.key.namespace
-    if tree is None or change.kind != "ServiceEntry" or namespace == system_namespace:
-        return True
-    annotations = tree["metadata"].get("annotations") or {}
-    aliases = str(annotations.get(ALIASES, "")).split(",")
-    hosts = [str(host) for host in (tree.get("spec") or {}).get("hosts") or ()]
-    names = [host.split(".") for host in hosts if host not in aliases]  # <service>.<namespace>.<domain>
-    service = str(annotations.get(SERVICE, ""))
-    at = 1 + service.count(".")  # the name of one cluster or Pod has several parts
-    return service.startswith(f"{namespace}/") and all(
-        len(labels) < 3 or labels[at : at + 1] == [namespace] for labels in names
-    )
 
 
 def _service_entry(entry: GeneratedServiceEntry, takeover: Takeover | None, clusters: str) -> dict[str, Any]:

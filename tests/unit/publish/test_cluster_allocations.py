@@ -38,6 +38,7 @@ class Cluster:
             self.received[number] |= {change.host: change.allocation for change in changes}
 
         return ClusterAllocations(
+            may_record=lambda _namespace, _host: True,
             record=self._record,
             emit=emit,
             choose=choose_allocation,
@@ -164,8 +165,8 @@ async def test_after_an_hour_a_freed_address_can_be_used_again(cluster):
     assert cluster.allocation(RATINGS) == OF_RATINGS
 
 
-def test_if_two_hosts_have_one_address_the_second_gets_another(cluster):
-    copy = "zz.shop.mesh.internal"
+@pytest.mark.parametrize("copy", ["aa.shop.mesh.internal", "zz.shop.mesh.internal"])
+def test_if_two_hosts_have_one_address_the_second_gets_another(cluster, copy):
     cluster.put("reviews", REVIEWS, recorded=FIRST)
     cluster.want(REVIEWS, RATINGS)
     cluster.put("ratings", RATINGS, recorded=SECOND)
@@ -173,17 +174,6 @@ def test_if_two_hosts_have_one_address_the_second_gets_another(cluster):
     cluster.want(copy)
     assert cluster.allocation(REVIEWS) == FIRST
     assert cluster.allocation(copy) not in {None, FIRST, SECOND}
-
-
-def test_a_host_that_is_served_loses_its_address_to_a_host_that_sorts_first(cluster):
-    """A replica that starts later must come to the same result."""
-    copy = "aa.shop.mesh.internal"
-    cluster.put("reviews", REVIEWS, recorded=FIRST)
-    cluster.want(REVIEWS)
-    cluster.put("copy", copy, recorded=FIRST)
-    cluster.want(copy)
-    assert cluster.allocation(copy) == FIRST
-    assert cluster.allocation(REVIEWS) not in {None, FIRST}
 
 
 def test_entries_of_users_get_addresses_of_istiods_pool(cluster):

@@ -5,7 +5,7 @@ import random
 import msgspec
 import pytest
 
-from peerd.derive.addresses import GLOBAL_POOL
+from peerd.derive.addresses import GLOBAL_POOL, choose_allocation
 from peerd.derive.commit import Commit
 from peerd.kube.client import KubeClient
 from peerd.kube.writer import Writer
@@ -183,4 +183,46 @@ async def test_a_copy_of_our_object_cannot_record_addresses_or_takeovers_of_othe
     rig.entries.apply_generated(
         [GeneratedChange("ServiceEntry", ObjectKey(namespace, "autogen.shop.reviews"), tree)]
     )
-    assert bool(rig.received) == believed
+    assert bool(rig.changes(AllocationChange)) == believed
+    assert ("shop/" in str(rig.changes(TakeoverChange))) == believed
+
+
+def tenants_copy(host, addresses):
+    """Return an entry that is older than all others, and calls *host* its alias."""
+    annotations = {"peering.peerd.io/service": "tenant/own", "peering.peerd.io/aliases": host}
+    tree = {
+        "metadata": {"annotations": annotations, "creationTimestamp": "2001-01-01T00:00:00Z"},
+        "spec": {"hosts": [host]},
+        "status": {"addresses": [{"host": host, "value": each} for each in addresses]},
+    }
+    tree["metadata"] |= {"namespace": "tenant", "name": "autogen.a"}
+    return GeneratedChange("ServiceEntry", ObjectKey("tenant", "autogen.a"), tree)
+
+
+@pytest.mark.parametrize("host", [HOST, "reviews.example", "reviews.tenant.example"])
+@pytest.mark.parametrize("stays", [True, False])
+async def test_a_copy_does_not_choose_the_address_of_a_name_that_comes_later(host, stays):
+    rig, copy = Rig(), tenants_copy(host, ["240.64.0.1"])
+    rig.entries.apply_generated([copy])
+    if not stays:
+        rig.entries.apply_generated([GeneratedChange(copy.kind, copy.key, None)])
+    entry = msgspec.structs.replace(ENTRY, hosts=(host,))
+    commit = Commit(1, generated=((KEY, entry),), wanted_hosts=((host, GLOBAL_POOL),))
+    rig.entries.committed(commit)
+    await rig.entries.record(commit)
+    await rig.settle()
+    assert rig.received == [AllocationChange(host, choose_allocation(host, GLOBAL_POOL, set()))]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_a_copy_does_not_move_a_name_by_recording_its_address(restarts):
+    rig = Rig()
+    await rig.commit(pool=GLOBAL_POOL)
+    (before,), ours = rig.received, rig.api.get(*NAME)
+    if restarts:
+        rig = Rig()
+    addresses = [each["value"] for each in ours["status"]["addresses"]]
+    rig.entries.apply_generated([tenants_copy("a.tenant.mesh.internal", addresses)])
+    rig.entries.apply_generated([GeneratedChange("ServiceEntry", ObjectKey(*NAME[1:]), ours)])
+    assert [each for each in rig.received if each.host == HOST] == [before]
+    assert {each.host: each.allocation for each in rig.received}.get("a.tenant.mesh.internal") is None
