@@ -90,12 +90,16 @@ def encode_cluster(cluster: GatewayCluster) -> Resource:
         is_hbone = cluster.way is Way.FROM_SIDECARS
         own.transport_socket.CopyFrom(envoy_tls.as_client("h2" if is_hbone else "istio", callees))
         if is_hbone:
-            own.typed_extension_protocol_options[f"envoy.{_HTTP_OPTIONS}"].CopyFrom(
-                packed(_HTTP_OPTIONS, _HTTP2)
-            )
+            speak_http(own, _HTTP2)
     payload = _COMMON + own.SerializeToString(deterministic=True)
     version = version_of(payload)
     return Resource(cluster.authority, version, frame(cluster.authority, version, _CLUSTER_TYPE, payload))
+
+
+def speak_http(cluster: pb.Cluster, options: pb.UpstreamHttpOptions) -> None:
+    cluster.typed_extension_protocol_options[f"envoy.{_HTTP_OPTIONS}"].CopyFrom(
+        packed(_HTTP_OPTIONS, options)
+    )
 
 
 def encode_endpoints(endpoints: GatewayEndpoints) -> Resource:

@@ -31,6 +31,10 @@ PEERS_CLUSTER = "peerd-peers"
 
 _NETWORK = "extensions.filters.network"
 
+# A peer's local hop shows its own certificate, and sends the numbers of its caller's. More numbers can only
+# lead to a refusal, so any caller may send some.
+_ALL_SERIALS = f"{SERIALS}%REQ({SERIALS_HEADER})%"
+
 # Uses the same field names as ztunnel's log where possible.
 TUNNEL_LOG = {
     "time": "%START_TIME%",
@@ -92,6 +96,10 @@ _ISTIO_MTLS = ("istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1
 def encode_listener(listener: GatewayListener) -> Resource:
     """Return the listener for one port of one gateway. Replicas with the same bind address share it."""
     chains = [_CHAINS[listener.kind](), *([_sidecar_chain(BRIDGED_CLUSTERS)] if listener.bridges else [])]
+    return encode_chains(listener, chains)
+
+
+def encode_chains(listener: GatewayListener, chains: list[pb.FilterChain]) -> Resource:
     reads_hello = listener.bridges or listener.kind is ListenerKind.SIDECARS
     address = pb.SocketAddress(
         address=listener.bind, port_value=listener.port, ipv4_compat=listener.bind == ANY_IPV6
@@ -149,13 +157,16 @@ def hbone_manager(log: Mapping[str, str]) -> pb.HttpConnectionManager:
             max_headers_count=number(limits.GATEWAY_HEADERS),
         ),
         request_headers_timeout=seconds(limits.GATEWAY_HEAD_S),
-        early_header_mutation_extensions=[_serials_header()],
+        early_header_mutation_extensions=[set_headers({SERIALS_HEADER: _ALL_SERIALS})],
     )
 
 
 def _hbone_chain() -> pb.FilterChain:
-    manager = hbone_manager(TUNNEL_LOG)
-    manager.rds.CopyFrom(pb.Rds(config_source=ADS, route_config_name=ROUTE_NAME))
+    return hbone_chain(hbone_manager(TUNNEL_LOG), ROUTE_NAME)
+
+
+def hbone_chain(manager: pb.HttpConnectionManager, routes: str) -> pb.FilterChain:
+    manager.rds.CopyFrom(pb.Rds(config_source=ADS, route_config_name=routes))
     return pb.FilterChain(
         filters=[network_filter("http_connection_manager.v3.HttpConnectionManager", manager)],
         transport_socket=envoy_tls.as_server(["h2"]),
@@ -163,10 +174,12 @@ def _hbone_chain() -> pb.FilterChain:
     )
 
 
-def _serials_header() -> pb.TypedExtensionConfig:
-    value = pb.HeaderValue(key=SERIALS_HEADER, value=SERIALS)
-    append = pb.HeaderValueOption(header=value, append_action=pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD)
-    mutations = pb.HeaderMutations(mutations=[pb.HeaderMutations.HeaderMutation(append=append)])
+def set_headers(headers: Mapping[str, str]) -> pb.TypedExtensionConfig:
+    """Return the extension that overwrites *headers* before a route is chosen."""
+    mutations, overwrite = pb.HeaderMutations(), pb.HeaderValueOption.OVERWRITE_IF_EXISTS_OR_ADD
+    for key, value in headers.items():
+        header = pb.HeaderValue(key=key, value=value)
+        mutations.mutations.add(append=pb.HeaderValueOption(header=header, append_action=overwrite))
     name = "extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation"
     return pb.TypedExtensionConfig(
         name="envoy.http.early_header_mutation.header_mutation", typed_config=packed(name, mutations)

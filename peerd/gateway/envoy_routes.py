@@ -36,10 +36,15 @@ LUA_FILTER = "envoy.filters.http.lua"
 METADATA = "peerd"
 """The script puts its result into dynamic metadata of this name. Unlike a header, no caller can set that."""
 
-_CLUSTER_HEADER = "x-peerd-cluster"
-_OTHER_NAMES = "other names"
+CLUSTER_HEADER = "x-peerd-cluster"
+OTHER_NAMES = "other names"
 _RETRY = "extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate"
 _RETRY_PRIORITY = "extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig"
+# If all Pods in one place are dead, the next retry goes to another place.
+_OTHER_PLACE = pb.Extension(
+    name="envoy.retry_priorities.previous_priorities",
+    typed_config=packed(_RETRY_PRIORITY, pb.PreviousPrioritiesConfig(update_frequency=1)),
+)
 
 _VALID_AUTHORITY = pb.HeaderMatcher(
     name=":authority", string_match=pb.StringMatcher(safe_regex=pb.RegexMatcher(regex=AUTHORITY))
@@ -63,14 +68,14 @@ def encode_route(
         importers: who may call the names that are not in *audiences*; None means every cluster.
         audiences: who may call a name, by `<host>:<port>`.
     """
-    first, last = _refusals(revoked)
+    first, last = refusals(revoked)
     if importers is None:
         others = [_forward(":authority")]
     else:
-        others = _checked(":authority", {_OTHER_NAMES: ",".join(importers.issuers)})
+        others = _checked(":authority", {OTHER_NAMES: ",".join(importers.issuers)})
     hosts = [pb.VirtualHost(name=ROUTE_NAME, domains=["*"], routes=[*first, *others, *last])]
     if audiences:
-        chosen = _checked(_CLUSTER_HEADER, _lists(audiences))
+        chosen = _checked(CLUSTER_HEADER, _lists(audiences))
         hosts.append(
             pb.VirtualHost(name="chosen", domains=sorted(audiences), routes=[*first, *chosen, *last])
         )
@@ -79,17 +84,17 @@ def encode_route(
 
 def bridge_routes(cluster: str, revoked: Iterable[str]) -> pb.RouteConfiguration:
     """Return routes that lead all tunnels to one *cluster*."""
-    first, last = _refusals(revoked)
+    first, last = refusals(revoked)
     forward = _forward("")
     forward.route.cluster = cluster
     host = pb.VirtualHost(name="bridge", domains=["*"], routes=[*first, forward, *last])
     return pb.RouteConfiguration(virtual_hosts=[host])
 
 
-def _refusals(revoked: Iterable[str]) -> tuple[list[pb.Route], list[pb.Route]]:
+def refusals(revoked: Iterable[str]) -> tuple[list[pb.Route], list[pb.Route]]:
     """Return the routes that come before those that forward, and the routes that come after them."""
-    first = [_refusal(REVOKED, 403, _connect(_has_serial(serial))) for serial in revoked]
-    last = [_refusal(MALFORMED, 404, _connect()), _refusal(NOT_CONNECT, 405, pb.RouteMatch(prefix="/"))]
+    first = [refusal(REVOKED, 403, connect(_has_serial(serial))) for serial in revoked]
+    last = [refusal(MALFORMED, 404, connect()), refusal(NOT_CONNECT, 405, pb.RouteMatch(prefix="/"))]
     return first, last
 
 
@@ -108,35 +113,36 @@ def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
     allowed = _forward(cluster_header)
     allowed.match.dynamic_metadata.append(_ALLOWED)
     # The status is that of a name that is not exported, so that a caller cannot guess which names exist.
-    refused = _refusal(NOT_CHOSEN, 503, _connect(_VALID_AUTHORITY))
+    refused = refusal(NOT_CHOSEN, 503, connect(_VALID_AUTHORITY))
     metadata = Struct()
     metadata.update(lists)
     refused.metadata.filter_metadata[LUA_FILTER].CopyFrom(metadata)
-    script = pb.LuaPerRoute(source_code=pb.InlineString(inline_string=_script()))
+    script = pb.LuaPerRoute(source_code=issuer_script())
     refused.typed_per_filter_config[LUA_FILTER].CopyFrom(
         packed("extensions.filters.http.lua.v3.LuaPerRoute", script)
     )
     return [allowed, refused]
 
 
-def _script() -> str:
+def issuer_script() -> pb.InlineString:
     constants = {
         "CHOSEN_CLUSTERS": CHOSEN_CLUSTERS,
-        "CLUSTER_HEADER": _CLUSTER_HEADER,
+        "CLUSTER_HEADER": CLUSTER_HEADER,
         "NAMESPACE": METADATA,
-        "OTHER_NAMES": _OTHER_NAMES,
+        "OTHER_NAMES": OTHER_NAMES,
         "REMEMBERED": GATEWAY_ISSUERS.value,
         "TRUST_FILE": TRUST_FILE,
     }
     # They share the first line, so that the line numbers in Envoy's messages are those of the file.
     head = "".join(f"local {name} = {value!r} " for name, value in constants.items())
-    return head + resources.files("peerd.gateway").joinpath("caller_issuer.lua").read_text("utf-8")
+    script = resources.files("peerd.gateway").joinpath("caller_issuer.lua").read_text("utf-8")
+    return pb.InlineString(inline_string=head + script)
 
 
 def _forward(cluster_header: str) -> pb.Route:
     return pb.Route(
         name=EXPORTED,
-        match=_connect(_VALID_AUTHORITY),
+        match=connect(_VALID_AUTHORITY),
         route=pb.RouteAction(
             cluster_header=cluster_header,
             timeout=Duration(),  # tunnels have no time limit
@@ -146,33 +152,32 @@ def _forward(cluster_header: str) -> pb.Route:
                 )
             ],
             # If Envoy could not connect to a Pod, it has sent nothing yet, so it can safely try another Pod.
-            retry_policy=pb.RetryPolicy(
-                retry_on="connect-failure",
-                num_retries=UInt32Value(value=3),
-                # If all Pods in one place are dead, the next retry goes to another place.
-                retry_priority=pb.Extension(
-                    name="envoy.retry_priorities.previous_priorities",
-                    typed_config=packed(_RETRY_PRIORITY, pb.PreviousPrioritiesConfig(update_frequency=1)),
-                ),
-                retry_host_predicate=[
-                    pb.Extension(
-                        name="envoy.retry_host_predicates.previous_hosts", typed_config=packed(_RETRY)
-                    )
-                ],
-                host_selection_retry_max_attempts=10,
-                retry_back_off=pb.RetryPolicy.RetryBackOff(
-                    base_interval=Duration(nanos=25_000_000), max_interval=Duration(nanos=250_000_000)
-                ),
-            ),
+            retry_policy=retries("connect-failure", 3, _OTHER_PLACE),
         ),
     )
 
 
-def _refusal(name: str, status: int, match: pb.RouteMatch) -> pb.Route:
+def retries(causes: str, count: int, priority: pb.Extension | None = None) -> pb.RetryPolicy:
+    """Return a policy that soon tries an endpoint which it has not tried yet."""
+    return pb.RetryPolicy(
+        retry_on=causes,
+        num_retries=UInt32Value(value=count),
+        retry_priority=priority,
+        retry_host_predicate=[
+            pb.Extension(name="envoy.retry_host_predicates.previous_hosts", typed_config=packed(_RETRY))
+        ],
+        host_selection_retry_max_attempts=10,
+        retry_back_off=pb.RetryPolicy.RetryBackOff(
+            base_interval=Duration(nanos=25_000_000), max_interval=Duration(nanos=250_000_000)
+        ),
+    )
+
+
+def refusal(name: str, status: int, match: pb.RouteMatch) -> pb.Route:
     return pb.Route(name=name, match=match, direct_response=pb.DirectResponseAction(status=status))
 
 
-def _connect(*headers: pb.HeaderMatcher) -> pb.RouteMatch:
+def connect(*headers: pb.HeaderMatcher) -> pb.RouteMatch:
     return pb.RouteMatch(connect_matcher=pb.RouteMatch.ConnectMatcher(), headers=headers)
 
 

@@ -9,7 +9,14 @@ from typing import Any
 from cryptography import x509
 
 from peerd.gateway.companion_settings import GatewaySettings
-from peerd.gateway.envoy_tls import IDENTITY_FILE, IDENTITY_SECRET, ROOTS_FILE, ROOTS_SECRET, TRUST_SECRET
+from peerd.gateway.envoy_tls import (
+    ALL_ROOTS_FILE,
+    IDENTITY_FILE,
+    IDENTITY_SECRET,
+    ROOTS_FILE,
+    ROOTS_SECRET,
+    TRUST_SECRET,
+)
 from peerd.identity import pem
 from peerd.identity.ca_create import replace
 from peerd.identity.certificate_client import CertificateError, Identity
@@ -91,17 +98,20 @@ def write_secrets(settings: GatewaySettings, identity: Identity) -> bool:
     others = {name: _read(f"of trust domain {name}", text) for name, text in settings.other_pem}
     others |= {name: _roots(path) for name, path in settings.other_roots}
     shared = {name: merged(own, others[name]) if name in others else own for name in settings.trusted_domains}
-    # Envoy verifies peerd's certificate with these roots.
-    roots = _secret(ROOTS_SECRET, "validation_context", {"trusted_ca": {"inline_string": own}})
     leaf = pem.read_certificates(identity.chain.encode())[0]
     has_key_usage = extension(leaf, x509.KeyUsage) is not None
     trust = trust_secret({**others, settings.trust_domain: own, **shared}, has_key_usage=has_key_usage)
     changed = [
-        write(directory, ROOTS_FILE, roots),
+        write(directory, ROOTS_FILE, _roots_secret(own)),  # Envoy verifies peerd's certificate with these
+        write(directory, ALL_ROOTS_FILE, _roots_secret(merged(own, *others.values()))),
         write(directory, TRUST_FILE, trust),
         write(directory, IDENTITY_FILE, identity_secret(identity)),
     ]
     return any(changed)
+
+
+def _roots_secret(roots: str) -> str:
+    return _secret(ROOTS_SECRET, "validation_context", {"trusted_ca": {"inline_string": roots}})
 
 
 def surplus_roots(settings: GatewaySettings, identity: Identity) -> str:

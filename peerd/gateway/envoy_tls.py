@@ -15,6 +15,7 @@ from peerd.model.gateway_config import TRUST_FILE
 # The files are relative to Envoy's working directory.
 IDENTITY_FILE = "sds/identity.yaml"  # the gateway's certificate
 ROOTS_FILE = "sds/roots.yaml"  # the roots of our own trust domain
+ALL_ROOTS_FILE = "sds/all-roots.yaml"  # those of all trust domains together, as a ztunnel has them
 
 IDENTITY_SECRET = "identity"  # noqa: S105 (a name)
 ROOTS_SECRET = "roots"  # noqa: S105 (a name)
@@ -34,13 +35,15 @@ def as_server(protocols: Sequence[str], only: Sequence[pb.StringMatcher] | None 
     return _socket("DownstreamTlsContext", tls)
 
 
-def as_client(protocol: str, only: Sequence[pb.StringMatcher]) -> pb.Extension:
-    common = _common((protocol,), only)
+def as_client(protocol: str, only: Sequence[pb.StringMatcher], roots: str = ROOTS_FILE) -> pb.Extension:
+    common = _common((protocol,), only, roots)
     common.tls_params.tls_maximum_protocol_version = pb.TLSv1_3  # a client's default is 1.2
     return _socket("UpstreamTlsContext", pb.UpstreamTlsContext(common_tls_context=common))
 
 
-def _common(protocols: Sequence[str], only: Sequence[pb.StringMatcher] | None) -> pb.CommonTlsContext:
+def _common(
+    protocols: Sequence[str], only: Sequence[pb.StringMatcher] | None, roots: str = ROOTS_FILE
+) -> pb.CommonTlsContext:
     common = pb.CommonTlsContext(
         tls_params=pb.TlsParameters(tls_minimum_protocol_version=pb.TLSv1_3),
         alpn_protocols=protocols,
@@ -52,7 +55,7 @@ def _common(protocols: Sequence[str], only: Sequence[pb.StringMatcher] | None) -
     if not only:
         raise ValueError("with an empty list of identities, Envoy would admit all")
     combined = common.combined_validation_context
-    combined.validation_context_sds_secret_config.CopyFrom(_secret(ROOTS_SECRET, ROOTS_FILE))
+    combined.validation_context_sds_secret_config.CopyFrom(_secret(ROOTS_SECRET, roots))
     combined.default_validation_context.match_typed_subject_alt_names.extend(
         pb.SubjectAltNameMatcher(san_type=pb.SubjectAltNameMatcher.URI, matcher=each) for each in only
     )

@@ -331,14 +331,22 @@ class Listener(_message.Message):
 class SetFilterState(_message.Message):
     __slots__ = ("on_new_connection", "on_downstream_tls_handshake")
     class FilterStateValue(_message.Message):
-        __slots__ = ("object_key", "format_string", "factory_key")
+        __slots__ = ("object_key", "format_string", "shared_with_upstream", "factory_key")
+        class SharedWithUpstream(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+            __slots__ = ()
+            NONE: _ClassVar[SetFilterState.FilterStateValue.SharedWithUpstream]
+            ONCE: _ClassVar[SetFilterState.FilterStateValue.SharedWithUpstream]
+        NONE: SetFilterState.FilterStateValue.SharedWithUpstream
+        ONCE: SetFilterState.FilterStateValue.SharedWithUpstream
         OBJECT_KEY_FIELD_NUMBER: _ClassVar[int]
         FORMAT_STRING_FIELD_NUMBER: _ClassVar[int]
+        SHARED_WITH_UPSTREAM_FIELD_NUMBER: _ClassVar[int]
         FACTORY_KEY_FIELD_NUMBER: _ClassVar[int]
         object_key: str
         format_string: SubstitutionFormatString
+        shared_with_upstream: SetFilterState.FilterStateValue.SharedWithUpstream
         factory_key: str
-        def __init__(self, object_key: _Optional[str] = ..., format_string: _Optional[_Union[SubstitutionFormatString, _Mapping]] = ..., factory_key: _Optional[str] = ...) -> None: ...
+        def __init__(self, object_key: _Optional[str] = ..., format_string: _Optional[_Union[SubstitutionFormatString, _Mapping]] = ..., shared_with_upstream: _Optional[_Union[SetFilterState.FilterStateValue.SharedWithUpstream, str]] = ..., factory_key: _Optional[str] = ...) -> None: ...
     ON_NEW_CONNECTION_FIELD_NUMBER: _ClassVar[int]
     ON_DOWNSTREAM_TLS_HANDSHAKE_FIELD_NUMBER: _ClassVar[int]
     on_new_connection: _containers.RepeatedCompositeFieldContainer[SetFilterState.FilterStateValue]
@@ -527,6 +535,18 @@ class Router(_message.Message):
     suppress_envoy_headers: bool
     def __init__(self, suppress_envoy_headers: _Optional[bool] = ...) -> None: ...
 
+class HttpSetFilterState(_message.Message):
+    __slots__ = ("on_request_headers",)
+    ON_REQUEST_HEADERS_FIELD_NUMBER: _ClassVar[int]
+    on_request_headers: _containers.RepeatedCompositeFieldContainer[SetFilterState.FilterStateValue]
+    def __init__(self, on_request_headers: _Optional[_Iterable[_Union[SetFilterState.FilterStateValue, _Mapping]]] = ...) -> None: ...
+
+class Lua(_message.Message):
+    __slots__ = ("default_source_code",)
+    DEFAULT_SOURCE_CODE_FIELD_NUMBER: _ClassVar[int]
+    default_source_code: InlineString
+    def __init__(self, default_source_code: _Optional[_Union[InlineString, _Mapping]] = ...) -> None: ...
+
 class LuaPerRoute(_message.Message):
     __slots__ = ("source_code",)
     SOURCE_CODE_FIELD_NUMBER: _ClassVar[int]
@@ -552,12 +572,14 @@ class StringMatcher(_message.Message):
     def __init__(self, exact: _Optional[str] = ..., prefix: _Optional[str] = ..., safe_regex: _Optional[_Union[RegexMatcher, _Mapping]] = ..., contains: _Optional[str] = ...) -> None: ...
 
 class HeaderMatcher(_message.Message):
-    __slots__ = ("name", "string_match")
+    __slots__ = ("name", "invert_match", "string_match")
     NAME_FIELD_NUMBER: _ClassVar[int]
+    INVERT_MATCH_FIELD_NUMBER: _ClassVar[int]
     STRING_MATCH_FIELD_NUMBER: _ClassVar[int]
     name: str
+    invert_match: bool
     string_match: StringMatcher
-    def __init__(self, name: _Optional[str] = ..., string_match: _Optional[_Union[StringMatcher, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., invert_match: _Optional[bool] = ..., string_match: _Optional[_Union[StringMatcher, _Mapping]] = ...) -> None: ...
 
 class MetadataMatcher(_message.Message):
     __slots__ = ("filter", "path", "value")
@@ -623,8 +645,21 @@ class RetryPolicy(_message.Message):
     retry_back_off: RetryPolicy.RetryBackOff
     def __init__(self, retry_on: _Optional[str] = ..., num_retries: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., retry_priority: _Optional[_Union[Extension, _Mapping]] = ..., retry_host_predicate: _Optional[_Iterable[_Union[Extension, _Mapping]]] = ..., host_selection_retry_max_attempts: _Optional[int] = ..., retry_back_off: _Optional[_Union[RetryPolicy.RetryBackOff, _Mapping]] = ...) -> None: ...
 
+class WeightedCluster(_message.Message):
+    __slots__ = ("clusters",)
+    class Entry(_message.Message):
+        __slots__ = ("name", "weight")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        WEIGHT_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        weight: _wrappers_pb2.UInt32Value
+        def __init__(self, name: _Optional[str] = ..., weight: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
+    CLUSTERS_FIELD_NUMBER: _ClassVar[int]
+    clusters: _containers.RepeatedCompositeFieldContainer[WeightedCluster.Entry]
+    def __init__(self, clusters: _Optional[_Iterable[_Union[WeightedCluster.Entry, _Mapping]]] = ...) -> None: ...
+
 class RouteAction(_message.Message):
-    __slots__ = ("cluster", "cluster_header", "timeout", "retry_policy", "upgrade_configs")
+    __slots__ = ("cluster", "cluster_header", "weighted_clusters", "timeout", "retry_policy", "upgrade_configs")
     class UpgradeConfig(_message.Message):
         __slots__ = ("upgrade_type", "connect_config")
         class ConnectConfig(_message.Message):
@@ -637,15 +672,17 @@ class RouteAction(_message.Message):
         def __init__(self, upgrade_type: _Optional[str] = ..., connect_config: _Optional[_Union[RouteAction.UpgradeConfig.ConnectConfig, _Mapping]] = ...) -> None: ...
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_HEADER_FIELD_NUMBER: _ClassVar[int]
+    WEIGHTED_CLUSTERS_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     RETRY_POLICY_FIELD_NUMBER: _ClassVar[int]
     UPGRADE_CONFIGS_FIELD_NUMBER: _ClassVar[int]
     cluster: str
     cluster_header: str
+    weighted_clusters: WeightedCluster
     timeout: _duration_pb2.Duration
     retry_policy: RetryPolicy
     upgrade_configs: _containers.RepeatedCompositeFieldContainer[RouteAction.UpgradeConfig]
-    def __init__(self, cluster: _Optional[str] = ..., cluster_header: _Optional[str] = ..., timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., retry_policy: _Optional[_Union[RetryPolicy, _Mapping]] = ..., upgrade_configs: _Optional[_Iterable[_Union[RouteAction.UpgradeConfig, _Mapping]]] = ...) -> None: ...
+    def __init__(self, cluster: _Optional[str] = ..., cluster_header: _Optional[str] = ..., weighted_clusters: _Optional[_Union[WeightedCluster, _Mapping]] = ..., timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., retry_policy: _Optional[_Union[RetryPolicy, _Mapping]] = ..., upgrade_configs: _Optional[_Iterable[_Union[RouteAction.UpgradeConfig, _Mapping]]] = ...) -> None: ...
 
 class DirectResponseAction(_message.Message):
     __slots__ = ("status",)
@@ -687,12 +724,16 @@ class VirtualHost(_message.Message):
     def __init__(self, name: _Optional[str] = ..., domains: _Optional[_Iterable[str]] = ..., routes: _Optional[_Iterable[_Union[Route, _Mapping]]] = ...) -> None: ...
 
 class RouteConfiguration(_message.Message):
-    __slots__ = ("name", "virtual_hosts")
+    __slots__ = ("name", "virtual_hosts", "request_headers_to_remove", "vhost_header")
     NAME_FIELD_NUMBER: _ClassVar[int]
     VIRTUAL_HOSTS_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_HEADERS_TO_REMOVE_FIELD_NUMBER: _ClassVar[int]
+    VHOST_HEADER_FIELD_NUMBER: _ClassVar[int]
     name: str
     virtual_hosts: _containers.RepeatedCompositeFieldContainer[VirtualHost]
-    def __init__(self, name: _Optional[str] = ..., virtual_hosts: _Optional[_Iterable[_Union[VirtualHost, _Mapping]]] = ...) -> None: ...
+    request_headers_to_remove: _containers.RepeatedScalarFieldContainer[str]
+    vhost_header: str
+    def __init__(self, name: _Optional[str] = ..., virtual_hosts: _Optional[_Iterable[_Union[VirtualHost, _Mapping]]] = ..., request_headers_to_remove: _Optional[_Iterable[str]] = ..., vhost_header: _Optional[str] = ...) -> None: ...
 
 class Thresholds(_message.Message):
     __slots__ = ("max_connections", "max_pending_requests", "max_requests", "max_retries")
@@ -741,32 +782,62 @@ class UpstreamConnectionOptions(_message.Message):
     def __init__(self, tcp_keepalive: _Optional[_Union[TcpKeepalive, _Mapping]] = ...) -> None: ...
 
 class UpstreamHttpOptions(_message.Message):
-    __slots__ = ("explicit_http_config",)
+    __slots__ = ("common_http_protocol_options", "explicit_http_config")
     class ExplicitHttpConfig(_message.Message):
         __slots__ = ("http2_protocol_options",)
         HTTP2_PROTOCOL_OPTIONS_FIELD_NUMBER: _ClassVar[int]
         http2_protocol_options: Http2ProtocolOptions
         def __init__(self, http2_protocol_options: _Optional[_Union[Http2ProtocolOptions, _Mapping]] = ...) -> None: ...
+    COMMON_HTTP_PROTOCOL_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     EXPLICIT_HTTP_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    common_http_protocol_options: HttpProtocolOptions
     explicit_http_config: UpstreamHttpOptions.ExplicitHttpConfig
-    def __init__(self, explicit_http_config: _Optional[_Union[UpstreamHttpOptions.ExplicitHttpConfig, _Mapping]] = ...) -> None: ...
+    def __init__(self, common_http_protocol_options: _Optional[_Union[HttpProtocolOptions, _Mapping]] = ..., explicit_http_config: _Optional[_Union[UpstreamHttpOptions.ExplicitHttpConfig, _Mapping]] = ...) -> None: ...
+
+class CompositeCluster(_message.Message):
+    __slots__ = ("clusters",)
+    class Entry(_message.Message):
+        __slots__ = ("name",)
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        def __init__(self, name: _Optional[str] = ...) -> None: ...
+    CLUSTERS_FIELD_NUMBER: _ClassVar[int]
+    clusters: _containers.RepeatedCompositeFieldContainer[CompositeCluster.Entry]
+    def __init__(self, clusters: _Optional[_Iterable[_Union[CompositeCluster.Entry, _Mapping]]] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "lb_policy", "circuit_breakers", "outlier_detection", "transport_socket", "alt_stat_name", "upstream_connection_options", "typed_extension_protocol_options")
+    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "lb_policy", "circuit_breakers", "dns_lookup_family", "outlier_detection", "transport_socket", "alt_stat_name", "upstream_connection_options", "load_assignment", "original_dst_lb_config", "typed_extension_protocol_options", "cluster_type")
     class DiscoveryType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         STATIC: _ClassVar[Cluster.DiscoveryType]
         STRICT_DNS: _ClassVar[Cluster.DiscoveryType]
         LOGICAL_DNS: _ClassVar[Cluster.DiscoveryType]
         EDS: _ClassVar[Cluster.DiscoveryType]
+        ORIGINAL_DST: _ClassVar[Cluster.DiscoveryType]
     STATIC: Cluster.DiscoveryType
     STRICT_DNS: Cluster.DiscoveryType
     LOGICAL_DNS: Cluster.DiscoveryType
     EDS: Cluster.DiscoveryType
+    ORIGINAL_DST: Cluster.DiscoveryType
     class LbPolicy(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         ROUND_ROBIN: _ClassVar[Cluster.LbPolicy]
+        CLUSTER_PROVIDED: _ClassVar[Cluster.LbPolicy]
     ROUND_ROBIN: Cluster.LbPolicy
+    CLUSTER_PROVIDED: Cluster.LbPolicy
+    class DnsLookupFamily(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        AUTO: _ClassVar[Cluster.DnsLookupFamily]
+        V4_PREFERRED: _ClassVar[Cluster.DnsLookupFamily]
+    AUTO: Cluster.DnsLookupFamily
+    V4_PREFERRED: Cluster.DnsLookupFamily
+    class OriginalDstLbConfig(_message.Message):
+        __slots__ = ("use_http_header", "http_header_name")
+        USE_HTTP_HEADER_FIELD_NUMBER: _ClassVar[int]
+        HTTP_HEADER_NAME_FIELD_NUMBER: _ClassVar[int]
+        use_http_header: bool
+        http_header_name: str
+        def __init__(self, use_http_header: _Optional[bool] = ..., http_header_name: _Optional[str] = ...) -> None: ...
     class EdsClusterConfig(_message.Message):
         __slots__ = ("eds_config", "service_name")
         EDS_CONFIG_FIELD_NUMBER: _ClassVar[int]
@@ -787,23 +858,31 @@ class Cluster(_message.Message):
     CONNECT_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     LB_POLICY_FIELD_NUMBER: _ClassVar[int]
     CIRCUIT_BREAKERS_FIELD_NUMBER: _ClassVar[int]
+    DNS_LOOKUP_FAMILY_FIELD_NUMBER: _ClassVar[int]
     OUTLIER_DETECTION_FIELD_NUMBER: _ClassVar[int]
     TRANSPORT_SOCKET_FIELD_NUMBER: _ClassVar[int]
     ALT_STAT_NAME_FIELD_NUMBER: _ClassVar[int]
     UPSTREAM_CONNECTION_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    LOAD_ASSIGNMENT_FIELD_NUMBER: _ClassVar[int]
+    ORIGINAL_DST_LB_CONFIG_FIELD_NUMBER: _ClassVar[int]
     TYPED_EXTENSION_PROTOCOL_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_TYPE_FIELD_NUMBER: _ClassVar[int]
     name: str
     type: Cluster.DiscoveryType
     eds_cluster_config: Cluster.EdsClusterConfig
     connect_timeout: _duration_pb2.Duration
     lb_policy: Cluster.LbPolicy
     circuit_breakers: CircuitBreakers
+    dns_lookup_family: Cluster.DnsLookupFamily
     outlier_detection: OutlierDetection
     transport_socket: Extension
     alt_stat_name: str
     upstream_connection_options: UpstreamConnectionOptions
+    load_assignment: ClusterLoadAssignment
+    original_dst_lb_config: Cluster.OriginalDstLbConfig
     typed_extension_protocol_options: _containers.MessageMap[str, _any_pb2.Any]
-    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ..., typed_extension_protocol_options: _Optional[_Mapping[str, _any_pb2.Any]] = ...) -> None: ...
+    cluster_type: TypedExtensionConfig
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., dns_lookup_family: _Optional[_Union[Cluster.DnsLookupFamily, str]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ..., load_assignment: _Optional[_Union[ClusterLoadAssignment, _Mapping]] = ..., original_dst_lb_config: _Optional[_Union[Cluster.OriginalDstLbConfig, _Mapping]] = ..., typed_extension_protocol_options: _Optional[_Mapping[str, _any_pb2.Any]] = ..., cluster_type: _Optional[_Union[TypedExtensionConfig, _Mapping]] = ...) -> None: ...
 
 class Endpoint(_message.Message):
     __slots__ = ("address",)
