@@ -66,6 +66,9 @@ LISTED_CLUSTERS = Limit("listed_clusters", 4_000, "clusters",
 BRIDGE_CALLERS = Limit("bridge_callers", 500, "entries",
     "The bridge of the Service stays closed. A problem names the Service.",
     "Counts the entries of the annotation peering.peerd.io/bridge. One entry can admit a whole namespace.")
+KEY_PROBLEMS = Limit("key_problems", 32, "problems",
+    "Further mistakes in the labels and annotations of that object are not reported.",
+    "A restriction that cannot be read is always reported.")
 MACHINE_NETWORKS = Limit("machine_networks", 16, "networks",
     "Machines in further networks cannot resolve global names.",
     "Each global name has an address for each network in which there are machines outside Kubernetes.")

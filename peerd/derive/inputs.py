@@ -27,7 +27,7 @@ from peerd.derive.local.pod_facts import (
     pod_shape,
     pod_uid,
 )
-from peerd.derive.problems import has_valid_name, invalid_name, name_of
+from peerd.derive.problems import has_valid_name, invalid_name
 from peerd.derive.typos import find_typos
 from peerd.limits import POD_SHAPES
 from peerd.model.address import Locality, Workload
@@ -161,6 +161,7 @@ class Inputs:
     def _pod(self, key: ObjectKey, pod: KubeObject | None) -> tuple[_Put, ...]:
         uid = pod_uid(self._settings.cluster_id, key.namespace, key.name)
         facts, problems = pod_facts(pod, self._shape) if isinstance(pod, Pod) else (None, ())
+        problems += self._typos("Pod", pod)
         name = pod_name(pod) if isinstance(pod, Pod) else None
         if problems or name or uid in self.problems.values or uid in self.pod_names.values:
             return (
@@ -178,9 +179,10 @@ class Inputs:
                 yield self.localities, key.name, None if node is None else node_locality(node)
                 yield self.node_entrances, key.name, None if node is None else node_entrance(node)
                 yield self.node_ips, key.name, None if node is None else node_ips(node)
+                yield self.problems, f"{kind}/{name}", self._typos(kind, obj) or None
             case "Namespace":
                 yield self.namespaces, key.name, namespace_facts(obj) if isinstance(obj, Namespace) else None
-                yield self.problems, f"{kind}/{name}", _typos(kind, obj)
+                yield self.problems, f"{kind}/{name}", self._typos(kind, obj) or None
             case "ConfigMap":
                 if is_mesh_config(self._settings, key.namespace, key.name):
                     yield self.config_maps, key.name, self._mesh_config(key.name, obj)
@@ -188,7 +190,10 @@ class Inputs:
                 pass
             case _ if kind in self._by_kind:
                 yield self._by_kind[kind], name, obj
-                yield self.problems, f"{kind}/{name}", _typos(kind, obj)
+                yield self.problems, f"{kind}/{name}", self._typos(kind, obj) or None
+
+    def _typos(self, kind: str, obj: KubeObject | None) -> tuple[Diagnostic, ...]:
+        return () if obj is None else find_typos(kind, obj, self._settings.system_namespace)
 
     def _allocation(self, host: str, allocation: Allocation | None) -> Iterator[_Put]:
         """If several hosts share an address, the first host in alphabetical order owns it."""
@@ -234,10 +239,6 @@ class Inputs:
             parsed = ParsedMesh(previous.config, parsed.diagnostics)
         self._mesh_configs[name] = parsed
         return parsed
-
-
-def _typos(kind: str, obj: KubeObject | None) -> tuple[Diagnostic, ...] | None:
-    return None if obj is None else find_typos(name_of(kind, obj), obj) or None
 
 
 def _addresses(allocation: Allocation | None) -> tuple[bytes, ...]:

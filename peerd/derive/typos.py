@@ -1,107 +1,106 @@
-"""Diagnostics for labels and annotations that have no effect because of a typing error, or a wrong place.
-
-Only labels that would otherwise fail silently are checked here. Others, such as `solo.io/service-scope`, are
-checked where they are read.
-"""
+"""Finds the labels and annotations of an object whose name, place or value is wrong (docs/annotations.md)."""
 
 import difflib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from functools import lru_cache
+from itertools import islice
 
-from msgspec.structs import astuple, fields
-
-from peerd.derive import labels
-from peerd.derive.names import scope
-from peerd.derive.names.global_names import DISTRIBUTIONS
-from peerd.derive.problems import warning
+from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES, REMOTE_CLASS
+from peerd.derive.problems import name_of
+from peerd.limits import KEY_PROBLEMS, hit
+from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.differences import EXCUSES, MAY_DIFFER
-from peerd.model.kube.core import Service
-from peerd.model.kube.meta import Annotations, KubeObject
-from peerd.model.record import Record
-
-
-class _Values(Record, frozen=True):
-    words: tuple[str, ...]
-    case_sensitive: bool = False
-    is_list: bool = False
-
-
-_FLAG = _Values(("true", "false", "1", "0", "t", "f"))
-_SERVICE_TYPE = _Values(("LoadBalancer", "NodePort"))
-_VALUES = {
-    labels.WAYPOINT_FOR: _Values(("service", "workload", "all", "none"), case_sensitive=True),
-    labels.INGRESS_USE_WAYPOINT: _FLAG,
-    labels.AUTO_ALLOCATE: _FLAG,
-    "istio.io/global": _Values(("true", "false"), case_sensitive=True),
-    "networking.istio.io/traffic-distribution": _Values(DISTRIBUTIONS),
-    "peering.solo.io/data-plane-service-type": _SERVICE_TYPE,
-    "peering.solo.io/preferred-data-plane-service-type": _SERVICE_TYPE,
-    "peering.peerd.io/cluster-names": _Values(("true", "false")),
-    "peering.peerd.io/allow-steering": _Values(("true", "false"), case_sensitive=True),
-    "peering.peerd.io/allow-takeover": _Values(("true", "false"), case_sensitive=True),
-    MAY_DIFFER: _Values(tuple(EXCUSES), is_list=True),
-}
-_ANNOTATIONS = tuple(field.encode_name for field in fields(Annotations))
-_KNOWN = (
-    *(value for name, value in vars(labels).items() if name.isupper() and isinstance(value, str)),
-    scope.SCOPE,
-    scope.TAKEOVER,
-    *_ANNOTATIONS,
-    *_VALUES,
+from peerd.model.key import (
+    ANNOTATIONS,
+    KEYS,
+    LABELS,
+    Key,
+    concerns_peerd,
+    in_own_domain,
+    in_related_domain,
+    key_in_other_domain,
+    similar_key,
+    split_name,
 )
-_LABELS, _NOTES = "metadata.labels", "metadata.annotations"
-_PLACES = dict.fromkeys((*_ANNOTATIONS, "networking.istio.io/exportTo"), _NOTES) | dict.fromkeys(
-    (
-        scope.SCOPE, scope.TAKEOVER, "istio.io/global", labels.DATAPLANE_MODE, labels.NETWORK,
-        labels.USE_WAYPOINT, labels.USE_WAYPOINT_NAMESPACE, labels.CANARY, labels.CANARY_NAMESPACE,
-        labels.WAYPOINT_FOR, labels.INGRESS_USE_WAYPOINT, labels.AUTO_ALLOCATE,
-    ),
-    _LABELS,
-)  # fmt: skip
-"""Where each name has its effect."""
-# Labels that belong to other projects but resemble a label that peerd reads.
-_FOREIGN = {"gateway.networking.k8s.io/gateway-class-name"}
+from peerd.model.kube.core import Service
+from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.meta import KubeObject, ObjectMeta
+from peerd.model.problems.keys import KeyProblem
 
-# An unknown name counts as a typing error if it is at least this similar to a known name.
-_SIMILARITY = 0.92
+# Only keys in peerd's domains are checked on these. Many charts give a Service and its Pods the same labels.
+_OWN_DOMAINS_ONLY = frozenset({"Pod", "Node"})
 
 
-def find_typos(where: str, obj: KubeObject) -> tuple[Diagnostic, ...]:
-    known = obj.metadata.annotations
-    annotations = known if isinstance(known, dict) else dict(zip(_ANNOTATIONS, astuple(known), strict=True))
-    written = {_LABELS: obj.metadata.labels, _NOTES: annotations}
-    if isinstance(obj, Service) and scope.SCOPE in obj.spec.selector:
-        written["spec.selector"] = {scope.SCOPE: obj.spec.selector[scope.SCOPE]}
-    return tuple(problem for place in written for problem in _check(where, place, written))
+def find_typos(kind: str, obj: KubeObject, system_namespace: str) -> tuple[Diagnostic, ...]:
+    meta = obj.metadata
+    if kind in _OWN_DOMAINS_ONLY and "peerd.io" not in "".join((*meta.labels, *meta.annotations)):
+        return ()
+    # Controllers copy the keys of a Service to its EndpointSlices, and those of a Gateway to its Pods.
+    if keys.SLICE_MANAGED_BY in meta.labels or (kind == "Pod" and keys.GATEWAY_NAME in meta.labels):
+        return ()
+    where, kinds = name_of(kind, obj), _kinds(kind, obj, system_namespace)
+    problems = {each.field: each for each in islice(_check_all(where, kinds, meta), KEY_PROBLEMS.value)}
+    if len(problems) == KEY_PROBLEMS.value:
+        hit(KEY_PROBLEMS)
+    for key in keys.restrictions(kinds[0]):
+        if mistake := key.closing_mistake(meta):
+            problems[mistake.field] = KeyProblem.UnreadableRestriction(where, *mistake)
+    if isinstance(obj, Service) and keys.SCOPE.name in obj.spec.selector and not keys.SCOPE.text(meta):
+        return (*problems.values(), KeyProblem.KeyInWrongField(where, f"spec.selector[{keys.SCOPE}]", LABELS))
+    return tuple(problems.values())
 
 
-def _check(where: str, place: str, written: Mapping[str, Mapping[str, str]]) -> Iterator[Diagnostic]:
-    for name, value in written[place].items():
-        if "/" not in name or not value:
-            continue
-        field, intended = f"{place}[{name}]", _intended_name(name)
-        home = _PLACES.get(intended or name, place)
-        if intended:
-            fix = f"write {intended}{'' if home == place else f' under {home}'}, if you mean that"
-            yield warning(where, field, "is not a name that peerd reads", fix)
-        elif home != place:
-            if written[home].get(name) != value:  # some charts write each pair in both places
-                text = f"has no effect here: it is {'a label' if home == _LABELS else 'an annotation'}"
-                yield warning(where, field, text, f"move it to {home}")
-        elif (valid := _VALUES.get(name)) is not None:
-            words = valid.words if valid.case_sensitive else [word.lower() for word in valid.words]
-            for each in value.replace(",", " ").split() if valid.is_list else (value,):
-                if (each if valid.case_sensitive else each.lower()) not in words:
-                    yield warning(where, field, f"unknown {each!r}", f"write one of {', '.join(valid.words)}")
-                    break
+def _kinds(kind: str, obj: KubeObject, system_namespace: str) -> tuple[str, ...]:
+    """Return the object's kind as the table names it, and then the kinds whose keys it may have, too."""
+    if kind == "Namespace" and obj.metadata.name == system_namespace:
+        return (keys.SYSTEM_NAMESPACE,)
+    # istiod copies the keys of a Gateway to the Service that it makes for it.
+    if isinstance(obj, Gateway):
+        if obj.spec.gateway_class_name == REMOTE_CLASS:
+            return (keys.LINK,)
+        return (keys.EAST_WEST,) if obj.spec.gateway_class_name in EAST_WEST_CLASSES else (kind, "Service")
+    return (kind, keys.EAST_WEST) if keys.GATEWAY_NAME in obj.metadata.labels else (kind,)
+
+
+def _check_all(where: str, kinds: tuple[str, ...], meta: ObjectMeta) -> Iterator[Diagnostic]:
+    is_checked = in_own_domain if kinds[0] in _OWN_DOMAINS_ONLY else concerns_peerd
+    for place, written in ((LABELS, meta.labels), (ANNOTATIONS, meta.annotations)):
+        for name in filter(is_checked, written):
+            field, text, key = f"metadata.{place}[{name}]", written[name], KEYS.get(name)
+            if key is None:
+                if meant := _meant(name, text, kinds[0], meta):
+                    under = "" if meant.place == place else f" under metadata.{meant.place}"
+                    yield KeyProblem.UnknownKey(where, field, f"{meant}{under}")
+            elif key.kinds and set(key.kinds).isdisjoint(kinds) and in_related_domain(name):
+                yield KeyProblem.KeyOnWrongKind(where, field, _homes(key, kinds[0]))
+            elif key.place != place:
+                if key.text(meta) != text:  # some charts write each pair in both places
+                    yield KeyProblem.KeyInWrongField(where, field, key.place)
+            elif mistake := key.check(text):
+                yield KeyProblem.InvalidKeyValue(where, *mistake)
+
+
+def _homes(key: Key[object], kind: str) -> str:
+    if kind == keys.SYSTEM_NAMESPACE and "Namespace" in key.kinds:
+        return "Namespace of each service"
+    return " or ".join(key.kinds)
+
+
+def _meant(name: str, text: str, kind: str, meta: ObjectMeta) -> Key[object] | None:
+    """Return the key to suggest for an unknown *name*; None if the name is probably another program's."""
+    if key := similar_key(name):
+        return key
+    key = key_in_other_domain(name)
+    if in_own_domain(name):
+        return key or _closest(split_name(name)[1], kind)
+    if key is None or in_related_domain(name):
+        return key
+    return key if kind in key.kinds and not key.text(meta) and not key.check(text) else None
 
 
 @lru_cache(4096)
-def _intended_name(name: str) -> str:
-    """Return the known name that *name* resembles; empty if *name* is known, or resembles none."""
-    if name in _KNOWN or name in _FOREIGN:
-        return ""
-    lower_case = {known.lower(): known for known in _KNOWN}
-    matches = difflib.get_close_matches(name.lower(), lower_case, 1, _SIMILARITY)
-    return lower_case[matches[0]] if matches else ""
+def _closest(short_name: str, kind: str) -> Key[object]:
+    documented = [key for key in KEYS.values() if key.meaning]
+    fitting = [key for key in documented if kind in key.kinds] or documented
+    by_name = {split_name(key.name)[1]: key for key in fitting}
+    return by_name[difflib.get_close_matches(short_name, by_name, 1, 0)[0]]

@@ -217,7 +217,6 @@ class World:
             exports=inputs.service_exports,
             services=self._services,
             entries=self._entries,
-            workload_entries=inputs.workload_entries,
             hostnames=self.hostnames,
             gateways=self.gateways,
             views=inputs.views,

@@ -2,15 +2,14 @@
 
 from fractions import Fraction
 
-from peerd.derive.exports.bridges import read_callers
 from peerd.explain.caller import Caller
 from peerd.explain.facts import dig
 from peerd.explain.hops import Hop, Result, Step
 from peerd.explain.records import own_port
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload
-from peerd.model.bridge import BRIDGE, OPEN, Callers
-from peerd.model.diagnostic import annotation_field
+from peerd.model.bridge import OPEN, Callers
+from peerd.model.keys import BRIDGE
 
 
 def behind_bridge(service: Service, port: int, view: View) -> list[Workload]:
@@ -42,8 +41,8 @@ def _callers(service: Service, view: View) -> tuple[Callers, ...]:
         is_open = any(OPEN in each.get("message", "") for each in dig(tree, "status", "conditions") or ())
     else:
         problems = view.served.problems_of(f"Service/{service.namespace}/{service.name}")
-        is_open = all(each.field != annotation_field(BRIDGE) for each in problems)
+        is_open = all(each.field != BRIDGE.field for each in problems)
     try:
-        return read_callers(dig(tree, "metadata", "annotations", BRIDGE) or "") if is_open else ()
+        return BRIDGE.parse(dig(tree, "metadata", "annotations", BRIDGE.name) or "") if is_open else ()
     except ValueError:
         return ()

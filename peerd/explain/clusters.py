@@ -7,7 +7,7 @@ from peerd.explain.hops import Destination, Finding, Hop, Result, Step, listed, 
 from peerd.explain.records import Chosen, key_of, own_port, target_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
-from peerd.model.audience import IMPORTERS
+from peerd.model.keys import IMPORTERS
 from peerd.model.routing import Reason
 
 CHECK = "run `peerd multicluster check`"
@@ -72,7 +72,7 @@ def _way(service: Service | None, port: int, endpoints: list[Workload], home: Vi
         return Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known", ""
     if link is not None and link.unreachable:
         return Result.FAILED, f"{silent} peerd's probes", f"check the Pods and firewalls there, or {CHECK}"
-    if link is not None and IMPORTERS in link.error and first.network != home.served.network:
+    if link is not None and IMPORTERS.name in link.error and first.network != home.served.network:
         return Result.FAILED, link.error, ""
     is_member = service is not None and any(to.service == service.resource_name for to in first.services)
     if service is not None and is_member and own_port(service, first, port) is None and not first.addresses:

@@ -9,7 +9,6 @@ from collections.abc import Iterator
 import msgspec
 
 from peerd.derive.addresses import choose_allocation
-from peerd.derive.names.scope import SCOPE
 from peerd.derive.world import World
 from peerd.explain.facts import Call, Objects, Served, Tree, condition, dig
 from peerd.explain.hostnames import service_of
@@ -19,6 +18,7 @@ from peerd.model.authorization import Authorization
 from peerd.model.changes import AllocationChange, Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GENERATED_KINDS, is_generated
+from peerd.model.keys import SCOPE
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
@@ -102,7 +102,7 @@ def _as_exported(service: Tree) -> dict[str, object]:
     """The status says that a Service is global, even if the cause is in an object that cannot be read."""
     metadata = dict(service["metadata"])
     if condition(service, FEDERATED).get("status") == "True":
-        metadata["labels"] = {SCOPE: "global", **(metadata.get("labels") or {})}
+        metadata["labels"] = {SCOPE.name: "global", **(metadata.get("labels") or {})}
     return {**service, "metadata": metadata}
 
 

@@ -5,16 +5,15 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from peerd.derive.local.cluster_lists import TO_NOBODY
-from peerd.derive.names.narrow_names import CLUSTER_NAMES
-from peerd.derive.names.scope import SCOPE
 from peerd.explain.facts import Call, Tree, dig
 from peerd.explain.hops import Hop, Result, Step, listed
 from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, service_of
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
-from peerd.model.audience import EVERYBODY, EXPORT_TO, NOBODY, split_list
+from peerd.model.audience import EVERYBODY, NOBODY
 from peerd.model.federation import DEFAULT_DOMAIN
+from peerd.model.key_values import split_list
+from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, SCOPE, TO_NOBODY
 from peerd.model.problems.names import NarrowNameProblem
 
 _DNS_CAPTURE = "ambient.istio.io/dns-capture"
@@ -216,7 +215,7 @@ def _exports(view: View) -> bool:
 def _not_imported(call: Call, home: View, far: View) -> _Cause:
     link = home.served.link(far.cluster)
     service = far.objects.get("Service", *service_of(call.host, call.namespace))
-    if service is not None and far.inherited(service, "labels", SCOPE) == "segment":
+    if service is not None and far.inherited(service, "labels", SCOPE.name) == "segment":
         return f"{far.cluster} exports it only to its own segment", f"set the label {SCOPE}=global there"
     if cause := _not_chosen(call, home, far):
         return cause
@@ -236,7 +235,7 @@ def _not_chosen(call: Call, home: View, far: View) -> _Cause | None:
     """Only *far*'s peerd knows which of the listed clusters it can verify. Without it, the list must do."""
     namespace, name = service_of(call.host, call.namespace)
     service = far.objects.get("Service", namespace, name) or far.objects.get("ServiceEntry", namespace, name)
-    text = None if service is None else far.inherited(service, "annotations", EXPORT_TO)
+    text = None if service is None else far.inherited(service, "annotations", EXPORT_TO.name)
     listed_there = split_list(EVERYBODY if text is None else text)
     is_listed = bool({home.cluster, EVERYBODY}.intersection(listed_there))
     chosen = far.served.exported_to
@@ -255,7 +254,7 @@ def _not_chosen(call: Call, home: View, far: View) -> _Cause | None:
 def _not_global(call: Call, service: Tree, view: View) -> _Cause:
     namespace, name = service_of(call.host, call.namespace)
     what, label = f"Service {namespace}/{name} in {view.cluster}", f"give it the label {SCOPE}=global"
-    if dig(service, "metadata", "annotations", SCOPE):
+    if dig(service, "metadata", "annotations", SCOPE.name):
         return f"{what} has {SCOPE} as an annotation, which has no effect", label
     for problem in view.served.problems_of(f"Service/{namespace}/{name}", f"Namespace/{namespace}"):
         if problem.field.startswith(("metadata.labels", "spec.type", "spec.ports")):

@@ -12,7 +12,7 @@ from peerd.explain.hostnames import object_of
 from peerd.explain.records import own_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service, TunnelProtocol
-from peerd.model.bridge import BRIDGE
+from peerd.model.keys import BRIDGE
 from peerd.model.record import Record
 from peerd.model.routing import REFUSALS, Reason
 

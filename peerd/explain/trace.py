@@ -27,7 +27,8 @@ from peerd.explain.records import (
 )
 from peerd.explain.view import View
 from peerd.model.address import GatewayAddress, LoadBalancing, Mode, Service, Workload
-from peerd.model.audience import EVERYBODY, EXPORT_TO, IMPORTERS
+from peerd.model.audience import EVERYBODY
+from peerd.model.keys import EXPORT_TO, IMPORTERS
 
 _ALL = Fraction(1)
 

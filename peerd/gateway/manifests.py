@@ -23,6 +23,7 @@ from peerd.kube.objects import Ref
 from peerd.limits import GATEWAY_TRUST_BYTES, hit
 from peerd.model.gateway_config import HEALTH_PORT, READY_PATH, STATS_PORT, envoy_command
 from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE
+from peerd.model.keys import SERVICE_TYPE
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
 
@@ -57,7 +58,6 @@ _DIRECTORY = "/var/run/peerd-gateway"
 _NAME = re.compile(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?")
 """Names that are valid both for a Service and as a label's value."""
 _ACCOUNT = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
-_SERVICE_TYPES = {"loadbalancer": "LoadBalancer", "nodeport": "NodePort", "clusterip": "ClusterIP"}
 _COMMON_SHAPE: Mapping[str, Any] = {"metadata": {"labels": {}, "annotations": {}}, "status": {}}
 
 
@@ -257,10 +257,9 @@ def _ports(gateway: Gateway) -> dict[str, int]:
 
 
 def _service(gateway: Gateway) -> dict[str, Any]:
-    word = gateway.metadata.annotations.data_plane.lower()
     return {
         "spec": {
-            "type": _SERVICE_TYPES.get(word, "LoadBalancer"),
+            "type": SERVICE_TYPE.read(gateway.metadata),
             "selector": _selector(gateway),
             "ports": [
                 {"name": name, "port": port, "targetPort": port, "protocol": "TCP"}

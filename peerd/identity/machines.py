@@ -5,7 +5,6 @@ from collections.abc import Callable, Iterable, Sequence
 
 import structlog
 
-from peerd.derive import labels
 from peerd.identity.authentication import Authenticate, allowance_of
 from peerd.identity.fair_queue import FairQueue, QueueFullError
 from peerd.kube.base import FORBIDDEN, ApiError, ApiTransport, ApiUnreachableError
@@ -13,6 +12,7 @@ from peerd.kube.client import KubeClient, request_token
 from peerd.limits import MACHINE_TOKENS_WAITING, hit
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.identity import Caller, CallerKind
+from peerd.model.keys import MACHINES
 from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.meta import ObjectKey
 from peerd.transport.base import StatusCode, Stream, StreamClosed
@@ -44,7 +44,7 @@ class Machines:
                 continue
             if change.kind == "Namespace":
                 namespace = change.object
-                allowed = namespace is not None and namespace.metadata.labels.get(labels.MACHINES) == "true"
+                allowed = namespace is not None and MACHINES.read(namespace.metadata)
                 (self._namespaces.add if allowed else self._namespaces.discard)(change.key.name)
             elif change.kind == "WorkloadEntry":
                 entry = change.object

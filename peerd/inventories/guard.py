@@ -20,6 +20,7 @@ from peerd.model import forms
 from peerd.model.changes import ObjectChange
 from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.generated import GENERATED_LABEL, GENERATED_PREFIX
+from peerd.model.keys import REDIRECTION
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import Segment, ServiceEntry, WorkloadEntry, WorkloadEntrySpec
 from peerd.model.kube.meta import KubeObject, ObjectKey
@@ -169,7 +170,7 @@ def _unwritable(entry: Entry) -> Refusal | None:
 
 def _in_mesh(entry: Entry, own: dict[str, str]) -> bool:
     """Whether callers expect an identity. Without an account, it is that of the account `default`."""
-    redirected = entry.metadata.known.redirection == "enabled"
+    redirected = REDIRECTION.read(entry.metadata) == "enabled"
     return redirected or labels.speaks_hbone_itself(own) or labels.has_sidecar(own)
 
 

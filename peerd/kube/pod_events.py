@@ -12,8 +12,9 @@ from google.protobuf.message import DecodeError, Message
 
 from peerd.api.kubernetes import pods_pb2 as pb
 from peerd.kube.messages import Event, MalformedResponseError, ObjectVersion, read_event
+from peerd.model.key import concerns_peerd
 from peerd.model.kube import core
-from peerd.model.kube.meta import Annotations, ObjectKey, ObjectMeta, OwnerReference
+from peerd.model.kube.meta import ObjectKey, ObjectMeta, OwnerReference
 from peerd.model.record import shared
 
 PROTOBUF = "application/vnd.kubernetes.protobuf"
@@ -21,7 +22,6 @@ _MAGIC = b"k8s\x00"
 _ADDED = b"\n\x05ADDED\x12"  # how the event of a new Pod begins: its type, then the tag of `object`
 _LONGEST_HEAD = 24  # bytes before `_MAGIC`
 _ENDS_LIST = "k8s.io/initial-events-end"
-_ANNOTATIONS = frozenset(each.encode_name.encode() for each in msgspec.structs.fields(Annotations))
 
 # Pods of one Deployment have equal labels, ports and owners, so each such value is decoded and stored only
 # once.
@@ -83,7 +83,7 @@ def _pod(pod: pb.Pod) -> core.Pod:
     # In an encoded message, the first string (such as an annotation's key) begins at the third byte, after
     # its tag and length.
     # peerd does not read most annotations, so skip the unused ones before decoding.
-    annotations = tuple([each for each in meta.annotations[:] if each[2 : 2 + each[1]] in _ANNOTATIONS])
+    annotations = tuple([each for each in meta.annotations[:] if _is_kept(each[2 : 2 + each[1]])])
     return core.Pod(
         ObjectMeta(
             meta.name,
@@ -93,8 +93,8 @@ def _pod(pod: pb.Pod) -> core.Pod:
             _time(meta.deletionTimestamp),
             _text(meta.generateName),
             meta.generation,
-            _labels(tuple(meta.labels[:])),
-            _annotations(annotations),
+            _mapping(tuple(meta.labels[:])),
+            _mapping(annotations),
             _owners(tuple(meta.ownerReferences[:])),
         ),
         _spec(pod.spec),
@@ -149,13 +149,13 @@ def _shared_status(encoded: bytes) -> tuple[str, tuple[core.Condition, ...]]:
 
 
 @_recent
-def _labels(entries: tuple[bytes, ...]) -> dict[str, str]:
+def _mapping(entries: tuple[bytes, ...]) -> dict[str, str]:
     return dict(map(_pair, entries))
 
 
 @_recent
-def _annotations(entries: tuple[bytes, ...]) -> Annotations:
-    return msgspec.convert(dict(map(_pair, entries)), Annotations)
+def _is_kept(annotation: bytes) -> bool:
+    return concerns_peerd(_text(annotation))
 
 
 @_recent

@@ -10,7 +10,6 @@ from typing import Any, Protocol
 import msgspec
 import structlog
 
-from peerd.derive.imports.peers import parse_expiry
 from peerd.derive.local.own_addresses import is_foreign_name
 from peerd.limits import MEMBERS, TOLD_GATEWAYS, hit
 from peerd.model.address import parse_ip
@@ -18,6 +17,7 @@ from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import Freshness, HostPort, Member, PeerInfo, RemotePeer
 from peerd.model.identity import SpiffeId
+from peerd.model.keys import EXPIRE_AFTER
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.steps import run_to_end
@@ -97,7 +97,7 @@ class Linking:
         self._settings = settings
         self._revision = settings.revision or _DEFAULT_REVISION
         self._allow = allow
-        self._expire_text, self._expire_after = expire_after, parse_expiry(expire_after) or 0
+        self._expire_text, self._expire_after = expire_after, EXPIRE_AFTER.parse(expire_after)
         self._federation = federation
         self._store = store
         self._namespaces = namespaces

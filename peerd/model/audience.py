@@ -5,12 +5,7 @@ import msgspec
 from peerd.model.address import Workload
 from peerd.model.record import Record
 
-EXPORT_TO = "peering.peerd.io/export-to"
-"""On a Service, a ServiceEntry or a Namespace: the clusters that get these services."""
-
 IMPORTERS = "peering.peerd.io/importers"
-"""On the system Namespace: the clusters that may import anything from this cluster."""
-
 EVERYBODY, NOBODY = "*", "none"
 
 
@@ -19,6 +14,13 @@ class KnownCluster(Record, frozen=True, order=True):
 
     cluster: str
     issuer: str  # SHA-256 (hex) of the CA's public key
+
+
+class ClusterList(Record, frozen=True):
+    """The value of `export-to` or `importers`."""
+
+    names: tuple[str, ...] | None = ()  # None: all clusters
+    pins: tuple[KnownCluster, ...] = ()  # only in `importers`
 
 
 class Audience(Record, frozen=True):
@@ -64,8 +66,3 @@ class ExportedWorkload(Record, frozen=True):
         if len(services) == len(self.visibilities):
             return self.workload
         return msgspec.structs.replace(self.workload, services=services) if services else None
-
-
-def split_list(text: str) -> tuple[str, ...]:
-    """Return the entries of either annotation."""
-    return tuple(dict.fromkeys(filter(None, map(str.strip, text.split(",")))))

@@ -4,9 +4,6 @@ from enum import StrEnum
 
 from peerd.model.record import Record
 
-BRIDGE = "peering.peerd.io/bridge"
-"""The annotation of a Service that asks for the bridge. Its value lists the callers."""
-
 ANY = "*"
 
 OPEN = "the gateway bridges between sidecars and ambient"

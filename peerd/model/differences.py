@@ -3,10 +3,9 @@
 from enum import StrEnum
 from typing import NamedTuple
 
+from peerd.model.keys import MAY_DIFFER
 from peerd.model.printable import some
 from peerd.model.record import Record
-
-MAY_DIFFER = "peering.peerd.io/may-differ"
 
 
 class Digest(NamedTuple):
@@ -49,7 +48,7 @@ EXCUSES: dict[str, tuple[Aspect, ...]] = {
     "all": tuple(Aspect),
     "none": (),
 }
-"""The words of the annotation MAY_DIFFER."""
+"""The words of the annotation `may-differ`."""
 
 
 class SelectorDigest(Record, frozen=True):

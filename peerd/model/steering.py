@@ -1,25 +1,12 @@
 """The annotations by which a service's owner steers its calls: failover, weights and min-ready."""
 
-import re
-from collections.abc import Callable, Iterator
-from typing import TypeVar
+from collections.abc import Callable
 
-from peerd.limits import STEERED_CLUSTERS, hit
-from peerd.model.address import parse_number
-from peerd.model.diagnostic import annotation_field
-from peerd.model.kube.meta import Annotations
+from peerd.model.key import BareMetadata, Metadata
+from peerd.model.keys import FAILOVER, MIN_READY, WEIGHTS
 from peerd.model.record import Record
 
-FAILOVER = "peering.peerd.io/failover"
-WEIGHTS = "peering.peerd.io/weights"
-MIN_READY = "peering.peerd.io/min-ready"
-ALLOW_STEERING = "peering.peerd.io/allow-steering"
-
-_NONE = "none"  # cancels the annotation of the Namespace
 _COPY = "/weighted/"
-_LARGEST_NUMBER = 10_000
-_CLUSTER = re.compile(r"[^\s=;\"']{1,253}")
-_T = TypeVar("_T")
 
 
 class Steering(Record, frozen=True):
@@ -30,18 +17,15 @@ class Steering(Record, frozen=True):
     min_ready: int = 0
 
     @property
-    def annotations(self) -> Annotations:
-        """The values as a user would write them."""
-        return Annotations(
-            failover=",".join(self.failover),
-            weights=",".join(f"{cluster}={weight}" for cluster, weight in self.weights),
-            min_ready=str(self.min_ready or ""),
-        )
+    def texts(self) -> tuple[str, str, str]:
+        """The three values as a user would write them."""
+        weights = ",".join(f"{cluster}={weight}" for cluster, weight in self.weights)
+        return ",".join(self.failover), weights, str(self.min_ready or "")
 
     @property
     def field(self) -> str:
         """The field that a diagnostic about all three annotations names."""
-        return annotation_field(WEIGHTS if self.weights else FAILOVER if self.failover else MIN_READY)
+        return WEIGHTS.field if self.weights else FAILOVER.field if self.failover else MIN_READY.field
 
 
 def copy_uid(cluster: str, service: str, uid: str) -> str:
@@ -60,79 +44,21 @@ def copy_of(uid: str, cluster: str) -> tuple[str, str] | None:
     return f"{namespace}/{host}", original
 
 
-def read_steering(*objects: Annotations) -> Steering | None:
-    """Take each annotation from the first of *objects* that has a valid value. Return None if none has."""
-    if not any(each.failover or each.weights or each.min_ready for each in objects):
-        return None
-    steering = Steering(
-        _first_valid([each.failover for each in objects], _parse_failover, ()),
-        _first_valid([each.weights for each in objects], _parse_weights, ()),
-        _first_valid([each.min_ready for each in objects], _number, 0),
+def read_steering(*objects: Metadata | None, is_known: Callable[[str], bool] = bool) -> Steering | None:
+    """Take each annotation from the first of *objects* that has a valid value. Return None if none has.
+
+    Weights that give a share to an unknown cluster are not valid: the other clusters would get that share.
+    """
+    weights = (
+        each for each in WEIGHTS.values(*objects) if all(is_known(name) for name, share in each if share)
     )
+    steering = Steering(FAILOVER.read(*objects), next(weights, ()), MIN_READY.read(*objects))
     return None if steering == Steering() else steering
 
 
-def mistakes(annotations: Annotations) -> Iterator[tuple[str, str, str]]:
-    """Yield the name of each invalid annotation, what is wrong with it, and an example of a valid value."""
-    for name, text, parse, example in (
-        (FAILOVER, annotations.failover, _parse_failover, "west,north"),
-        (WEIGHTS, annotations.weights, _parse_weights, "east=90,west=10"),
-        (MIN_READY, annotations.min_ready, _number, "3"),
-    ):
-        try:
-            if text.strip().lower() not in {"", _NONE}:
-                parse(text)
-        except ValueError as problem:
-            yield name, str(problem), example
-
-
-def _first_valid(texts: list[str], parse: Callable[[str], _T], unset: _T) -> _T:
-    for text in filter(str.strip, texts):
-        try:
-            return unset if text.strip().lower() == _NONE else parse(text)
-        except ValueError:
-            continue  # `mistakes` reports it
-    return unset
-
-
-def _parse_failover(text: str) -> tuple[str, ...]:
-    return _clusters(_items(text))
-
-
-def _parse_weights(text: str) -> tuple[tuple[str, int], ...]:
-    names, weights = [], []
-    for item in _items(text):
-        cluster, equals, weight = item.partition("=")
-        if not equals:
-            raise ValueError(f"{item[:80]!r} is not of the form CLUSTER=WEIGHT")
-        names.append(cluster.strip())
-        weights.append(_number(weight.removesuffix("%")))
-    if not any(weights):
-        raise ValueError("all weights are 0")
-    return tuple(zip(_clusters(names), weights, strict=True))
-
-
-def _items(text: str) -> list[str]:
-    items = [item.strip() for item in text.split(",") if item.strip()]
-    if not items:
-        raise ValueError("it names no cluster")
-    if len(items) > STEERED_CLUSTERS.value:
-        hit(STEERED_CLUSTERS)
-        raise ValueError(f"it names {len(items)} clusters, but at most {STEERED_CLUSTERS.value} are allowed")
-    return items
-
-
-def _clusters(names: list[str]) -> tuple[str, ...]:
-    for position, name in enumerate(names):
-        if not _CLUSTER.fullmatch(name):
-            raise ValueError(f"{name[:80]!r} is not the id of a cluster")
-        if name in names[:position]:
-            raise ValueError(f"it names {name!r} twice")
-    return tuple(names)
-
-
-def _number(text: str) -> int:
-    number = parse_number(text.strip(), _LARGEST_NUMBER)
-    if number is None:
-        raise ValueError(f"{text.strip()[:80]!r} is not a whole number from 0 to {_LARGEST_NUMBER}")
-    return number
+def parse_steering(*texts: str, is_known: Callable[[str], bool] = bool) -> Steering | None:
+    """The reverse of `Steering.texts`."""
+    if not any(texts):
+        return None
+    annotations = dict(zip((FAILOVER.name, WEIGHTS.name, MIN_READY.name), texts, strict=True))
+    return read_steering(BareMetadata(annotations=annotations), is_known=is_known)

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from peerd.derive.imports.draining import ANNOTATION
 from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES
 from peerd.kube.resources import GATEWAY
+from peerd.model.keys import DRAINING_WEIGHT
 from peerd.operate.apply import MANAGER, owner_of
 from peerd.operate.errors import NotDoneError, refusals_of
 from peerd.operate.links import Side
@@ -48,16 +48,16 @@ async def set_weight(side: Side, tree: Tree, weight: int) -> str:
     Raises NotDoneError if a deployment tool owns the Gateway, or if the API server refuses the change.
     """
     metadata, key = tree["metadata"], key_of(tree)
-    before = annotation(tree, ANNOTATION) or "0"
+    before = annotation(tree, DRAINING_WEIGHT.name) or "0"
     if before == str(weight):
         return f'Gateway {key} of cluster "{side.name}" has draining weight {weight} already'
     owner = owner_of(tree)
     if owner is not None:
         raise NotDoneError(
             f'Gateway {key} of cluster "{side.name}" belongs to {owner}; set its annotation there'
-            f" (`annotations` in the values of the chart peering): {ANNOTATION}: '{weight}'"
+            f" (`annotations` in the values of the chart peering): {DRAINING_WEIGHT}: '{weight}'"
         )
-    patch = {"metadata": {"annotations": {ANNOTATION: str(weight) if weight else None}}}
+    patch = {"metadata": {"annotations": {DRAINING_WEIGHT.name: str(weight) if weight else None}}}
     with refusals_of(f'cluster "{side.name}"'):
         await side.cluster.client.merge(
             GATEWAY, metadata["namespace"], metadata["name"], patch, manager=MANAGER

@@ -4,10 +4,12 @@ from collections.abc import Callable
 
 import msgspec
 
-from peerd.derive.local.cluster_lists import read_list
-from peerd.model.audience import EVERYBODY, IMPORTERS, NOBODY, split_list
+from peerd.model.audience import EVERYBODY, NOBODY
 from peerd.model.identity import CallerKind
+from peerd.model.key_values import split_list
+from peerd.model.keys import IMPORTERS
 from peerd.model.kube.core import Namespace
+from peerd.model.problems.keys import KeyProblem
 from peerd.model.record import Record
 from peerd.operate.apply import MANAGER, owner_of
 from peerd.operate.control_plane import read_page, running_replicas
@@ -49,14 +51,16 @@ async def _namespace(side: Side) -> Tree:
     tree = await side.cluster.client.get(NAMESPACE, "", name)
     if tree is None:
         raise NotDoneError(f'cluster "{side.name}" has no Namespace {name}')
-    listed = read_list(IMPORTERS, f"Namespace/{name}", msgspec.convert(tree, Namespace).metadata)
-    if listed is not None and listed.mistake is not None:
-        raise NotDoneError(f'cluster "{side.name}": {listed.mistake}')
+    if mistake := IMPORTERS.closing_mistake(msgspec.convert(tree, Namespace).metadata):
+        problem = KeyProblem.UnreadableRestriction(f"Namespace/{name}", *mistake)
+        raise NotDoneError(f'cluster "{side.name}": {problem}')
     return tree
 
 
 def _entries(namespace: Tree) -> list[str]:
-    return [entry for entry in split_list(annotation(namespace, IMPORTERS) or EVERYBODY) if entry != NOBODY]
+    return [
+        entry for entry in split_list(annotation(namespace, IMPORTERS.name) or EVERYBODY) if entry != NOBODY
+    ]
 
 
 def _cluster(entry: str) -> str:
@@ -90,7 +94,7 @@ async def _closed(side: Side, entries: list[str], cluster: str) -> list[str]:
 
 
 def _edit(side: Side, namespace: Tree, entries: list[str]) -> _Edit:
-    before = annotation(namespace, IMPORTERS)
+    before = annotation(namespace, IMPORTERS.name)
     after = before if before and set(entries) == set(_entries(namespace)) else ",".join(entries) or NOBODY
     if after != before and (owner := owner_of(namespace)) is not None:
         raise NotDoneError(
@@ -106,7 +110,7 @@ async def _write(edit: _Edit) -> str:
     if edit.after == edit.before:
         return f"{where} has importers {edit.after} already"
     # With the version, the API server refuses the patch if somebody else has changed the list meanwhile.
-    patch = {"metadata": {"resourceVersion": edit.version, "annotations": {IMPORTERS: edit.after}}}
+    patch = {"metadata": {"resourceVersion": edit.version, "annotations": {IMPORTERS.name: edit.after}}}
     with refusals_of(f'cluster "{side.name}"'):
         await side.cluster.client.merge(NAMESPACE, "", name, patch, manager=MANAGER)
     return f"{where}: importers {edit.before or EVERYBODY} -> {edit.after}"

@@ -3,9 +3,10 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 
-from peerd.model.audience import IMPORTERS, Audience, KnownCluster
+from peerd.model.audience import Audience, KnownCluster
 from peerd.model.federation import PeerInfo, RemotePeer
 from peerd.model.identity import PeerRefusedError, SpiffeId, check_peer
+from peerd.model.keys import IMPORTERS
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.messages import Hello, PeerProtocolError, incompatible, parse_hello
 from peerd.peering.core.validation import expected_identity
@@ -14,7 +15,7 @@ from peerd.transport.base import PeerCertificate, StatusCode, Stream, StreamClos
 
 def is_barred(closed: StreamClosed) -> bool:
     """Return whether a peer ended our stream because its list of importers leaves us out."""
-    return closed.code is StatusCode.PERMISSION_DENIED and IMPORTERS in closed.message
+    return closed.code is StatusCode.PERMISSION_DENIED and IMPORTERS.name in closed.message
 
 
 class PeerAuthorizer:

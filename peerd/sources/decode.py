@@ -10,11 +10,11 @@ from typing import Any
 
 import msgspec
 
-from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.kinds import Kind
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.sources.faulty_policies import POLICIES, check_policy, restrict, restriction
+from peerd.sources.faulty_restrictions import keep_restrictions
 from peerd.sources.validation import Fault, check_fields, without_nulls
 
 
@@ -57,7 +57,8 @@ def decode_checked(
     Raises:
         DecodeError: a field that peerd reads has the wrong type. A policy never causes this error.
     """
-    tree, faults = check_fields(kind.name, _with_readable_lists(tree))
+    checked, faults = check_fields(kind.name, tree)
+    tree = keep_restrictions(kind.name, tree, checked, faults)
     effect = ""
     if kind.name in POLICIES:
         faults += check_policy(kind.name, tree)
@@ -68,19 +69,6 @@ def decode_checked(
         others = tuple(fault for fault in faults if fault.field != error.diagnostic.field)
         raise DecodeError(error.diagnostic, others) from error
     return value, tuple(faults), (restriction(_label(kind, tree), effect, where),) if effect else ()
-
-
-def _with_readable_lists(tree: dict[Any, Any]) -> dict[Any, Any]:
-    """Empty each list of clusters that is not a string. Derivation reports that, and exports to nobody.
-
-    Otherwise the annotation, or the whole Namespace, would be dropped, and nothing would be restricted.
-    """
-    metadata = tree.get("metadata")
-    annotations = metadata.get("annotations") if isinstance(metadata, dict) else None
-    if not isinstance(metadata, dict) or not isinstance(annotations, dict):
-        return tree
-    wrong = {name: "" for name in (EXPORT_TO, IMPORTERS) if not isinstance(annotations.get(name, ""), str)}
-    return {**tree, "metadata": {**metadata, "annotations": annotations | wrong}} if wrong else tree
 
 
 def _convert(kind: Kind, tree: Any, where: str) -> KubeObject:

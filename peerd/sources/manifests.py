@@ -17,6 +17,7 @@ from peerd.sources import slips
 from peerd.sources.decode import DecodeError, decode_checked
 from peerd.sources.defaults import complete
 from peerd.sources.faulty_policies import POLICIES
+from peerd.sources.faulty_restrictions import closed_namespace
 from peerd.sources.slips import Slip
 from peerd.sources.validation import Fault, check_names
 
@@ -280,6 +281,8 @@ class _Parser:
         except DecodeError as error:
             if key not in self.objects:  # otherwise this is a second copy, and the first one is used
                 self.broken.add(key)
+                if kind.name == "Namespace" and (closed := closed_namespace(name, tree)):
+                    self.objects[key] = closed
             blocks = slips.may_restrict(tree)
             self.diagnostics.append(msgspec.structs.replace(error.diagnostic, blocks_start=blocks))
             self._add_faults(kind, label, error.other_faults)

@@ -29,7 +29,7 @@ class Slip(Record, frozen=True):
 
 _RESTRICTS = re.compile(
     r"security\.istio\.io|authori[sz]ationpolicy|peerauthentication|(istio|use)-waypoint"
-    r"|rootnamespace|trustdomain|serviceentryvisibility|peerd\.io.(export|importer)",
+    r"|rootnamespace|trustdomain|serviceentryvisibility|peerd\.io.(export|importer)|export-to",
     re.IGNORECASE,
 )
 """Words of policies, of the objects that decide where policies apply, and of restricted exports."""
@@ -81,7 +81,7 @@ def intended_kind(api_version: str, kind_name: str) -> str:
 
 def is_merged(tree: Tree) -> bool:
     """Whether *tree* is several objects without `---` between them. Only the last one is read."""
-    return bool(_earlier(tree, "metadata"))
+    return bool(earlier_values(tree, "metadata"))
 
 
 def has_doubtful_namespace(tree: Tree) -> bool:
@@ -89,7 +89,7 @@ def has_doubtful_namespace(tree: Tree) -> bool:
     metadata = tree["metadata"]
     namespace = metadata.get("namespace")
     if namespace:
-        twice = any(earlier != namespace for earlier in _earlier(metadata, "namespace"))
+        twice = any(earlier != namespace for earlier in earlier_values(metadata, "namespace"))
         return twice or not forms.fits(forms.NAMESPACE, str(namespace))
     near = (tree, tree.get("spec"), metadata, *metadata.values())
     misplaced = any("namespace" in each for each in near if isinstance(each, dict))
@@ -97,7 +97,7 @@ def has_doubtful_namespace(tree: Tree) -> bool:
     return misplaced or "ns" in names or bool(difflib.get_close_matches("namespace", names, 1, 0.7))
 
 
-def _earlier(tree: Tree, name: str) -> list[Any]:
+def earlier_values(tree: Tree, name: str) -> list[Any]:
     """Return the values that are lost because the field *name* is written again."""
     return [value for key, value in tree.items() if type(key) is DuplicateField and key.name == name]
 

@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection, Iterable
 import structlog
 
 from peerd.derive.world import World
+from peerd.model.keys import ALLOW_TAKEOVER
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS
 
@@ -97,7 +98,7 @@ class Withholding:
             return scoped.reach.takeover
         gateways = self._world.gateways.remote.values
         return any(
-            gateway is not None and gateway.metadata.annotations.peer_takeover == "true"
+            gateway is not None and ALLOW_TAKEOVER.read(gateway.metadata)
             for gateway in (gateways.get(str(key)) for key in self._unknown())
         )
 

@@ -9,7 +9,7 @@ import pytest
 
 from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError, SocketPipe, TlsPipe
-from peerd.model.bridge import BRIDGE
+from peerd.model.keys import BRIDGE
 from peerd.transport.tasks import stop_listening
 from tests.e2e.test_gateway_traffic import SIDECAR, clusters, revocation_list, tls
 from tests.support.builders import kube_objects, manifests
@@ -22,7 +22,7 @@ REFUSED = ""
 
 
 def write(cluster, name, pod, callers):
-    labels, notes = {"solo.io/service-scope": "global"}, {BRIDGE: callers} if callers else {}
+    labels, notes = {"solo.io/service-scope": "global"}, {BRIDGE.name: callers} if callers else {}
     cluster.write(name, f"{json.dumps(kube_objects.service(name, labels, annotations=notes))}\n---\n{pod}")
 
 

@@ -6,7 +6,7 @@ from functools import partial
 from pathlib import Path
 
 from peerd.identity.ca_bundle import load_bundle
-from peerd.model.audience import EXPORT_TO, IMPORTERS
+from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.transport.tls import public_key_sha256
 from tests.e2e.test_installed import ADDRESSES, clusters, install_with_helm
 from tests.e2e.test_real_ztunnel import ZTUNNEL, pytestmark

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from peerd.model.bridge import BRIDGE
+from peerd.model.keys import BRIDGE
 from tests.e2e.test_installed import clusters, section
 from tests.e2e.test_real_istiod import (
     BEHIND_WAYPOINT,

@@ -10,7 +10,7 @@ import pytest_asyncio
 import yaml
 
 from peerd.identity import ca_create
-from peerd.model.audience import IMPORTERS
+from peerd.model.keys import IMPORTERS
 from tests.integration.test_documented_commands import BLOCK
 from tests.support.apiserver import kubeconfig
 from tests.support.builders.kube_objects import kube_object
@@ -282,7 +282,7 @@ async def test_a_one_way_link_holds_although_the_other_cluster_links_back(pair, 
 
     def annotate(cluster, value):
         namespace = kube_object("Namespace", "istio-system")
-        cluster.api.admin.patch(namespace, {"metadata": {"annotations": {IMPORTERS: value}}})
+        cluster.api.admin.patch(namespace, {"metadata": {"annotations": {IMPORTERS.name: value}}})
 
     await run("expose", "--contexts=east,west")
     try:

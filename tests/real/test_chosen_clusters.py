@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from peerd.identity.ca_bundle import parse_bundle
-from peerd.model.audience import EXPORT_TO, IMPORTERS
+from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.transport.tls import public_key_sha256
 from tests.real import sample
 from tests.real.calls import calling
@@ -32,7 +32,7 @@ def _ca(cluster):
 @contextmanager
 def _annotated(cluster, value):
     annotate = partial(cluster.kubectl, "annotate", "--overwrite", "namespace", SYSTEM)
-    before = cluster.get("namespace", SYSTEM)["metadata"].get("annotations", {}).get(IMPORTERS)
+    before = cluster.get("namespace", SYSTEM)["metadata"].get("annotations", {}).get(IMPORTERS.name)
     annotate(f"{IMPORTERS}={value}")
     try:
         yield
@@ -43,7 +43,7 @@ def _annotated(cluster, value):
 @contextmanager
 def _service(cluster, export_to):
     tree = named("v1", "Service", CHOSEN, {"solo.io/service-scope": "global"})
-    tree["metadata"]["annotations"] = {EXPORT_TO: export_to}
+    tree["metadata"]["annotations"] = {EXPORT_TO.name: export_to}
     cluster.apply(
         tree | {"spec": {"selector": {"app": "server"}, "ports": [{"port": 80, "targetPort": 8080}]}}
     )

@@ -53,7 +53,7 @@ MISTAKES = {
     "a misspelt name": Case(host("only-wst"), "name", f"you mean {host('only-west')}"),
     "no scope": Case(host("private"), "name", "is not global"),
     "the scope as an annotation": Case(host("annotated"), "name", "as an annotation"),
-    "an unknown scope": Case(host("misspelt"), "name", "unknown scope 'globl'"),
+    "an unknown scope": Case(host("misspelt"), "name", "'globl' is not one of"),
     "an export to another cluster": Case(host("chosen"), "name", "exports it only to elsewhere"),
     "the ordinary name of a remote Service": Case("only-west", "name", "call the global name"),
     "the Pod's port instead of the Service's": Case(f"{host('named')}:8080", "name", "call port 80"),

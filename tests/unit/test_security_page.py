@@ -5,14 +5,13 @@ import re
 from functools import cache
 from pathlib import Path
 
-import msgspec
 import pytest
 import yaml
 
 from peerd.identity.authentication import REFUSAL
 from peerd.identity.authorisation import Role
 from peerd.model.config import SETTINGS
-from peerd.model.kube.meta import Annotations
+from peerd.model.key import KEYS
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "SECURITY.md").read_text("utf-8")
@@ -41,8 +40,7 @@ def test_every_file_it_points_at_exists(path):
 def test_the_text_of_a_refusal_and_the_annotation_are_the_real_ones():
     assert f"`{REFUSAL}`" in PAGE
     assert "`peering.peerd.io/issuer-sha256`" in PAGE
-    names = {field.encode_name for field in msgspec.structs.fields(Annotations)}
-    assert "peering.peerd.io/issuer-sha256" in names
+    assert "peering.peerd.io/issuer-sha256" in KEYS
 
 
 CLAIMS = yaml.safe_load((ROOT / "tests/unit/security_claims.yaml").read_text("utf-8"))

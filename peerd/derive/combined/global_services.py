@@ -31,7 +31,6 @@ from peerd.derive.names.global_names import (
     with_service_policy,
 )
 from peerd.derive.names.narrow_names import NarrowNames, PodService
-from peerd.derive.names.scope import check_labels
 from peerd.derive.names.scoped_services import ScopedService, ScopedServices
 from peerd.derive.names.segments import Segments
 from peerd.derive.names.service_exports import ServiceExports
@@ -42,7 +41,6 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService, PeerView, Takeover
 from peerd.model.generated import Generate
 from peerd.model.kube.core import Service
-from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.problems.names import NameProblem
@@ -75,7 +73,6 @@ class GlobalServices:
         exports: Input[str, ServiceExport],
         services: Services,
         entries: ServiceEntries,
-        workload_entries: Input[str, WorkloadEntry],
         hostnames: Hostnames,
         gateways: NetworkGateways,
         views: Input[str, PeerView],
@@ -101,7 +98,6 @@ class GlobalServices:
             exports=exports,
             services=services,
             entries=entries,
-            workload_entries=workload_entries,
             hostnames=hostnames,
         )
         self.narrow = NarrowNames(
@@ -196,11 +192,6 @@ class GlobalServices:
         self.diagnostics = (
             *scoped.diagnostics,
             *checked.diagnostics,
-            engine.derive_many(
-                "namespace scope diagnostics",
-                namespaces,
-                lambda _ctx, name, facts: keyed(check_labels(f"Namespace/{name}", facts.labels), "scope"),
-            ),
             engine.derive_many("conflict diagnostics", self.names, _conflicts),
             self._aliases.diagnostics,
             engine.derive_many("entries with shared names", hostnames.table, self._check_service_entry),

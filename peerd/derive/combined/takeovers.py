@@ -20,6 +20,8 @@ from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
 from peerd.model.generated import Generate
+from peerd.model.key import BareMetadata
+from peerd.model.keys import TAKEOVER
 from peerd.model.mesh import Settings
 from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record, shared
@@ -103,7 +105,7 @@ class Takeovers:
         return shared(TakeoverPolicy(requested=True, by_rule=recorded.by_rule))
 
     def _of_namespace(self, _ctx: Context, _key: str, facts: NamespaceFacts) -> TakeoverPolicy | None:
-        reach = scope.read_reach({}, facts.labels)
+        reach = scope.read_reach(BareMetadata(), facts)
         policy = TakeoverPolicy(reach.takeover, peers_may_request=not reach.opted_out)
         return None if policy == _NO_TAKEOVER else shared(policy)
 
@@ -149,7 +151,7 @@ class Takeovers:
         service, cluster = imported.service, imported.origin.cluster
         problem = NameProblem.TakeoverOtherDomain(
             f"Service/{service.namespace}/{service.name}",
-            f"metadata.labels[{scope.TAKEOVER}]",
+            TAKEOVER.field,
             cluster,
             service.local_host,
             service.global_host,

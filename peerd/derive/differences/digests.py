@@ -31,6 +31,7 @@ from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.differences import EXCUSES, NO_POLICY, Aspect, PolicyDigests, SelectorDigest
 from peerd.model.federation import FederatedService
+from peerd.model.keys import MAY_DIFFER
 from peerd.model.record import Record, shared
 
 _WAYPOINT_CLASS = "istio-waypoint"  # istiod applies a policy for this class to all waypoints
@@ -142,11 +143,9 @@ class Digests:
         """Read the annotation of the service or, if it has none, of its Namespace."""
         inputs = self._inputs
         own = ctx.same(inputs.services) if info.source == SERVICE else ctx.same(inputs.service_entries)
-        text = "" if own is None else own.metadata.known.may_differ
-        if not text and (facts := ctx.get(inputs.namespaces, info.object.namespace)) is not None:
-            text = facts.annotations.may_differ
-        words = text.lower().replace(",", " ").split()
-        return tuple(sorted({aspect for word in words for aspect in EXCUSES.get(word, ())}))
+        namespace = ctx.get(inputs.namespaces, info.object.namespace)
+        words = MAY_DIFFER.read(None if own is None else own.metadata, namespace)
+        return tuple(sorted({aspect for word in words for aspect in EXCUSES[word]}))
 
 
 def _levels(groups: Sequence[Group], root: str) -> list[tuple[Mtls, ...]]:

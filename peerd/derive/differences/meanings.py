@@ -14,6 +14,7 @@ from peerd.derive import labels
 from peerd.derive.policy.peer_authentication import MtlsMode, port_modes, read_mode
 from peerd.derive.problems import name_of
 from peerd.model.differences import Digest
+from peerd.model.keys import DRY_RUN
 from peerd.model.kube.istio import AuthorizationPolicy, PeerAuthentication, PolicyRule
 from peerd.model.record import Record
 
@@ -76,7 +77,7 @@ def combine(*digests: Digest, about: object = "") -> Digest:
 def of_authorization(policy: AuthorizationPolicy, own_domains: Collection[str]) -> Meaning | None:
     """Return None for a policy without effect. *own_domains* are the names of our trust domain."""
     spec, namespace = policy.spec, policy.metadata.namespace
-    if labels.is_true(policy.metadata.annotations.dry_run):
+    if labels.is_true(DRY_RUN.read(policy.metadata)):
         return None
     action = spec.action or "ALLOW"
     effect = action, spec.provider.name

@@ -10,16 +10,17 @@ from collections.abc import Iterable
 import msgspec
 
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.cluster_lists import ClusterList
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts, NamespaceFacts
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
-from peerd.model.audience import EXPORT_TO, IMPORTERS, Audience, KnownCluster
-from peerd.model.diagnostic import Diagnostic, Severity, annotation_field
+from peerd.model.audience import Audience, ClusterList, KnownCluster
+from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.federation import PeerView, RemotePeer
+from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.model.mesh import Settings
 from peerd.model.problems.exports import ExportProblem
+from peerd.model.problems.keys import KeyProblem
 from peerd.model.record import Record
 
 
@@ -82,7 +83,6 @@ class Audiences:
         self.diagnostics = (
             engine.derive_many("export-to diagnostics", self.restricted, self._check_service),
             engine.derive_many("importers diagnostics", self._listed, self._check_importers),
-            engine.derive_many("cluster list diagnostics", namespaces, self._check_namespace),
         )
 
     def of(self, ctx: Context, scoped: ScopedService) -> Audience | None:
@@ -92,8 +92,7 @@ class Audiences:
         return ctx.ask(self._choices, scoped.export_to.names).audience
 
     def _list_of_importers(self, ctx: Context, _key: str, _mesh: MeshFacts) -> ClusterList | None:
-        system = ctx.get(self._namespaces, self._settings.system_namespace)
-        return None if system is None else system.importers
+        return IMPORTERS.read(ctx.get(self._namespaces, self._settings.system_namespace))
 
     def _importers(self, ctx: Context, _key: str, listed: ClusterList) -> Audience | None:
         return None if listed.names is None else ctx.ask(self._choices, listed.names).audience
@@ -156,36 +155,23 @@ class Audiences:
         if listed is None or listed.names is None:
             return {}
         if listed.mistake is None:
-            field, problems = annotation_field(EXPORT_TO), ctx.ask(self._choices, listed.names).problems
+            field, problems = EXPORT_TO.field, ctx.ask(self._choices, listed.names).problems
+        elif listed.object == where:
+            return {}  # `find_typos` reports it
         else:
-            field, problems = listed.mistake.field, (listed.mistake,)
+            field, problems = (
+                listed.mistake.field,
+                (KeyProblem.UnreadableRestriction(where, *listed.mistake),),
+            )
         return _placed(problems, where, field if listed.object == where else f"{field} of {listed.object}")
 
     def _check_importers(self, ctx: Context, _key: str, listed: ClusterList) -> dict[str, Diagnostic]:
-        if listed.names is None or listed.mistake is not None:
+        if listed.names is None:
             return {}
         problems = ctx.ask(self._choices, listed.names).problems
         if ctx.get(self._sidecar_port, ONLY):
             problems = (*problems, ExportProblem.SidecarPortAdmitsAll("", ""))
-        return _placed(problems, listed.object, annotation_field(IMPORTERS))
-
-    def _check_namespace(self, _ctx: Context, name: str, facts: NamespaceFacts) -> dict[str, Diagnostic]:
-        lists = [facts.export_to]
-        problems = []
-        if name == self._settings.system_namespace:
-            lists.append(facts.importers)
-            if facts.export_to is not None and facts.export_to.names is not None:
-                problems.append(
-                    ExportProblem.ExportToOnSystemNamespace(f"Namespace/{name}", annotation_field(EXPORT_TO))
-                )
-        elif facts.importers is not None:
-            problems.append(
-                ExportProblem.ImportersMisplaced(
-                    f"Namespace/{name}", annotation_field(IMPORTERS), self._settings.system_namespace
-                )
-            )
-        problems += [each.mistake for each in lists if each is not None and each.mistake is not None]
-        return keyed(problems, "cluster list")
+        return _placed(problems, f"Namespace/{self._settings.system_namespace}", IMPORTERS.field)
 
 
 def _is_restricted(scoped: ScopedService) -> bool:

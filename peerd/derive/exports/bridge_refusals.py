@@ -11,9 +11,10 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.admission import Connection, verdict
 from peerd.model.authorization import Action, Authorization
-from peerd.model.bridge import BRIDGE, Bridge
-from peerd.model.diagnostic import Diagnostic, annotation_field
+from peerd.model.bridge import Bridge
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import parse_spiffe_id
+from peerd.model.keys import BRIDGE
 from peerd.model.printable import some
 from peerd.model.problems.exports import ReachProblem
 
@@ -62,7 +63,7 @@ class BridgeRefusals:
         kinds = ctx.find(self._endpoints.kinds, scoped.info.key)
         if not waypoints_of(scoped.info) and not any(each.has_ztunnel for each in kinds):
             return None
-        return ReachProblem.BridgeEnvoy(scoped.info.where, annotation_field(BRIDGE), _READS_SERIALS)
+        return ReachProblem.BridgeEnvoy(scoped.info.where, BRIDGE.field, _READS_SERIALS)
 
     def _by_policies(self, ctx: Context, scoped: ScopedService, bridge: Bridge) -> Diagnostic | None:
         if waypoints_of(scoped.info):

@@ -5,8 +5,6 @@ stands between a caller and the Service. So the bridge stays closed whenever tha
 whenever another rule depends on the caller's certificate.
 """
 
-import re
-
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.imports.network_gateways import gateway_service_account
@@ -15,35 +13,14 @@ from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
-from peerd.limits import BRIDGE_CALLERS, hit
-from peerd.model.audience import split_list
-from peerd.model.bridge import ANY, BRIDGE, Bridge, Callers
-from peerd.model.diagnostic import Diagnostic, annotation_field
+from peerd.model.bridge import Bridge, Callers
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import SpiffeId
+from peerd.model.keys import BRIDGE
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
 from peerd.model.problems.base import Problem
 from peerd.model.problems.exports import ExportProblem
-
-_ENTRY = re.compile(r"([a-z0-9][a-z0-9-]{0,62})/(\*|[a-z0-9][a-z0-9.-]{0,252})")
-
-
-def read_callers(text: str) -> tuple[Callers, ...]:
-    """Read the annotation's value. Raises ValueError."""
-    entries = split_list(text)
-    if entries == (ANY,):
-        return (Callers(ANY, ANY),)
-    if not entries:
-        raise ValueError("it lists no caller")
-    if len(entries) > BRIDGE_CALLERS.value:
-        hit(BRIDGE_CALLERS)
-        raise ValueError(f"it has more than {BRIDGE_CALLERS.value} entries")
-    callers = set()
-    for entry in entries:
-        if (parts := _ENTRY.fullmatch(entry)) is None:
-            raise ValueError(f"{entry!r:.80} is not a namespace with a service account")
-        callers.add(Callers(*parts.groups()))
-    return tuple(sorted(callers))
 
 
 class Bridges:
@@ -69,7 +46,7 @@ class Bridges:
         self._sidecar_port = sidecar_port
         self._audiences = audiences
         asked = engine.derive(
-            "bridges asked for", objects, lambda _ctx, _key, each: each.metadata.annotations.get(BRIDGE)
+            "bridges asked for", objects, lambda _ctx, _key, each: BRIDGE.read(each.metadata) or None
         )
         answers: Collection[str, Bridge | Diagnostic] = engine.derive(
             "bridges, open or closed", asked, self._answer
@@ -77,12 +54,8 @@ class Bridges:
         self.table = engine.derive("bridges", answers, _open)
         self.diagnostics = engine.derive_many("closed bridges", answers, _closed)
 
-    def _answer(self, ctx: Context, key: str, text: str) -> Bridge | Diagnostic:
-        place = f"{SERVICE}/{key}", annotation_field(BRIDGE)
-        try:
-            callers = read_callers(text)
-        except ValueError as problem:
-            return ExportProblem.BridgeCallersInvalid(*place, str(problem))
+    def _answer(self, ctx: Context, key: str, callers: tuple[Callers, ...]) -> Bridge | Diagnostic:
+        place = f"{SERVICE}/{key}", BRIDGE.field
         if obstacle := self._obstacle(ctx, key):
             return obstacle(*place)
         domain = self._mesh.of(ctx).identity_domain

@@ -20,6 +20,7 @@ from peerd.derive.problems import keyed
 from peerd.limits import TOLD_NODES
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DataPlaneAddress, PeerInfo
+from peerd.model.keys import SERVICE_TYPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
@@ -75,7 +76,7 @@ class OwnPeerInfo:
 
     def _sidecar_port_of(self, ctx: Context, gateway: Gateway) -> int:
         port = sidecar_port(gateway)
-        if port and gateway.metadata.annotations.data_plane.lower() == "nodeport":
+        if port and SERVICE_TYPE.read(gateway.metadata) == "NodePort":
             return self._node_ports(ctx, gateway).get(port, 0)
         return port
 
@@ -108,7 +109,7 @@ class OwnPeerInfo:
     def _addresses(self, ctx: Context, gateway: Gateway) -> tuple[DataPlaneAddress, ...]:
         """Return the load balancer's addresses, or the nodes' addresses if an annotation selects NodePort."""
         port, control_port = hbone_port(gateway) or HBONE_PORT, exposed_port(gateway) or 0
-        if gateway.metadata.annotations.data_plane.lower() != "nodeport":
+        if SERVICE_TYPE.read(gateway.metadata) != "NodePort":
             return tuple(
                 msgspec.structs.replace(address, control_port=control_port)
                 for address in status_addresses(gateway, port)

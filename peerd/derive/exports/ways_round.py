@@ -18,8 +18,9 @@ from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.address import GatewayAddress, Workload
-from peerd.model.audience import EXPORT_TO, Audience
-from peerd.model.diagnostic import Diagnostic, annotation_field
+from peerd.model.audience import Audience
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import EXPORT_TO
 from peerd.model.problems.exports import ExportProblem
 
 
@@ -64,9 +65,7 @@ class WaysRound:
         for shared, keys in entrances.items():
             exports = (export for each in keys for export in ctx.find(self._exports, each))
             if wider := {str(each.info.object) for each in exports if self._is_wider(ctx, each, audience)}:
-                problem = ExportProblem.ExportToBypassed(
-                    where, annotation_field(EXPORT_TO), some_of(wider), shared
-                )
+                problem = ExportProblem.ExportToBypassed(where, EXPORT_TO.field, some_of(wider), shared)
                 problems |= keyed([problem], shared)
         return problems
 

@@ -8,7 +8,6 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Input, 
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.narrow_names import is_narrow
-from peerd.derive.names.scope import TAKEOVER
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.derive.problems import keyed, name_of
@@ -16,6 +15,7 @@ from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
 from peerd.model.generated import Generate, IstiodFlags
+from peerd.model.keys import TAKEOVER
 from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.trust_domains import Party
@@ -32,7 +32,7 @@ def check_flags(flags: IstiodFlags, generate: Generate) -> dict[str, Diagnostic]
 def check_takeover(_ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
     if not scoped.reach.takeover:
         return {}
-    return keyed([IstiodProblem.TakeoverBesideIstiod(f"Service/{key}", f"metadata.labels[{TAKEOVER}]")])
+    return keyed([IstiodProblem.TakeoverBesideIstiod(f"Service/{key}", TAKEOVER.field)])
 
 
 class LostFields:

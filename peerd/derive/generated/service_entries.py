@@ -29,13 +29,11 @@ from peerd.derive.routing.shares import Plan
 from peerd.model.address import AppProtocol
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
+from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION
 from peerd.model.kube.core import Service
 from peerd.model.mesh import Settings
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.record import Record
-
-DISTRIBUTION = "networking.istio.io/traffic-distribution"
-CANARY_WEIGHT = "istio.io/use-waypoint-canary-weight"
 
 # Istiod has no PreferNetwork and no PreferRegion (decision D26). `Any` overrides the Namespace's annotation.
 _DISTRIBUTIONS = {
@@ -199,7 +197,7 @@ class GeneratedServices:
             selector=place.selector or ((private_label, label_value(object_name)),),
             subject_alt_names=name.identities,
             labels=waypoint_labels,
-            annotations=labels.freeze({**annotations, DISTRIBUTION: self._distribution(ctx, name, own)}),
+            annotations=labels.freeze({**annotations, DISTRIBUTION.name: self._distribution(ctx, name, own)}),
             # A peer has only one global name for a service. So a name in another domain must be an alias.
             aliases=tuple(
                 each.name.host for each in served if each.is_alias or each.role not in {"", host.role, LOCAL}
@@ -222,7 +220,7 @@ class GeneratedServices:
             return ((labels.USE_WAYPOINT, "none"),), {}
         service = ctx.get(self._objects, str(own.object))
         all_labels = {} if service is None else service.metadata.labels
-        weight = "" if service is None else service.metadata.known.waypoint_canary_weight
+        weight = "" if service is None else CANARY_WEIGHT.read(service.metadata)
         is_elsewhere = place.namespace != own.object.namespace
         if is_elsewhere and labels.USE_WAYPOINT not in all_labels:
             facts = ctx.get(self._namespaces, own.object.namespace)
@@ -230,7 +228,7 @@ class GeneratedServices:
         bound = {label: all_labels[label] for label in _WAYPOINT_LABELS if label in all_labels}
         if is_elsewhere:
             bound.setdefault(labels.USE_WAYPOINT_NAMESPACE, own.object.namespace)
-        return labels.freeze(bound), {CANARY_WEIGHT: weight} if weight else {}
+        return labels.freeze(bound), {CANARY_WEIGHT.name: weight} if weight else {}
 
     def _diagnostics(self, ctx: Context, service: str, group: _Group) -> dict[str, Diagnostic]:
         """Warn where istiod behaves differently from peerd. The warnings name our own Service, if any."""
@@ -261,7 +259,7 @@ class GeneratedServices:
         original = ctx.get(self._objects, service)
         if original is None:
             return keyed(problems)
-        distribution = original.spec.traffic_distribution or original.metadata.known.traffic_distribution
+        distribution = original.spec.traffic_distribution or DISTRIBUTION.text(original.metadata)
         if distribution.lower() in _UNKNOWN_TO_ISTIOD:
             problems.append(
                 IstiodProblem.DistributionUnknownToIstiod(where, "spec.trafficDistribution", distribution)

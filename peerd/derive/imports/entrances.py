@@ -15,6 +15,7 @@ from peerd.model.federation import DataPlaneAddress, GatewayHistory, GatewayReco
 from peerd.model.gateway_history import announced_places, host_port
 from peerd.model.gateway_record import read_record, recorded_history
 from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE, LINK_PREFIX
+from peerd.model.keys import PREFERRED_SERVICE_TYPE
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
 
@@ -135,7 +136,7 @@ def find_entrances(
     plain = {(address.type, address.value, address.port): address for address in info.addresses}
     selected = [plain[key] for key in select_addresses(tuple(plain), TOLD_GATEWAYS.value, home)]
     announced = tuple(address for address in selected if _has_ports(address) and usable(address.value))
-    prefers_announced = gateway.metadata.annotations.preferred_data_plane.lower() == "nodeport" or not own
+    prefers_announced = PREFERRED_SERVICE_TYPE.read(gateway.metadata) == "NodePort" or not own
     refused = (
         tuple(address.value for address in selected if address not in announced) if prefers_announced else ()
     )

@@ -24,6 +24,7 @@ from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService, FederationScope, Freshness, PeerView, Segment
 from peerd.model.identity import parse_spiffe_id
+from peerd.model.keys import ALLOW_STEERING, ALLOW_TAKEOVER, IMPORT_NAMESPACES, SEGMENT_DOMAINS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import Settings
@@ -157,7 +158,7 @@ class Source(Record, frozen=True):
     preferred: tuple[str, ...]  # Gateways that lead to the same cluster and are preferred to this one
     domain: str  # of the peer's global names
     same_segment: bool
-    namespaces: frozenset[str]  # the allowed ones; empty: all
+    namespaces: frozenset[str] | None  # the allowed ones; None: all
     origin: Origin
     bridges: bool = False  # whether our callers can use the peer's bridges
 
@@ -201,7 +202,7 @@ class Imports:
             return None
         segment, own_network = self._segments.of(ctx), self._mesh.of(ctx).network
         source = source_of(gateway, view, segment, own_network, self._links.preferred(ctx, key))
-        domains = self._segments.peer_domains(ctx, gateway.metadata.annotations.peer_domains)
+        domains = self._segments.peer_domains(ctx, SEGMENT_DOMAINS.read(gateway.metadata))
         if source is None or source.domain not in domains:
             return None
         # Without probes, a silent control plane is the only sign of a dead cluster.
@@ -262,9 +263,9 @@ def source_of(
     info = view.info
     if info is None or view.freshness is Freshness.EXPIRED:
         return None
-    annotations, gateway_labels = gateway.metadata.annotations, gateway.metadata.labels
+    meta = gateway.metadata
     region, zone, subzone = (
-        gateway_labels.get(label, "") for label in (labels.REGION, labels.ZONE, labels.SUBZONE)
+        meta.labels.get(label, "") for label in (labels.REGION, labels.ZONE, labels.SUBZONE)
     )
     origin = Origin(
         peer=str(gateway.key),
@@ -273,19 +274,19 @@ def source_of(
         trust_domain=info.trust_domain,
         stale=view.freshness is Freshness.STALE,
         share=remaining_share(gateway, info),
-        may_take_over=annotations.peer_takeover == "true",
+        may_take_over=ALLOW_TAKEOVER.read(meta),
         # If neither network has a name, we cannot assume that they are the same network.
         flat=info.network == own_network != "",
         same_names=info.segment_domain == segment.domain,
         locality=shared(Locality(region, zone, subzone)),
         sidecar_port=info.sidecar_port,
-        allow_steering=annotations.allow_steering,
+        allow_steering=ALLOW_STEERING.read(meta),
     )
     return Source(
         preferred=preferred,
         domain=info.segment_domain,
         same_segment=info.segment == segment.name,
-        namespaces=frozenset(name.strip() for name in annotations.peer_namespaces.split(",") if name.strip()),
+        namespaces=IMPORT_NAMESPACES.read(meta),
         origin=origin,
     )
 
@@ -300,7 +301,7 @@ def accept(source: Source, service: FederatedService, system_namespace: str) -> 
     prefix = f"{service.name}.{service.namespace}"
     if (
         service.namespace == system_namespace
-        or (source.namespaces and service.namespace not in source.namespaces)
+        or (source.namespaces is not None and service.namespace not in source.namespaces)
         or service.global_host != f"{prefix}.{source.domain}"
         or not service.local_host.startswith(f"{prefix}.svc.")
         or (service.scope is FederationScope.SEGMENT and not source.same_segment)

@@ -7,12 +7,13 @@ from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import PeerView, Trust
+from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 from peerd.model.trust_domains import Admission, Party, Refusal, find_admission, find_refusal
 
-_FIELD = "metadata.annotations[gateway.istio.io/trust-domain]"
+_FIELD = TRUST_DOMAIN.field
 
 
 class LinkTrust:

@@ -9,7 +9,6 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
-from peerd.derive.imports.draining import check_draining
 from peerd.derive.imports.entrances import Entrances, find_entrances, is_automatic
 from peerd.derive.imports.health import LinkHealth, address_text, link_health, with_health
 from peerd.derive.incremental.engine import Context, Engine, Input
@@ -19,6 +18,7 @@ from peerd.derive.problems import keyed
 from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Workload, WorkloadType
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Freshness, GatewayHistory, NetworkGateway, PeerView
+from peerd.model.keys import GATEWAY_ACCOUNT, TRUST_DOMAIN
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey, oldest_first
 from peerd.model.mesh import Settings
@@ -62,7 +62,7 @@ def remote_network(gateway: Gateway, view: PeerView | None) -> str:
 
 def gateway_service_account(gateway: Gateway) -> str:
     """Return the account in the Gateway's annotation, or the Gateway class's default (wire-contract §4.6)."""
-    account = gateway.metadata.annotations.gateway_service_account
+    account = GATEWAY_ACCOUNT.read(gateway.metadata)
     if account:
         return account
     name = gateway.metadata.name
@@ -81,10 +81,10 @@ def network_gateways(
     if not network:
         return ()
     meta = gateway.metadata
-    trust_domain = meta.annotations.gateway_trust_domain or mesh.identity_domain
+    trust_domain = TRUST_DOMAIN.read(meta) or mesh.identity_domain
     info = None if view is None else view.info
     account, namespace = gateway_service_account(gateway), meta.namespace
-    if info is not None and info.gateway_service_account and not meta.annotations.gateway_service_account:
+    if info is not None and info.gateway_service_account and not GATEWAY_ACCOUNT.read(meta):
         account, namespace = info.gateway_service_account, info.gateway_namespace or namespace
     addresses = [(*entrance, False) for entrance in entrances.used]
     if spare:
@@ -236,7 +236,7 @@ class NetworkGateways:
         if not is_ours or not ctx.ask(self._mesh.selected, gateway.metadata.namespace):
             return {}
         problem = untrusted(gateway, self._settings)
-        return keyed(check_draining(gateway) if problem is None else (problem,))
+        return {} if problem is None else keyed((problem,))
 
     def _remote(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
         if gateway.spec.gateway_class_name != REMOTE_CLASS or untrusted(gateway, self._settings) is not None:

@@ -1,7 +1,5 @@
 """Peers to connect to, from istio-remote Gateways (decisions D14, D15)."""
 
-import re
-
 from peerd.derive import labels
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.entrances import XDS_LISTENER, Entrances, hbone_port, is_automatic, xds_port
@@ -13,35 +11,22 @@ from peerd.derive.problems import keyed, name_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DEFAULT_DOMAIN, HostPort, PeerView, RemotePeer
 from peerd.model.gateway_history import host_port
+from peerd.model.keys import (
+    EXPIRE_AFTER,
+    ISSUER,
+    LINK_REVISION,
+    PEER_ACCOUNT,
+    PEER_NAMESPACE,
+    SEGMENT_DOMAINS,
+    TRUST_DOMAIN,
+)
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 
-EXPIRE_AFTER = 86_400
-"""By default, a peer expires after this many seconds of silence."""
-
-_UNITS = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86_400}
-_DURATION = re.compile(r"(\d{1,9})([smhd]?)", re.ASCII)
-_SHA256 = re.compile(r"[0-9a-f]{64}")
-
-
-def parse_expiry(text: str) -> int | None:
-    """Convert `90`, `90s`, `10m`, `24h` or `7d` to seconds.
-
-    Return the default if *text* is empty, and None if it is invalid.
-    """
-    if not text:
-        return EXPIRE_AFTER
-    match = _DURATION.fullmatch(text)
-    return None if match is None else int(match[1]) * _UNITS[match[2]]
-
 
 def _addresses(gateway: Gateway) -> tuple[str, ...]:
     return tuple(address.value for address in gateway.spec.addresses if address.value)
-
-
-def _issuer(gateway: Gateway) -> str:
-    return gateway.metadata.annotations.peer_issuer.replace(":", "").lower()
 
 
 def check(gateway: Gateway) -> tuple[Diagnostic, ...]:
@@ -53,14 +38,6 @@ def check(gateway: Gateway) -> tuple[Diagnostic, ...]:
     if not 0 < port < 65536:
         field = f"spec.listeners[{XDS_LISTENER}].port"
         problems.append(LinkProblem.LinkPortInvalid(where, field, port))
-    expiry = gateway.metadata.annotations.peer_expiry
-    if parse_expiry(expiry) is None:
-        field = "metadata.annotations[peering.peerd.io/expire-after]"
-        problems.append(LinkProblem.ExpiryInvalid(where, field, expiry))
-    issuer = _issuer(gateway)
-    if issuer and not _SHA256.fullmatch(issuer):
-        field = "metadata.annotations[peering.peerd.io/issuer-sha256]"
-        problems.append(LinkProblem.IssuerInvalid(where, field))
     return tuple(problems)
 
 
@@ -80,24 +57,23 @@ def remote_peer(
     the peer's control plane must run in the same system namespace as ours, and must use the service account
     from our settings (D14).
     """
-    addresses, port, issuer = _addresses(gateway), xds_port(gateway), _issuer(gateway)
-    if not addresses or not 0 < port < 65536 or (issuer and not _SHA256.fullmatch(issuer)):
+    addresses, port, issuer = _addresses(gateway), xds_port(gateway), ISSUER.read(gateway.metadata)
+    if not addresses or not 0 < port < 65536 or issuer is None:
         return None
-    meta, annotations = gateway.metadata, gateway.metadata.annotations
+    meta = gateway.metadata
     cluster = meta.labels.get(labels.CLUSTER, "")
     sent_cluster = "" if view is None or view.info is None else view.info.cluster
-    expiry = parse_expiry(annotations.peer_expiry)
     return RemotePeer(
         key=gateway.key,
         cluster=cluster,
         network=meta.labels.get(labels.NETWORK, ""),
         addresses=addresses,
         port=port,
-        trust_domain=annotations.gateway_trust_domain or trust_domain,
-        namespace=annotations.peer_namespace or settings.system_namespace,
-        service_account=annotations.peer_service_account or settings.peer_service_account,
+        trust_domain=TRUST_DOMAIN.read(meta) or trust_domain,
+        namespace=PEER_NAMESPACE.read(meta) or settings.system_namespace,
+        service_account=PEER_ACCOUNT.read(meta) or settings.peer_service_account,
         issuer=issuer,
-        expire_after=EXPIRE_AFTER if expiry is None else expiry,
+        expire_after=EXPIRE_AFTER.read(meta),
         created=meta.creation_timestamp,
         self_peer=settings.cluster_id == (cluster or sent_cluster),
         domains=domains,
@@ -106,7 +82,7 @@ def remote_peer(
         record=entrances.record,
         automatic=is_automatic(gateway),
         pending=is_automatic(gateway) and not hbone_port(gateway),
-        revision=annotations.peer_revision,
+        revision=meta.annotations.get(LINK_REVISION, ""),
         draining=100 - remaining_share(gateway, None if view is None else view.info) // 100,
     )
 
@@ -148,7 +124,7 @@ class Peers:
         if not self._settings.peering:
             return None
         trust_domain = self._mesh.of(ctx).identity_domain
-        domains = self._segments.peer_domains(ctx, gateway.metadata.annotations.peer_domains)
+        domains = self._segments.peer_domains(ctx, SEGMENT_DOMAINS.read(gateway.metadata))
         view, entrances = ctx.same(self._views), ctx.same(self._gateways.entrances)
         return remote_peer(
             gateway, view, self._settings, trust_domain, domains, entrances=entrances or Entrances()

@@ -1,16 +1,17 @@
 """Tells the owner of an `exportTo` that ztunnels do not follow it (wire-contract §4.4, decision D6)."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.key import Metadata
+from peerd.model.key_values import split_list
+from peerd.model.keys import ISTIO_EXPORT_TO
 from peerd.model.problems.services import ServiceProblem
 
-_ANNOTATION = "networking.istio.io/exportTo"
 
-
-def check_annotation(where: str, annotations: Mapping[str, str]) -> tuple[Diagnostic, ...]:
-    namespaces = annotations.get(_ANNOTATION, "").replace(",", " ").split()
-    return check_export_to(where, f"metadata.annotations[{_ANNOTATION}]", namespaces)
+def check_annotation(where: str, meta: Metadata) -> tuple[Diagnostic, ...]:
+    namespaces = split_list(ISTIO_EXPORT_TO.text(meta))
+    return check_export_to(where, ISTIO_EXPORT_TO.field, namespaces)
 
 
 def check_export_to(

@@ -8,18 +8,17 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.cluster_lists import ClusterList, read_list
+from peerd.derive.local.cluster_lists import ExportList, read_list
 from peerd.derive.local.export_to import check_export_to
 from peerd.derive.problems import keyed, name_of
-from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
+from peerd.model.keys import relevant
 from peerd.model.kube.core import ConfigMap, Namespace
-from peerd.model.kube.meta import Annotations
 from peerd.model.mesh import MeshConfig, Settings
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.services import MeshProblem
-from peerd.model.record import Record, shared
+from peerd.model.record import Record
 
 # A table that holds only one record uses this key.
 ONLY = ""
@@ -33,30 +32,17 @@ class NamespaceFacts(Record, frozen=True):
     name: str
     # The labels say which waypoints and which network are used (wire-contract §4.4, §4.5).
     labels: dict[str, str]
-    # Annotations that Services inherit.
-    traffic_distribution: str = ""
-    canary_weight: str = ""
-    cluster_names: str = ""
-    export_to: ClusterList | None = None
-    importers: ClusterList | None = None
+    annotations: dict[str, str] = {}
+    export_to: ExportList | None = None
     # The Namespace is being deleted and accepts no new objects.
     terminating: bool = False
-    annotations: Annotations = Annotations()
 
 
 def namespace_facts(namespace: Namespace) -> NamespaceFacts:
     meta, where = namespace.metadata, name_of("Namespace", namespace)
-    known = meta.known
+    is_deleted = bool(meta.deletion_timestamp)
     return NamespaceFacts(
-        name=meta.name,
-        labels=meta.labels,
-        traffic_distribution=known.traffic_distribution,
-        canary_weight=known.waypoint_canary_weight,
-        export_to=read_list(EXPORT_TO, where, meta),
-        importers=read_list(IMPORTERS, where, meta),
-        cluster_names=known.cluster_names,
-        terminating=bool(meta.deletion_timestamp),
-        annotations=shared(known),
+        meta.name, meta.labels, relevant(meta.annotations), read_list(where, meta), is_deleted
     )
 
 

@@ -12,6 +12,7 @@ from peerd.model.address import (
     Locality,
 )
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import REDIRECTION
 from peerd.model.kube.core import Node, Pod
 from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record
@@ -184,7 +185,7 @@ def pod_facts(
             sys.intern(pod.spec.node_name),
             workload_name(pod),
             is_ready(pod),
-            meta.annotations.redirection == "enabled",
+            meta.annotations.get(REDIRECTION.name) == "enabled",
             pod.spec.host_network,
             sys.intern(meta.creation_timestamp),
             bool(meta.deletion_timestamp),

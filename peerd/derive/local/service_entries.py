@@ -34,6 +34,7 @@ from peerd.model.address import (
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation
+from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION
 from peerd.model.kube.istio import ServiceEntry, ServiceEntryPort
 from peerd.model.problems.services import ServiceProblem
 from peerd.model.ztunnel_features import VISIBILITY
@@ -261,7 +262,7 @@ class ServiceEntries:
         private = visibility == "NAMESPACE"
         binding = self._waypoints.for_service(ctx, meta.namespace, meta.labels, private=private)
         waypoint = binding.waypoint
-        weight = meta.known.waypoint_canary_weight
+        weight = CANARY_WEIGHT.read(meta)
         weighted, canary = self._waypoints.weighted(ctx, meta.namespace, meta.labels, weight, waypoint)
         ports = [port for port in spec.ports if _usable_port(port)]
         wire_ports = tuple(
@@ -273,8 +274,8 @@ class ServiceEntries:
             balancing: LoadBalancing | None = PASSTHROUGH
         else:
             namespace = ctx.get(self._namespaces, meta.namespace)
-            inherited = "" if namespace is None else namespace.traffic_distribution
-            balancing = distribution("", meta.known.traffic_distribution, inherited)
+            inherited = DISTRIBUTION.text(namespace)
+            balancing = distribution("", DISTRIBUTION.text(meta), inherited)
         selector = spec.workload_selector
         infos: dict[str, ServiceInfo] = {}
         for host in spec.hosts:

@@ -21,6 +21,7 @@ from peerd.model.address import (
 )
 from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION
 from peerd.model.kube.core import Service, ServicePort
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.problems.services import ServiceProblem
@@ -167,7 +168,7 @@ def _load_balancing(service: Service, inherited: str) -> LoadBalancing | None:
     if spec.internal_traffic_policy == "Local":
         balancing: LoadBalancing | None = LOCAL_NODE
     else:
-        annotation = service.metadata.known.traffic_distribution
+        annotation = DISTRIBUTION.text(service.metadata)
         balancing = distribution(spec.traffic_distribution, annotation, inherited)
     if spec.publish_not_ready_addresses:
         balancing = balancing or LoadBalancing()
@@ -226,7 +227,7 @@ class Services:
         ports, port_names, diagnostics = _ports(where, service)
         binding = self._waypoints.for_service(ctx, meta.namespace, meta.labels)
         waypoint = binding.waypoint
-        weight = meta.known.waypoint_canary_weight
+        weight = CANARY_WEIGHT.read(meta)
         weighted, canary = self._waypoints.weighted(ctx, meta.namespace, meta.labels, weight, waypoint)
         return ServiceInfo(
             service=WireService(
@@ -236,9 +237,7 @@ class Services:
                 addresses=tuple(addresses),
                 ports=tuple(ports),
                 waypoint=None if waypoint is None else waypoint.address,
-                load_balancing=_load_balancing(
-                    service, "" if namespace is None else namespace.traffic_distribution
-                ),
+                load_balancing=_load_balancing(service, DISTRIBUTION.text(namespace)),
                 ip_families=_ip_families(spec.ip_families),
                 canonical=True,  # a ServiceEntry can override it only in its own namespace
                 ingress_use_waypoint=waypoint is not None
@@ -254,6 +253,6 @@ class Services:
                 *broken,
                 *diagnostics,
                 *binding_diagnostics(where, binding, canary),
-                *check_annotation(where, meta.annotations),
+                *check_annotation(where, meta),
             ),
         )

@@ -19,6 +19,7 @@ from peerd.model.address import (
     parse_number,
 )
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import CANARY_WEIGHT, INBOUND_BINDING
 from peerd.model.kube.gateway import Gateway, GatewayClass, Listener
 from peerd.model.kube.meta import LabelSelector
 from peerd.model.problems.services import ServiceProblem
@@ -76,9 +77,9 @@ def gateway_address(gateway: Gateway, network: str) -> GatewayAddress | None:
 
 def inbound_binding(gateway: Gateway, gateway_class: GatewayClass | None) -> ApplicationTunnel | None:
     """Parse the annotation `ambient.istio.io/waypoint-inbound-binding`: `PROTOCOL` or `PROTOCOL/port`."""
-    text = gateway.metadata.annotations.waypoint_inbound_binding
+    text = INBOUND_BINDING.read(gateway.metadata)
     if not text and gateway_class is not None:
-        text = gateway_class.metadata.annotations.waypoint_inbound_binding
+        text = INBOUND_BINDING.read(gateway_class.metadata)
     protocol, _, port = text.partition("/")
     if protocol not in {"NONE", "PROXY"} or "/" in port:
         return None
@@ -165,10 +166,10 @@ class Waypoints:
         diagnostics: list[Diagnostic] = []
         if waypoint.address is None:
             diagnostics.append(ServiceProblem.WaypointWithoutAddress(where, "status.addresses"))
-        binding = gateway.metadata.annotations.waypoint_inbound_binding
+        binding = INBOUND_BINDING.read(gateway.metadata)
         port = binding.partition("/")[2]
         if binding and (waypoint.tunnel is None or (port and not waypoint.tunnel.port)):
-            field = "metadata.annotations[ambient.istio.io/waypoint-inbound-binding]"
+            field = INBOUND_BINDING.field
             diagnostics.append(ServiceProblem.WaypointBindingInvalid(where, field, binding))
         return keyed(diagnostics)
 
@@ -257,7 +258,7 @@ class Waypoints:
         if labels.USE_WAYPOINT not in service_labels:
             facts = ctx.get(self._namespaces, namespace)
             if facts is not None:
-                weight = weight or facts.canary_weight
+                weight = weight or CANARY_WEIGHT.text(facts)
                 if labels.CANARY not in service_labels:
                     canary_labels = facts.labels
         if canary_labels.get(labels.CANARY, "") in {"", "none"}:
@@ -265,7 +266,7 @@ class Waypoints:
         name = _waypoint_name(canary_labels, labels.CANARY, labels.CANARY_NAMESPACE, namespace) or ""
         canary, share = self._canary(ctx, namespace, name, primary), _weight(weight)
         if share is None:
-            field = "metadata.annotations[istio.io/use-waypoint-canary-weight]"
+            field = CANARY_WEIGHT.field
             return (), Binding(None, f"{weight!r} is not a whole number from 0 to 100", field)
         if canary.waypoint is None or canary.waypoint.address is None or primary.address is None:
             problem = canary.problem or f"waypoint {name} or {primary} has no address yet"

@@ -30,8 +30,6 @@ from peerd.model.steering import Steering
 PREFER_NETWORK = LoadBalancing((Scope.NETWORK,), Mode.FAILOVER)
 PREFER_REGION = LoadBalancing((Scope.REGION,), Mode.FAILOVER)
 
-DISTRIBUTIONS = ("PreferNetwork", "PreferClose", "PreferRegion", "PreferSameZone", "PreferSameNode", "Any")
-"""The traffic distributions that a global name may have. They are case-insensitive."""
 
 _DISTRIBUTIONS = {
     "prefernetwork": PREFER_NETWORK,

@@ -21,8 +21,9 @@ from peerd.derive.names.scope import Reach
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.limits import POD_NAMES, hit
-from peerd.model.diagnostic import Diagnostic, annotation_field
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import Generate
+from peerd.model.keys import CLUSTER_NAMES
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.mesh import Settings
@@ -32,9 +33,6 @@ from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.names import NarrowNameProblem
 from peerd.model.record import Record
 
-CLUSTER_NAMES = "peering.peerd.io/cluster-names"
-
-_CLUSTER_FIELD = annotation_field(CLUSTER_NAMES)
 _POD_FIELD = "spec.clusterIP"
 _POD_LABEL = "statefulset.kubernetes.io/pod-name"
 
@@ -141,7 +139,7 @@ class NarrowNames:
                 told[hostname] = pods
         if NarrowNameProblem.TooManyPodNames in problems:
             hit(POD_NAMES)
-        field = _CLUSTER_FIELD if len(wanted) == 1 and "" in wanted else _POD_FIELD
+        field = CLUSTER_NAMES.field if len(wanted) == 1 and "" in wanted else _POD_FIELD
         diagnostics = keyed(
             kind(whole.info.where, field, some(hosts, most=1)) for kind, hosts in problems.items()
         )
@@ -151,11 +149,10 @@ class NarrowNames:
         """As with the scope, a Namespace's value applies to its Services only."""
         if whole.info.source != SERVICE:
             entry = ctx.same(self._entries)
-            return entry is not None and entry.metadata.known.cluster_names.lower() == "true"
+            return entry is not None and CLUSTER_NAMES.read(entry.metadata)
         service = ctx.same(self._objects)
         namespace = ctx.get(self._namespaces, whole.info.object.namespace)
-        own = "" if service is None else service.metadata.annotations.get(CLUSTER_NAMES, "")
-        return (own or ("" if namespace is None else namespace.cluster_names)).lower() == "true"
+        return service is not None and CLUSTER_NAMES.read(service.metadata, namespace)
 
     def _named_pods(self, ctx: Context, whole: ScopedService) -> list[PodName]:
         """Return the Pods that have a name in the cluster's DNS, too. A StatefulSet's come in their order."""

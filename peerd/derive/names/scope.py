@@ -1,17 +1,12 @@
 """How far a service is visible, according to the labels of the Service and its Namespace (D25, D26)."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
-from peerd.derive.problems import error
-from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederationScope
+from peerd.model.key import Metadata
+from peerd.model.keys import SCOPE, TAKEOVER
 from peerd.model.mesh import ScopeRule
 from peerd.model.record import Record
-
-SCOPE = "solo.io/service-scope"
-TAKEOVER = "solo.io/service-takeover"
-
-_SCOPES = ("global", "global-only", "segment", "cluster")
 
 
 class Reach(Record, frozen=True):
@@ -29,15 +24,19 @@ LOCAL_ONLY = Reach(opted_out=True)
 
 
 def read_reach(
-    service: Mapping[str, str], namespace: Mapping[str, str], rules: Iterable[ScopeRule] = ()
+    service: Metadata,
+    namespace: Metadata | None,
+    rules: Iterable[ScopeRule] = (),
+    *,
+    has_export: bool = False,
 ) -> Reach:
     """Return how far a Service is visible, based on its labels, its Namespace's labels and mesh *rules*.
 
-    The Service's labels win over the Namespace's, and both win over *rules*. Unknown values are ignored;
-    `check_labels` reports them.
+    The Service's labels win over the Namespace's, and both win over *rules*. A ServiceExport counts as the
+    scope `global` on the Service.
     """
-    takeover = service.get(TAKEOVER, namespace.get(TAKEOVER)) == "true"
-    match next((each[SCOPE] for each in (service, namespace) if each.get(SCOPE) in _SCOPES), None):
+    takeover = TAKEOVER.read(service if TAKEOVER.name in service.labels else namespace)
+    match SCOPE.read(service) or ("global" if has_export else SCOPE.read(namespace)):
         case "cluster":
             return LOCAL_ONLY
         case "global":
@@ -49,27 +48,9 @@ def read_reach(
     # As in istiod, one matching GLOBAL rule is enough: a LOCAL rule does not override it.
     if any(
         rule.scope == "GLOBAL"
-        and rule.namespace_selector.matches(namespace)
-        and rule.services_selector.matches(service)
+        and rule.namespace_selector.matches({} if namespace is None else namespace.labels)
+        and rule.services_selector.matches(service.labels)
         for rule in rules
     ):
         return Reach(FederationScope.GLOBAL, takeover=True, by_rule=True)
     return Reach(takeover=takeover)
-
-
-def exported_labels(service: Mapping[str, str]) -> Mapping[str, str]:
-    """A ServiceExport counts as the scope label `global`, unless the Service has a valid scope label."""
-    return service if service.get(SCOPE) in _SCOPES else {**service, SCOPE: "global"}
-
-
-def check_labels(where: str, labels: Mapping[str, str]) -> tuple[Diagnostic, ...]:
-    """Report unknown values among the labels of the object *where*."""
-    problems: list[Diagnostic] = []
-    scope, takeover = labels.get(SCOPE), labels.get(TAKEOVER)
-    if scope is not None and scope not in _SCOPES:
-        fix = f"write one of {', '.join(_SCOPES)}"
-        problems.append(error(where, f"metadata.labels[{SCOPE}]", f"unknown scope {scope!r}", fix))
-    if takeover not in {None, "true", "false"}:
-        text = f"{takeover!r} means false"
-        problems.append(error(where, f"metadata.labels[{TAKEOVER}]", text, "write true or false"))
-    return tuple(problems)

@@ -9,23 +9,23 @@ from collections.abc import Iterable
 import msgspec
 
 from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.cluster_lists import ClusterList, misplaced_list, read_list
+from peerd.derive.local.cluster_lists import ExportList, misplaced_list, read_list
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries, resolution_of
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo, Services
 from peerd.derive.names.alias_templates import TemplateValues, make_aliases
 from peerd.derive.names.clusterset import TEMPLATE
-from peerd.derive.names.global_names import DISTRIBUTIONS, Definition, is_distribution
-from peerd.derive.names.scope import SCOPE, TAKEOVER, Reach, check_labels, exported_labels, read_reach
+from peerd.derive.names.global_names import Definition, is_distribution
+from peerd.derive.names.scope import Reach, read_reach
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed, name_of
 from peerd.model.address import NamespacedHostname, ip_text
-from peerd.model.audience import EXPORT_TO
-from peerd.model.diagnostic import Diagnostic, annotation_field
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedPort, FederationScope
+from peerd.model.keys import DISTRIBUTION, DISTRIBUTIONS, EXPORT_TO, SCOPE, TAKEOVER
 from peerd.model.kube.core import Service
-from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
-from peerd.model.kube.meta import Annotations, ObjectMeta
+from peerd.model.kube.istio import ServiceEntry
+from peerd.model.kube.meta import ObjectMeta
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.problems.exports import ExportProblem
@@ -33,7 +33,6 @@ from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
 from peerd.model.steering import Steering, read_steering
 
-_SCOPE_FIELD = f"metadata.labels[{SCOPE}]"
 _AFFINITY_SECONDS = 10_800  # the default of Kubernetes
 
 
@@ -50,7 +49,7 @@ class ScopedService(Record, frozen=True):
     aliases: tuple[str, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
     steering: Steering | None = None  # to export
-    export_to: ClusterList | None = None  # the object's own, or else its Namespace's
+    export_to: ExportList | None = None  # the object's own, or else its Namespace's
 
 
 class ScopedServices:
@@ -68,7 +67,6 @@ class ScopedServices:
         exports: Input[str, ServiceExport],
         services: Services,
         entries: ServiceEntries,
-        workload_entries: Input[str, WorkloadEntry],
         hostnames: Hostnames,
     ) -> None:
         self._settings = settings
@@ -88,7 +86,6 @@ class ScopedServices:
             engine.derive_many("scope diagnostics", scoped, problems),
             engine.derive_many("external name diagnostics", objects, self._check_external_name),
             engine.derive_many("entry scope diagnostics", scoped_entries, problems),
-            engine.derive_many("endpoint scope diagnostics", workload_entries, _check_workload_entry),
         )
         self.table = engine.union("scoped", scoped, scoped_entries)
 
@@ -97,8 +94,7 @@ class ScopedServices:
             return {}
         meta = service.metadata
         namespace = ctx.get(self._namespaces, meta.namespace)
-        inherited = {} if namespace is None else namespace.labels
-        reach = read_reach(meta.labels, inherited, self._mesh.of(ctx).config.service_scope_configs)
+        reach = read_reach(meta, namespace, self._mesh.of(ctx).config.service_scope_configs)
         if reach.scope is None and not reach.takeover:
             return {}
         return keyed([NameProblem.ExternalNameNotGlobal(name_of("Service", service), "spec.type")])
@@ -109,16 +105,13 @@ class ScopedServices:
             return None
         meta, where = service.metadata, name_of("Service", service)
         namespace = ctx.get(self._namespaces, meta.namespace)
-        inherited = {} if namespace is None else namespace.labels
         rules = self._mesh.of(ctx).config.service_scope_configs
         exported = ctx.same(self._exports) is not None
-        reach = read_reach(exported_labels(meta.labels) if exported else meta.labels, inherited, rules)
-        requests_takeover = reach.takeover and read_reach(meta.labels, {}, rules).takeover
-        diagnostics = list(check_labels(where, meta.labels))
+        reach = read_reach(meta, namespace, rules, has_export=exported)
+        requests_takeover = reach.takeover and read_reach(meta, None, rules).takeover
+        diagnostics: list[Diagnostic] = []
         if reach.takeover and service.spec.cluster_ip == "None":
-            diagnostics.append(
-                NameProblem.TakeoverHeadless(where, f"metadata.labels[{TAKEOVER}]", info.service.hostname)
-            )
+            diagnostics.append(NameProblem.TakeoverHeadless(where, TAKEOVER.field, info.service.hostname))
         tcp_ports = ((port.port, port.name) for port in service.spec.ports if port.protocol == "TCP")
         ports = _federated_ports(info, tcp_ports)
         if reach.scope is not None and not ports:
@@ -127,29 +120,24 @@ class ScopedServices:
         elif reach.scope is not None:
             diagnostics += _check_other_protocols(where, service)
         if meta.namespace == self._settings.system_namespace:
-            if read_reach(meta.labels, {}, rules).scope is not None:
-                diagnostics.append(NameProblem.SystemNamespaceNotShared(where, _SCOPE_FIELD, "Services"))
+            if read_reach(meta, None, rules).scope is not None:
+                diagnostics.append(NameProblem.SystemNamespaceNotShared(where, SCOPE.field, "Services"))
             reach = msgspec.structs.replace(reach, scope=None)
-        export_to = read_list(EXPORT_TO, where, meta)
+        export_to = read_list(where, meta)
         if export_to is not None and reach.scope is None and not reach.opted_out:
-            diagnostics.append(ExportProblem.ExportToNotGlobal(where, annotation_field(EXPORT_TO)))
+            diagnostics.append(ExportProblem.ExportToNotGlobal(where, EXPORT_TO.field))
         if reach.scope is None and not reach.takeover and not reach.opted_out and not diagnostics:
             return None
         definition = None
         aliases: tuple[str, ...] = ()
         if reach.scope is not None:
-            distribution = (
-                service.spec.traffic_distribution
-                or meta.known.traffic_distribution
-                or ("" if namespace is None else namespace.traffic_distribution)
-            )
+            distribution = service.spec.traffic_distribution or DISTRIBUTION.read(meta, namespace)
             if distribution and not is_distribution(distribution):
-                if distribution == service.spec.traffic_distribution:  # `find_typos` checks annotations
-                    diagnostics.append(
-                        NameProblem.DistributionUnknown(
-                            where, "spec.trafficDistribution", distribution, ", ".join(DISTRIBUTIONS)
-                        )
+                diagnostics.append(
+                    NameProblem.DistributionUnknown(
+                        where, "spec.trafficDistribution", distribution, ", ".join(DISTRIBUTIONS)
                     )
+                )
                 distribution = ""
             # With a solo.io label, the default is PreferNetwork, even for a local name. With a mesh rule,
             # there is no such default (D26).
@@ -175,34 +163,34 @@ class ScopedServices:
             requests_takeover,
             aliases,
             tuple(diagnostics),
-            steering=_steering(meta.known, namespace),
+            steering=read_steering(meta, namespace),
             export_to=export_to or self._list_of_export(ctx) or self._inherited_list(where, namespace),
         )
 
-    def _list_of_export(self, ctx: Context) -> ClusterList | None:
+    def _list_of_export(self, ctx: Context) -> ExportList | None:
         export = ctx.same(self._exports)
         return None if export is None else misplaced_list(name_of("ServiceExport", export), export.metadata)
 
-    def _inherited_list(self, where: str, namespace: NamespaceFacts | None) -> ClusterList | None:
+    def _inherited_list(self, where: str, namespace: NamespaceFacts | None) -> ExportList | None:
         if namespace is None:
             # An API server may report a new Namespace a moment after the Services in it.
-            return ClusterList(where) if self._settings.has_namespaces else None
+            return ExportList(where) if self._settings.has_namespaces else None
         return namespace.export_to
 
     def _entry(self, ctx: Context, key: str, entry: ServiceEntry) -> ScopedService | None:
         meta, where = entry.metadata, name_of("ServiceEntry", entry)
-        export_to = read_list(EXPORT_TO, where, meta)
-        if SCOPE not in meta.labels and export_to is None:
+        export_to = read_list(where, meta)
+        if SCOPE.name not in meta.labels and export_to is None:
             return None
         infos = ctx.find(self._hostnames.by_object, (SERVICE_ENTRY, key))
         if not infos:
             return None
         # One host is enough, because all hosts of a ServiceEntry have the same endpoints.
         info = min(infos, key=lambda each: each.service.hostname)
-        scope = read_reach(meta.labels, {}).scope
-        diagnostics = list(check_labels(where, meta.labels))
-        if SCOPE not in meta.labels:
-            diagnostics.append(ExportProblem.ExportToNotGlobal(where, annotation_field(EXPORT_TO)))
+        scope = read_reach(meta, None).scope
+        diagnostics: list[Diagnostic] = []
+        if SCOPE.name not in meta.labels:
+            diagnostics.append(ExportProblem.ExportToNotGlobal(where, EXPORT_TO.field))
         namespace = ctx.get(self._namespaces, meta.namespace)
         tcp_ports = ((port.number, port.name) for port in entry.spec.ports if port.protocol.upper() != "UDP")
         ports = _federated_ports(info, tcp_ports)
@@ -210,17 +198,13 @@ class ScopedServices:
         if scope is not None and resolution_of(entry) == "NONE":
             diagnostics.append(NameProblem.ResolutionNone(where, "spec.resolution"))
         elif scope is not None and meta.namespace == self._settings.system_namespace:
-            diagnostics.append(NameProblem.SystemNamespaceNotShared(where, _SCOPE_FIELD, "ServiceEntries"))
+            diagnostics.append(NameProblem.SystemNamespaceNotShared(where, SCOPE.field, "ServiceEntries"))
         elif scope is not None and not ports:
             diagnostics.append(NameProblem.NoTcpPort(where, "spec.ports"))
         elif scope is not None:
             if "." in meta.name:
                 diagnostics.append(NameProblem.NameHasDots(where, "metadata.name"))
-            distribution = meta.known.traffic_distribution or (
-                "" if namespace is None else namespace.traffic_distribution
-            )
-            if not is_distribution(distribution):  # `find_typos` reports it
-                distribution = "PreferNetwork"
+            distribution = DISTRIBUTION.read(meta, namespace) or "PreferNetwork"
             definition = self._definition(
                 ctx, meta, scope, ports=ports, distribution=distribution, source=SERVICE_ENTRY
             )
@@ -233,7 +217,7 @@ class ScopedServices:
             definition,
             _waypoint_name(info),
             diagnostics=tuple(diagnostics),
-            steering=_steering(meta.known, namespace),
+            steering=read_steering(meta, namespace),
             export_to=export_to or self._inherited_list(where, namespace),
         )
 
@@ -264,10 +248,6 @@ class ScopedServices:
         )
 
 
-def _steering(annotations: Annotations, namespace: NamespaceFacts | None) -> Steering | None:
-    return read_steering(annotations, *(() if namespace is None else (namespace.annotations,)))
-
-
 def _as_exported(definition: Definition, service: Service) -> Definition:
     """Add the fields that KEP-1645 requires for a Service with a ServiceExport."""
     spec, seconds = service.spec, 0
@@ -282,12 +262,6 @@ def _check_other_protocols(where: str, service: Service) -> Iterable[Diagnostic]
     others = [f"{port.port}/{port.protocol}" for port in service.spec.ports if port.protocol != "TCP"]
     if others:
         yield NameProblem.OnlyTcpCrosses(where, "spec.ports", ", ".join(others))
-
-
-def _check_workload_entry(_ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Diagnostic]:
-    if SCOPE not in entry.metadata.labels:
-        return {}
-    return keyed([NameProblem.ScopeOnWorkloadEntry(name_of("WorkloadEntry", entry), _SCOPE_FIELD)])
 
 
 def _federated_ports(info: ServiceInfo, ports: Iterable[tuple[int, str]]) -> tuple[FederatedPort, ...]:

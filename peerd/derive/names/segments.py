@@ -6,12 +6,10 @@ from peerd.derive.names.alias_templates import AliasTemplate, check_template, is
 from peerd.derive.problems import keyed, name_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DEFAULT_DOMAIN, Segment
+from peerd.model.keys import SEGMENT
 from peerd.model.kube.istio import Segment as SegmentObject
 from peerd.model.mesh import Settings
 from peerd.model.problems.names import NameProblem
-
-MEMBERSHIP = "admin.solo.io/segment"
-"""This label on the system namespace names the cluster's segment."""
 
 
 class Segments:
@@ -55,7 +53,7 @@ class Segments:
     def templates(self, ctx: Context) -> tuple[AliasTemplate, ...]:
         return ctx.get(self._templates, ONLY) or ()
 
-    def peer_domains(self, ctx: Context, listed: str) -> frozenset[str]:
+    def peer_domains(self, ctx: Context, listed: frozenset[str]) -> frozenset[str]:
         """Return the domains in which a peer may name its services.
 
         These are the default domain, the domains of the Segments in our system namespace, and the domains
@@ -64,19 +62,18 @@ class Segments:
         """
         return ctx.ask(self._peer_domains, listed)
 
-    def _allowed_domains(self, ctx: Context, listed: str) -> frozenset[str]:
+    def _allowed_domains(self, ctx: Context, listed: frozenset[str]) -> frozenset[str]:
         segments = {segment.spec.domain for segment in ctx.find(self._in_system_namespace, ONLY)}
-        named = {name.strip() for name in listed.split(",")}
         return frozenset(
             domain
-            for domain in {DEFAULT_DOMAIN, *segments, *named}
+            for domain in {DEFAULT_DOMAIN, *segments, *listed}
             if not check_domain(domain, self._cluster_domain)
         )
 
     def _own(self, ctx: Context) -> tuple[str, SegmentObject | None]:
         """Return the name of the cluster's segment, and the Segment object (None if it does not exist)."""
         system = ctx.get(self._namespaces, self._system)
-        name = "" if system is None else system.labels.get(MEMBERSHIP, "")
+        name = SEGMENT.read(system)
         return name, ctx.get(self._segments, f"{self._system}/{name}") if name else None
 
     def _segment(self, ctx: Context, _key: str, _mesh: MeshFacts) -> Segment:
@@ -94,7 +91,7 @@ class Segments:
         problem = "" if segment is None else check_domain(segment.spec.domain, self._cluster_domain)
         if not name or (segment is not None and not problem):
             return {}
-        where, field = f"Namespace/{self._system}", f"metadata.labels[{MEMBERSHIP}]"
+        where, field = f"Namespace/{self._system}", SEGMENT.field
         reason = "does not exist" if segment is None else f"has no valid domain: spec.domain {problem}"
         return keyed([NameProblem.SegmentUnusable(where, field, name, reason, self._system)])
 

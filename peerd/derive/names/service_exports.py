@@ -7,10 +7,10 @@ import msgspec
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.names.scope import SCOPE
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, name_of
-from peerd.model.diagnostic import Diagnostic, annotation_field
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import SCOPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
@@ -54,7 +54,7 @@ class ServiceExports:
         return keyed((*moved, *_without_effect(where, export, service)))
 
     def _cause(self, service: Service) -> Problem[()]:
-        if service.metadata.labels.get(SCOPE) == "cluster":
+        if SCOPE.read(service.metadata) == "cluster":
             return ServiceExportProblem.ExportOverruled
         if service.metadata.namespace == self._system_namespace:
             return ServiceExportProblem.ExportInSystemNamespace
@@ -72,9 +72,6 @@ def _without_effect(where: str, export: ServiceExport, service: Service) -> Iter
     ):
         if value:
             yield ServiceExportProblem.NotCopiedToImports(where, field)
-    for name in export.metadata.annotations:
-        if name.startswith("peering.peerd.io/"):
-            yield ServiceExportProblem.AnnotationOnExport(where, annotation_field(name))
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:

@@ -20,6 +20,7 @@ from peerd.model.authorization import (
     StringMatch,
 )
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import DRY_RUN
 from peerd.model.kube.istio import (
     AuthorizationPolicy,
     PolicyCondition,
@@ -102,9 +103,9 @@ class _Place:
 
 
 def _dry_run(policy: AuthorizationPolicy, name: str, problems: list[Diagnostic]) -> bool:
-    word = policy.metadata.annotations.dry_run
+    word = DRY_RUN.read(policy.metadata)
     if word not in _TRUE and word not in _FALSE:
-        field = "metadata.annotations[istio.io/dry-run]"
+        field = DRY_RUN.field
         problems.append(PolicyProblem.DryRunInvalid(name, field, word))
     return word in _TRUE
 

@@ -21,6 +21,7 @@ from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN, TrustDomains, with
 from peerd.derive.problems import keyed, name_of
 from peerd.model.authorization import Authorization
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.istio import AuthorizationPolicy, PeerAuthentication
 from peerd.model.problems.policies import PolicyProblem
@@ -59,7 +60,7 @@ class Policies:
         self._links = engine.index(
             "links by trust domain",
             links,
-            lambda _key, link: (link.metadata.annotations.gateway_trust_domain,),
+            lambda _key, link: (TRUST_DOMAIN.read(link.metadata),),
         )
         self._domains = engine.derive("trust domains", mesh.facts, self._trust_domains)
         converted = engine.derive("authorization policies", authorizations, self._authorization)

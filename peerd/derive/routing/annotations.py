@@ -1,6 +1,7 @@
 """Whose annotations steer the calls of a name, and what is wrong with ours (docs/steering.md)."""
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 
 from peerd.derive import labels
 from peerd.derive.combined.global_services import GlobalServices
@@ -8,26 +9,20 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import NamespaceFacts
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.narrow_names import is_narrow
-from peerd.derive.problems import keyed, warning
-from peerd.model.diagnostic import Diagnostic, annotation_field
+from peerd.derive.problems import keyed
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import PeerView
+from peerd.model.key import BareMetadata, Metadata
+from peerd.model.keys import ALLOW_STEERING, FAILOVER, MIN_READY, WEIGHTS, relevant
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.istio import ServiceEntry
-from peerd.model.kube.meta import Annotations, oldest_first
+from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.routing import SteeringProblem
 from peerd.model.record import Record
-from peerd.model.steering import (
-    ALLOW_STEERING,
-    FAILOVER,
-    MIN_READY,
-    WEIGHTS,
-    Steering,
-    mistakes,
-    read_steering,
-)
+from peerd.model.steering import Steering, parse_steering, read_steering
 
-_NAMES = frozenset({FAILOVER, WEIGHTS, MIN_READY, ALLOW_STEERING})
+_NAMES = frozenset({FAILOVER.name, WEIGHTS.name, MIN_READY.name, ALLOW_STEERING.name})
 
 
 class Wish(Record, frozen=True):
@@ -40,9 +35,8 @@ class Wish(Record, frozen=True):
     binds_us: bool = True  # they may take calls from our ready Pods
 
 
-class _Annotated(Record, frozen=True):
-    kind: str
-    annotations: Annotations
+class _Annotated(BareMetadata, frozen=True):
+    kind: str = ""
 
 
 class Wishes:
@@ -65,26 +59,26 @@ class Wishes:
         # Few objects have the annotations. The filters keep the changes of all others away from the names.
         of_services = engine.derive(
             "steering of services",
-            engine.filter("services that steer", (services,), _service_steers),
-            lambda _ctx, _key, service: _Annotated("Service", service.metadata.known),
+            engine.filter("services that steer", (services,), lambda each: _steers(each.metadata)),
+            lambda _ctx, _key, service: _annotated("Service", service.metadata),
         )
         of_entries = engine.derive(
             "steering of entries",
-            engine.filter("entries that steer", (entries,), _service_steers),
-            lambda _ctx, _key, entry: _Annotated("ServiceEntry", entry.metadata.known),
+            engine.filter("entries that steer", (entries,), lambda each: _steers(each.metadata)),
+            lambda _ctx, _key, entry: _annotated("ServiceEntry", entry.metadata),
         )
         self._of_objects = engine.union("steering of objects", of_services, of_entries)
         self._of_namespaces = engine.derive(
             "steering of namespaces",
-            engine.filter("namespaces that steer", (namespaces,), lambda each: _steers(each.annotations)),
-            lambda _ctx, _key, facts: _Annotated("Namespace", facts.annotations),
+            engine.filter("namespaces that steer", (namespaces,), _steers),
+            lambda _ctx, _key, facts: _annotated("Namespace", facts),
         )
-        self.table = engine.derive("wishes of names", global_services.definitions, self._wish)
-        self._by_service = engine.index("wishes of services", self.table, lambda _key, wish: (wish.service,))
         self._linked = (
             engine.aggregate("clusters that links name", (links,), _cluster_of_link),
             engine.aggregate("clusters that peers name", (views,), _cluster_of_peer),
         )
+        self.table = engine.derive("wishes of names", global_services.definitions, self._wish)
+        self._by_service = engine.index("wishes of services", self.table, lambda _key, wish: (wish.service,))
         self.diagnostics = tuple(
             engine.derive_many(f"mistakes in {table.name}", table, self._check)
             for table in (of_services, of_entries, self._of_namespaces)
@@ -96,11 +90,10 @@ class Wishes:
         service = f"{namespace}/{definitions[0].name}"
         if is_narrow(service):
             return None  # it leads to one cluster
-        objects = ctx.get(self._of_objects, service), ctx.get(self._of_namespaces, namespace)
-        ours = [each.annotations for each in objects if each is not None]
-        if steering := read_steering(*ours):
+        ours = ctx.get(self._of_objects, service), ctx.get(self._of_namespaces, namespace)
+        if steering := read_steering(*ours, is_known=partial(self._is_known, ctx)):
             return Wish(key, service, steering, self._cluster)
-        allowed = next((each.allow_steering for each in ours if each.allow_steering in {"true", "false"}), "")
+        allowed = ALLOW_STEERING.read(*ours)
         offers = [
             ((permission != "true", oldest_first(each.created), each.cluster), each.steering)
             for each in definitions
@@ -109,15 +102,18 @@ class Wishes:
         if not offers:
             return None
         (is_limited, _, author), steering = min(offers, key=lambda offer: offer[0])
-        return Wish(key, service, steering, author, binds_us=not is_limited)
+        # A peer may have links that we lack. But if its weights also leave out its own id, that is misspelt.
+        if author not in dict(steering.weights):
+            steering = parse_steering(*steering.texts, is_known=partial(self._is_known, ctx))
+        return None if steering is None else Wish(key, service, steering, author, binds_us=not is_limited)
+
+    def _is_known(self, ctx: Context, cluster: str) -> bool:
+        return cluster == self._cluster or any(ctx.get(table, cluster) is not None for table in self._linked)
 
     def _check(self, ctx: Context, key: str, annotated: _Annotated) -> dict[str, Diagnostic]:
         where = f"{annotated.kind}/{key}"
-        problems = [
-            warning(where, annotation_field(name), f"is ignored: {text}", f'write a value like "{example}"')
-            for name, text, example in mistakes(annotated.annotations)
-        ]
-        if steering := read_steering(annotated.annotations):
+        problems: list[Diagnostic] = []
+        if steering := read_steering(annotated):
             if annotated.kind != "Namespace":
                 problems += self._check_service(ctx, where, key, steering)
             problems += self._check_links(ctx, where, steering)
@@ -125,16 +121,17 @@ class Wishes:
         return keyed({each.field: each for each in problems}.values())
 
     def _check_links(self, ctx: Context, where: str, steering: Steering) -> Iterator[Diagnostic]:
-        for name, clusters in ((FAILOVER, steering.failover), (WEIGHTS, dict(steering.weights))):
-            unknown = [
-                each
-                for each in clusters
-                if each != self._cluster and all(ctx.get(table, each) is None for table in self._linked)
-            ]
-            if unknown:
-                yield SteeringProblem.SteeringNamesUnlinked(
-                    where, annotation_field(name), ", ".join(map(repr, unknown)), self._cluster
-                )
+        for key, clusters, problem in (
+            (FAILOVER, steering.failover, SteeringProblem.SteeringNamesUnlinked),
+            (WEIGHTS, dict(steering.weights), SteeringProblem.SteeringNamesUnlinked),
+            (
+                WEIGHTS,
+                [name for name, share in steering.weights if share],
+                SteeringProblem.WeightsNameUnlinked,
+            ),
+        ):
+            if unknown := [repr(each) for each in clusters if not self._is_known(ctx, each)]:
+                yield problem(where, key.field, ", ".join(unknown), self._cluster)
 
     def _check_service(self, ctx: Context, where: str, key: str, steering: Steering) -> Iterator[Diagnostic]:
         wishes = ctx.find(self._by_service, key)
@@ -145,17 +142,15 @@ class Wishes:
         serving = {each.cluster for wish in wishes for each in ctx.find(definitions, wish.key)}
         absent = [cluster for cluster, weight in steering.weights if weight and cluster not in serving]
         if absent:
-            yield SteeringProblem.WeightWithoutService(
-                where, annotation_field(WEIGHTS), ", ".join(map(repr, absent))
-            )
+            yield SteeringProblem.WeightWithoutService(where, WEIGHTS.field, ", ".join(map(repr, absent)))
 
 
-def _steers(annotations: Annotations) -> bool:
-    return any((annotations.failover, annotations.weights, annotations.min_ready, annotations.allow_steering))
+def _steers(meta: Metadata) -> bool:
+    return not _NAMES.isdisjoint(meta.annotations)
 
 
-def _service_steers(service: Service | ServiceEntry) -> bool:
-    return not _NAMES.isdisjoint(service.metadata.annotations)
+def _annotated(kind: str, meta: Metadata) -> _Annotated:
+    return _Annotated(annotations=relevant(meta.annotations), kind=kind)
 
 
 def _cluster_of_link(_key: str, link: Gateway) -> Iterable[tuple[str, int]]:

@@ -8,7 +8,6 @@ Service addresses on those networks, our own gateway, and the identities of our 
 
 import msgspec
 
-from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.imports.network_gateways import gateway_workload
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
@@ -16,6 +15,7 @@ from peerd.derive.local.mesh import ONLY, Mesh, NamespaceFacts
 from peerd.limits import MACHINE_NETWORKS, hit
 from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Service, Workload
 from peerd.model.federation import FederatedService, NetworkGateway, PeerInfo
+from peerd.model.keys import MACHINES, REDIRECTION
 from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
@@ -97,10 +97,10 @@ class Outside:
     def _network(self, ctx: Context, _key: str, entry: WorkloadEntry) -> str | None:
         """Return a machine's network, if it is not our network and the Namespace allows machines."""
         network, meta = entry.spec.network, entry.metadata
-        if not network or meta.annotations.redirection != "enabled" or network == self._mesh.of(ctx).network:
+        if not network or REDIRECTION.read(meta) != "enabled" or network == self._mesh.of(ctx).network:
             return None
         namespace = ctx.get(self._namespaces, meta.namespace)
-        allowed = namespace is not None and namespace.labels.get(labels.MACHINES) == "true"
+        allowed = MACHINES.read(namespace)
         return network if allowed else None
 
     def _own_entrance(self, ctx: Context, _key: str, info: PeerInfo) -> "_Entrance | None":

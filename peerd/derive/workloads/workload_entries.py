@@ -23,6 +23,7 @@ from peerd.model.address import (
     parse_locality,
 )
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import REDIRECTION, REGISTRATION_GROUP
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry, WorkloadEntrySpec
 from peerd.model.kube.meta import ObjectMeta
 from peerd.model.problems.services import ServiceProblem
@@ -156,7 +157,7 @@ class WorkloadEntries:
         meta, spec = entry.metadata, entry.spec
         all_labels = merged_labels(entry)
         frozen = labels.freeze(all_labels)
-        name = meta.annotations.auto_registration_group or all_labels.get(labels.WORKLOAD_NAME, meta.name)
+        name = REGISTRATION_GROUP.read(meta) or all_labels.get(labels.WORKLOAD_NAME, meta.name)
         uid = f"{self._cluster}/networking.istio.io/WorkloadEntry/{meta.namespace}/{meta.name}"
         workload = self._workload(
             ctx,
@@ -256,7 +257,7 @@ class WorkloadEntries:
         network = spec.network or mesh.network
         address = parse_address(spec.address)
         native = labels.speaks_hbone_itself(own_labels)
-        hbone = native or meta.known.redirection == "enabled"
+        hbone = native or REDIRECTION.read(meta) == "enabled"
         routes = (
             None if waypoint_labels is None else self._endpoints.routes(ctx, meta.namespace, waypoint_labels)
         )

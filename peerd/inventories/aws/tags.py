@@ -14,8 +14,9 @@ from peerd.inventories.entries import SERVICE_LABEL
 from peerd.inventories.settings import Aws, Namespaces
 from peerd.model import forms
 from peerd.model.address import parse_number
+from peerd.model.keys import REDIRECTION
 from peerd.model.kube.istio import WorkloadEntry, WorkloadEntrySpec
-from peerd.model.kube.meta import Annotations, ObjectMeta
+from peerd.model.kube.meta import ObjectMeta
 
 SERVICE = "peerd:service"
 NAMESPACE = "peerd:namespace"
@@ -50,7 +51,7 @@ def entry_of(member: Member, settings: Aws, namespaces: Namespaces) -> WorkloadE
             name=member.name,
             namespace=namespace,
             labels={SERVICE_LABEL: service, labels.WORKLOAD_NAME: service},
-            annotations=Annotations(redirection="enabled" if settings.ztunnel else ""),
+            annotations={REDIRECTION.name: "enabled"} if settings.ztunnel else {},
         ),
         WorkloadEntrySpec(
             address=member.address,

@@ -4,48 +4,13 @@ from collections.abc import Mapping
 
 import msgspec
 
+from peerd.model.key import concerns_peerd
+from peerd.model.keys import relevant
 from peerd.model.record import Record
 
 
 class KubeRecord(Record, frozen=True, rename="camel"):
     """A part of an object; `serviceAccountName` in the API is `service_account_name` here."""
-
-
-class Annotations(Record, frozen=True):
-    """The annotations that peerd reads; decoding drops all others. A missing annotation is empty."""
-
-    redirection: str = msgspec.field(name="ambient.istio.io/redirection", default="")
-    waypoint_inbound_binding: str = msgspec.field(
-        name="ambient.istio.io/waypoint-inbound-binding", default=""
-    )
-    waypoint_canary_weight: str = msgspec.field(name="istio.io/use-waypoint-canary-weight", default="")
-    auto_registration_group: str = msgspec.field(name="istio.io/autoRegistrationGroup", default="")
-    dry_run: str = msgspec.field(name="istio.io/dry-run", default="")
-    traffic_distribution: str = msgspec.field(name="networking.istio.io/traffic-distribution", default="")
-    gateway_service_account: str = msgspec.field(name="gateway.istio.io/service-account", default="")
-    gateway_trust_domain: str = msgspec.field(name="gateway.istio.io/trust-domain", default="")
-    preferred_data_plane: str = msgspec.field(
-        name="peering.solo.io/preferred-data-plane-service-type", default=""
-    )
-    draining_weight: str = msgspec.field(name="solo.io/draining-weight", default="")
-    data_plane: str = msgspec.field(name="peering.solo.io/data-plane-service-type", default="")
-    cluster_names: str = msgspec.field(name="peering.peerd.io/cluster-names", default="")
-    may_differ: str = msgspec.field(name="peering.peerd.io/may-differ", default="")
-    bridge: str = msgspec.field(name="peering.peerd.io/bridge", default="")
-    # On Services and Namespaces (docs/steering.md). The last one is also read on istio-remote Gateways.
-    failover: str = msgspec.field(name="peering.peerd.io/failover", default="")
-    weights: str = msgspec.field(name="peering.peerd.io/weights", default="")
-    min_ready: str = msgspec.field(name="peering.peerd.io/min-ready", default="")
-    allow_steering: str = msgspec.field(name="peering.peerd.io/allow-steering", default="")
-    # peerd's own annotations, on istio-remote Gateways (docs/peering.md).
-    peer_service_account: str = msgspec.field(name="peering.peerd.io/service-account", default="")
-    peer_namespace: str = msgspec.field(name="peering.peerd.io/system-namespace", default="")
-    peer_issuer: str = msgspec.field(name="peering.peerd.io/issuer-sha256", default="")
-    peer_expiry: str = msgspec.field(name="peering.peerd.io/expire-after", default="")
-    peer_revision: str = msgspec.field(name="peering.peerd.io/revision", default="")
-    peer_takeover: str = msgspec.field(name="peering.peerd.io/allow-takeover", default="")
-    peer_namespaces: str = msgspec.field(name="peering.peerd.io/import-namespaces", default="")
-    peer_domains: str = msgspec.field(name="peering.peerd.io/segment-domains", default="")
 
 
 class OwnerReference(KubeRecord, frozen=True):
@@ -68,22 +33,22 @@ class ObjectMeta(KubeRecord, frozen=True):
     generate_name: str = ""
     generation: int = 0
     labels: dict[str, str] = {}
-    annotations: Annotations = Annotations()
+    annotations: dict[str, str] = {}  # only those that concern peerd and are not empty
     owner_references: tuple[OwnerReference, ...] = ()
 
-    @property
-    def known(self) -> Annotations:
-        return self.annotations
+    def __post_init__(self) -> None:
+        if self.annotations and not all(
+            text and concerns_peerd(name) for name, text in self.annotations.items()
+        ):
+            kept = {name: text for name, text in relevant(self.annotations).items() if text}
+            msgspec.structs.force_setattr(self, "annotations", kept)
 
 
 class AnnotatedMeta(ObjectMeta, frozen=True):
-    """Keeps all annotations: an alias template can use any, and a misspelt restriction must be noticed."""
+    """Keeps all annotations: an alias template can use any, and an inventory's are written as they are."""
 
-    annotations: dict[str, str] = {}  # type: ignore[assignment]
-
-    @property
-    def known(self) -> Annotations:
-        return msgspec.convert(self.annotations, Annotations)
+    def __post_init__(self) -> None:
+        pass
 
 
 def oldest_first(created: str) -> str:

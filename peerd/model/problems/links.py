@@ -48,14 +48,6 @@ class LinkProblem(Area):
         "is empty", "write the address of the peer's east-west gateway; until then, peerd does not connect"
     )
     LinkPortInvalid = Error[int]("{port} is not a port", "write the peer's port, usually 15012")
-    ExpiryInvalid = Error[str](
-        "{expiry!r} is not a duration",
-        "write a duration like 90, 90s, 10m or 24h; 0 means never. Until this is corrected, 24h is used",
-    )
-    IssuerInvalid = Error[()](
-        "is not a SHA-256",
-        "write the 64 hex digits of the issuer key's SHA-256; until then, peerd does not connect",
-    )
     GatewayAddressTaken = Warn[str](
         "peerd ignores the peer's gateway address {addresses}: it has another owner",
         "write the gateway's address into spec.addresses, or stop using that address elsewhere",

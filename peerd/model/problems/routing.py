@@ -26,6 +26,9 @@ class SteeringProblem(Area):
         "no link leads to {clusters}, so calls go to the other clusters",
         "write cluster ids exactly as the links have them; this cluster is {own!r}",
     )
+    WeightsNameUnlinked = Warn[str, str](
+        "no link leads to {clusters}, so all the weights are ignored", SteeringNamesUnlinked.fix
+    )
     SteeringNotGlobal = Warn[()](
         "has no effect, because no cluster has made this service global",
         "label it solo.io/service-scope=global",

@@ -5,7 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
-from peerd.model.differences import MAY_DIFFER, AppliedPolicy, Aspect, Difference, Gap
+from peerd.model.differences import AppliedPolicy, Aspect, Difference, Gap
+from peerd.model.keys import MAY_DIFFER
 from peerd.model.printable import some
 from peerd.model.record import Record
 from peerd.operate.check.facts import Mesh, UnknownError

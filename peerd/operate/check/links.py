@@ -6,7 +6,8 @@ from functools import partial
 
 import msgspec
 
-from peerd.derive.imports.peers import parse_expiry
+from peerd.model.key import BareMetadata
+from peerd.model.keys import EXPIRE_AFTER, SERVICE_TYPE
 from peerd.operate.check.dial_fixes import fix_of_link, link_command, relink
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
@@ -60,7 +61,7 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
 
 def _entrances(here: ClusterFacts, tree: Tree) -> list[str]:
     """For a NodePort gateway, only peerd's debug page has the addresses at which peers reach it."""
-    if annotation(tree, "peering.solo.io/data-plane-service-type").lower() == "nodeport":
+    if annotation(tree, SERVICE_TYPE.name).lower() == "nodeport":
         try:
             return [f"{each['value']}:{each['port']}" for each in here.overview("gateway")["addresses"]]
         except UnknownError:
@@ -189,7 +190,7 @@ def _kept(here: ClusterFacts, link: Link, row: Tree) -> str:
     if not row["services"]:
         return ""
     text = f"the {row['services']} services of {link.peer} are kept"
-    after = parse_expiry(annotation(link.tree, "peering.peerd.io/expire-after"))
+    after = EXPIRE_AFTER.read(BareMetadata(annotations=link.tree["metadata"].get("annotations") or {}))
     end = seconds_of(row["lastHeartbeat"]) + after if after and row["lastHeartbeat"] else 0.0
     return f"{text} until {moment(end, here.now)}" if end else text
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping, Sequence
 from importlib.resources import files
 
-from peerd.derive.names.scope import SCOPE
 from peerd.kube import resources
 from peerd.kube.resources import Resource, resource_of
+from peerd.model.keys import SCOPE
 from peerd.model.kube import kinds
 from peerd.operate.connectivity.plan import (
     CLIENT,
@@ -49,7 +49,7 @@ def contents(
     def service(name: str, role: str) -> tuple[Resource, Tree]:
         ports = [{"name": f"tcp-{port}", "port": port} for port in (OPEN, GUARDED)]
         spec = {"selector": {"app": role}, "ports": ports}
-        return resources.SERVICE, named(name, {SCOPE: "global"}, spec=spec)
+        return resources.SERVICE, named(name, {SCOPE.name: "global"}, spec=spec)
 
     callers = [member, *(each.source for each in directions if each.target is member)]
     domains = sorted({each.side.overview.trust_domain for each in callers})

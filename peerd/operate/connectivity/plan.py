@@ -4,9 +4,9 @@ import re
 from collections.abc import Iterator, Sequence
 from itertools import permutations
 
-from peerd.derive.names.segments import MEMBERSHIP
 from peerd.kube.resources import resource_of
 from peerd.model.federation import DEFAULT_DOMAIN
+from peerd.model.keys import SEGMENT
 from peerd.model.kube import kinds
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
@@ -85,7 +85,7 @@ async def read_member(cluster: Cluster, number: int) -> Member:
 
 async def _domain(cluster: Cluster, system_namespace: str) -> str:
     namespace = await cluster.client.get(NAMESPACE, "", system_namespace)
-    name = label(namespace, MEMBERSHIP) if namespace else ""
+    name = label(namespace, SEGMENT.name) if namespace else ""
     segment = await cluster.client.get(resource_of(kinds.SEGMENT), system_namespace, name) if name else None
     return str(segment["spec"]["domain"]) if segment else DEFAULT_DOMAIN
 

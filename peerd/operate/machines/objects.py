@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from peerd.derive import labels
 from peerd.kube import resources
 from peerd.kube.resources import Resource
+from peerd.model.keys import MACHINES
 from peerd.model.record import Record
 from peerd.operate.trees import NAMESPACE, Tree
 
@@ -67,7 +68,7 @@ def objects_of(machine: Machine, domain: str, peerd: tuple[str, str]) -> Iterato
 
     *peerd* is the namespace and name of peerd's ServiceAccount.
     """
-    yield NAMESPACE, {"metadata": {"name": machine.namespace, "labels": {labels.MACHINES: "true"}}}
+    yield NAMESPACE, {"metadata": {"name": machine.namespace, "labels": {MACHINES.name: "true"}}}
     yield resources.SERVICE_ACCOUNT, {"metadata": _metadata(machine, machine.account)}
     role = f"peerd-machine-{machine.name}"
     renewing = {

@@ -15,6 +15,7 @@ from peerd.kube.client import request_token
 from peerd.kube.resources import SERVICE, SERVICE_ACCOUNT, Resource
 from peerd.model import forms
 from peerd.model.generated import is_generated
+from peerd.model.keys import MACHINES
 from peerd.operate.apply import MANAGER, apply, owner_of
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import find_replicas, read_page
@@ -77,7 +78,7 @@ async def generate(cluster: Cluster, machine: Machine) -> tuple[list[Tree], list
     notes = ["These objects need a label on their Namespace. Add it where you keep the Namespace, or run:"]
     if await cluster.client.get(NAMESPACE, "", namespace) is None:
         notes.append(f"  {kubectl} create namespace {namespace}")
-    notes.append(f"  {kubectl} label namespace {namespace} {labels.MACHINES}=true")
+    notes.append(f"  {kubectl} label namespace {namespace} {MACHINES}=true")
     shared = {NAMESPACE}
     account = await cluster.client.get(SERVICE_ACCOUNT, namespace, machine.account)
     # Kubernetes creates the account `default` in every namespace, for Pods.
@@ -185,7 +186,7 @@ async def remove(cluster: Cluster, namespace: str, name: str, say: Callable[[str
         if accounts:
             say(f"Namespace {namespace} still has machines, because other WorkloadEntries name an account")
         else:
-            forgotten = {"metadata": {"labels": {labels.MACHINES: None}}}
+            forgotten = {"metadata": {"labels": {MACHINES.name: None}}}
             await cluster.client.merge(NAMESPACE, "", namespace, forgotten, manager=MANAGER)
             say(f"Namespace {namespace} changed: it has no machines any more")
 
@@ -218,7 +219,7 @@ async def _machines(cluster: Cluster, entries: list[Tree]) -> list[Machine]:
     for namespace in {tree["metadata"]["namespace"] for tree in entries}:
         # A tenant can label a WorkloadEntry, but not its Namespace.
         owner = await cluster.client.get(NAMESPACE, "", namespace)
-        if owner is not None and label(owner, labels.MACHINES) == "true":
+        if owner is not None and label(owner, MACHINES.name) == "true":
             machines += [read_machine(tree) for tree in entries if tree["metadata"]["namespace"] == namespace]
     return machines
 

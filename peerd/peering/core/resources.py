@@ -31,7 +31,6 @@ from peerd.model.federation import (
     SharedView,
     Trust,
 )
-from peerd.model.kube.meta import Annotations
 from peerd.model.record import shared
 from peerd.model.resource import (
     FEDERATED_SERVICE,
@@ -42,7 +41,7 @@ from peerd.model.resource import (
     DecodeError,
     Resource,
 )
-from peerd.model.steering import read_steering
+from peerd.model.steering import parse_steering
 from peerd.peering.core.digests import decode_digests, encode_digests
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
@@ -102,8 +101,8 @@ def service_payload(service: FederatedService) -> bytes:
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
     )
     if service.steering is not None:
-        texts, summary = service.steering.annotations, message.summary
-        summary.failover, summary.weights, summary.min_ready = texts.failover, texts.weights, texts.min_ready
+        summary = message.summary
+        summary.failover, summary.weights, summary.min_ready = service.steering.texts
     return message.SerializeToString(deterministic=True)
 
 
@@ -139,9 +138,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         ip_family=_FAMILIES_BY_VALUE.get(summary.ip_family, IPFamilies.AUTOMATIC),
         cluster_name=summary.cluster_name,
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
-        steering=read_steering(
-            Annotations(failover=summary.failover, weights=summary.weights, min_ready=summary.min_ready)
-        ),
+        steering=parse_steering(summary.failover, summary.weights, summary.min_ready),
         policies=decode_digests(summary.policies),
     )
 

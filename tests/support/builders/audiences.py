@@ -2,7 +2,7 @@
 
 from hashlib import sha256
 
-from peerd.model.audience import EXPORT_TO, IMPORTERS
+from peerd.model.keys import EXPORT_TO, IMPORTERS
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs import clusters
 
@@ -27,18 +27,18 @@ def link(cluster, *, ca=None, network="", labelled=True, automatic=False):
 
 
 def exported(name, export_to=None, labels=None, **options):
-    annotations = None if export_to is None else {EXPORT_TO: export_to}
+    annotations = None if export_to is None else {EXPORT_TO.name: export_to}
     return clusters.service(name, GLOBAL | (labels or {}), annotations=annotations, **options)
 
 
 def shop(export_to=None):
-    annotations = None if export_to is None else {EXPORT_TO: export_to}
+    annotations = None if export_to is None else {EXPORT_TO.name: export_to}
     return clusters.put("Namespace", kube_object("Namespace", "shop", annotations=annotations))
 
 
 def system(importers=None):
     """Return the system Namespace of a cluster on `west-net`."""
-    annotations = None if importers is None else {IMPORTERS: importers}
+    annotations = None if importers is None else {IMPORTERS.name: importers}
     labels = {"topology.istio.io/network": "west-net"}
     return clusters.put(
         "Namespace", kube_object("Namespace", "istio-system", labels=labels, annotations=annotations)

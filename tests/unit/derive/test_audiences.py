@@ -3,10 +3,12 @@
 import pytest
 
 from peerd.limits import LISTED_CLUSTERS
-from peerd.model.audience import EXPORT_TO, IMPORTERS, Audience, KnownCluster
-from peerd.model.changes import PeerChange, TrustChange
+from peerd.model.audience import Audience, KnownCluster
+from peerd.model.changes import ObjectChange, PeerChange, TrustChange
 from peerd.model.diagnostic import Severity
 from peerd.model.federation import Freshness, PeerInfo, PeerView, Trust
+from peerd.model.keys import EXPORT_TO, IMPORTERS
+from peerd.sources.manifests import parse
 from peerd.sources.slips import file_may_restrict
 from tests.support.builders import kube_objects
 from tests.support.builders.audiences import GLOBAL, exported, key_of, link, shop, system
@@ -34,6 +36,7 @@ def gets(cluster, name="shop/pay"):
         (None, None, "everybody"),
         (None, "east", ["east"]),
         (None, " north ,\n east,east, ", ["east", "north"]),
+        *((None, f"east{between}north\n", ["east", "north"]) for between in (" ", "\r\n", "; ")),
         (None, "east,west", ["east"]),
         (None, "none", []),
         ("east", None, ["east"]),
@@ -59,7 +62,7 @@ def entry(annotations=None, labels=GLOBAL):
 
 def test_a_service_entry_has_its_own_list_or_that_of_its_namespace():
     assert gets(west(shop("east"), entry()), "shop/db") == ["east"]
-    assert gets(west(shop("east"), entry({EXPORT_TO: "north"})), "shop/db") == ["north"]
+    assert gets(west(shop("east"), entry({EXPORT_TO.name: "north"})), "shop/db") == ["north"]
     assert gets(west(entry({"peering.peerd.io/exportTo": "north"})), "shop/db") == []
 
 
@@ -67,8 +70,6 @@ TOO_MANY = ",".join(["east", *map(str, range(LISTED_CLUSTERS.value))])
 VALUES = [
     "",
     " , ",
-    "east north",
-    "east;north",
     "[east]",
     "east,*",
     "east,none",
@@ -76,16 +77,19 @@ VALUES = [
     TOO_MANY,
 ]
 KEYS = [
-    "peering.peerd.io/exportTo",
-    "peering.peerd.io/Export-To",
-    "peerd.io/export-to",
-    "peering.peerd.io.export-to",
-    "peering.solo.io/export-to",
+    *(
+        f"{start}export-to"
+        for start in ("", "solo.io/", "peering/", "peerd.io/", "peering.peerd.io.", "istio.io/")
+    ),
+    *(
+        f"peering.peerd.io/{end}"
+        for end in ("exportTo", "export-only-to", "exports", "exprt-too", "importers")
+    ),
 ]
 MISTAKES = [
-    *({"annotations": {EXPORT_TO: value}} for value in VALUES),
+    *({"annotations": {EXPORT_TO.name: value}} for value in VALUES),
     *({"annotations": {key: "east"}} for key in KEYS),
-    {"labels": {EXPORT_TO: "east"}},
+    {"labels": {EXPORT_TO.name: "east"}},
 ]
 
 
@@ -103,21 +107,21 @@ def test_a_mistake_exports_to_nobody_and_leaves_the_name_to_our_own_callers(meta
 
 
 def test_the_annotation_on_a_service_export_exports_to_nobody():
-    annotations = {EXPORT_TO: "east", "peering.peerd.io/failover": "east"}
+    annotations = {EXPORT_TO.name: "east", "peering.peerd.io/failover": "east"}
     export = put("ServiceExport", kube_object("ServiceExport", "pay", "shop", annotations=annotations))
     cluster = west(service("pay"), export)
     assert gets(cluster) == []
     assert cluster.problems(PAY) == ["is not read there, so no other cluster gets the service"]
-    assert cluster.problems("ServiceExport/shop/pay") == ["is not read here"] * 2
-    cluster.apply([service("pay", annotations={EXPORT_TO: "north"})])
+    assert cluster.problems("ServiceExport/shop/pay") == ["has no effect on this object"] * 2
+    cluster.apply([service("pay", annotations={EXPORT_TO.name: "north"})])
     assert gets(cluster) == ["north"]
 
 
 def test_the_system_namespace_says_that_its_list_is_no_default():
     cluster = west(
-        put("Namespace", kube_object("Namespace", "istio-system", annotations={EXPORT_TO: "east"}))
+        put("Namespace", kube_object("Namespace", "istio-system", annotations={EXPORT_TO.name: "east"}))
     )
-    assert "does not apply to other namespaces" in cluster.problems("Namespace/istio-system")[0]
+    assert [each.fix for each in cluster.diagnostics.values()] == ["move it to the Namespace of each service"]
 
 
 @pytest.mark.parametrize("key", ["peering.peerd.io/exportTo", "peering.peerd.io.export-to"])
@@ -131,13 +135,33 @@ def test_istios_export_to_is_another_annotation():
     )
 
 
-@pytest.mark.parametrize("value", ["[east, north]", "", "true", "{east: yes}"])
-def test_a_file_with_something_else_than_a_string_exports_to_nobody(value):
-    text = "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: shop\n  annotations:\n"
-    text += f"    {EXPORT_TO}: {value}\n"
-    cluster = west(*changes(text.encode()), exported("pay"))
+@pytest.mark.parametrize(
+    "rest",
+    [
+        *(f"  annotations:\n    KEY: {value}" for value in ("[east, north]", "", "true", "{east: yes}")),
+        "annotations:\n  KEY: east",
+        "  annotations:\n  KEY: east",
+        "  annotation:\n    KEY: east",
+        "  annotations:\n  - KEY: east",
+        "  annotations:\n    KEY=east",
+        "  annotations:\n    KEY: east\n  annotations:\n    team: a",
+        "  annotations:\n    KEY: east\n    KEY: '*'",
+        "  annotations:\n    team:\n      KEY: east",
+        "  labels:\n    annotations:\n      KEY: east",
+        "  labels: {year: 2026}\n  annotations:\n    KEY: east",
+        "spec:\n  annotations:\n    KEY: east",
+    ],
+)
+def test_a_mistake_in_a_file_exports_to_nobody(rest):
+    text = f"apiVersion: v1\nkind: Namespace\nmetadata:\n  name: shop\n{rest}\n".replace(
+        "KEY", EXPORT_TO.name
+    )
+    objects = parse("shop.yaml", text.encode(), 0).objects
+    cluster = west(*(ObjectChange(*key, each) for key, each in objects.items()), exported("pay"))
     assert gets(cluster) == []
-    assert "is empty or is not a string" in cluster.problems(PAY)[0]
+    assert {each.code for each in cluster.diagnostics.values() if each.object == PAY} == {
+        "UnreadableRestriction"
+    }
     assert file_may_restrict(f"{text}\t[".encode()), "peerd does not start without this file"
 
 
@@ -149,7 +173,9 @@ def test_a_service_waits_for_its_namespace_if_the_source_has_all_of_them():
 
 
 def test_the_annotation_alone_makes_nothing_global():
-    cluster = west(service("pay", annotations={EXPORT_TO: "east"}), entry({EXPORT_TO: "east"}, labels=None))
+    cluster = west(
+        service("pay", annotations={EXPORT_TO.name: "east"}), entry({EXPORT_TO.name: "east"}, labels=None)
+    )
     assert cluster.exports == {}
     for place in (PAY, "ServiceEntry/shop/db"):
         assert cluster.problems(place) == ["only restricts a global service, and this one is not global"]
@@ -171,7 +197,7 @@ def test_a_cluster_that_cannot_be_verified_is_left_out_and_the_others_stay(objec
     cluster = west(exported("pay", "east,south"), *objects)
     assert gets(cluster) == ["east"]
     (reported,) = [each for each in cluster.diagnostics.values() if each.object == PAY]
-    assert (reported.severity, reported.field) == (Severity.ERROR, f"metadata.annotations[{EXPORT_TO}]")
+    assert (reported.severity, reported.field) == (Severity.ERROR, EXPORT_TO.field)
     assert reported.message.endswith(problem)
 
 
@@ -228,8 +254,8 @@ def test_the_list_of_importers(value, expected):
 
 
 def test_importers_are_listed_only_on_the_system_namespace():
-    cluster = west(put("Namespace", kube_object("Namespace", "shop", annotations={IMPORTERS: "east"})))
-    assert (cluster.importers, cluster.problems("Namespace/shop")) == ({}, ["has no effect here"])
+    cluster = west(put("Namespace", kube_object("Namespace", "shop", annotations={IMPORTERS.name: "east"})))
+    assert cluster.importers == {}
 
 
 def gateway_for_sidecars():
@@ -260,7 +286,7 @@ def test_every_way_through_the_gateway_has_the_audience():
 
 
 def test_the_names_of_a_cluster_and_of_a_pod_have_the_audience():
-    annotations = {EXPORT_TO: "east,south", "peering.peerd.io/cluster-names": "true"}
+    annotations = {EXPORT_TO.name: "east,south", "peering.peerd.io/cluster-names": "true"}
     tree = kube_objects.pod("pay-0", "pay", "10.0.0.1")
     tree["spec"] |= {"hostname": "pay-0", "subdomain": "pay"}
     cluster = west(service("pay", GLOBAL, annotations=annotations, clusterIP="None"), put("Pod", tree))

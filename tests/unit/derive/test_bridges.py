@@ -6,12 +6,11 @@ import msgspec
 import pytest
 
 from peerd import limits
-from peerd.model.audience import EXPORT_TO, IMPORTERS
-from peerd.model.bridge import BRIDGE
 from peerd.model.changes import TrustChange
 from peerd.model.config import ServeConfig
 from peerd.model.federation import Trust
 from peerd.model.generated import Generate
+from peerd.model.keys import BRIDGE, EXPORT_TO, IMPORTERS
 from tests.support.builders import kube_objects
 from tests.support.oracles.beside import manifests
 from tests.support.rigs.clusters import Cluster, gone, pod, put, remote_gateway, service, sidecar, system
@@ -34,7 +33,7 @@ WAYPOINT = (waypoint(), service("wp", ports=({"port": 15008},)), pod("wp-1", "wp
 
 
 def west(*objects, callers="web/front", labels=GLOBAL, notes=(), network="west-net", **options):
-    annotations = dict(notes) | ({} if callers is None else {BRIDGE: callers})
+    annotations = dict(notes) | ({} if callers is None else {BRIDGE.name: callers})
     own = (system(network), GATEWAY, service("old", labels, annotations=annotations))
     return Cluster("west", [*own, *objects], generate=Generate.SPLIT, **options)
 
@@ -146,14 +145,14 @@ ONLY_EAST = kube_objects.kube_object(
     "Namespace",
     "istio-system",
     labels={"topology.istio.io/network": "west-net"},
-    annotations={IMPORTERS: "east"},
+    annotations={IMPORTERS.name: "east"},
 )
 
 
 @pytest.mark.parametrize(
     ("objects", "options", "why"),
     [
-        ((), {"callers": ""}, "it lists no caller"),
+        ((), {"callers": ""}, "is empty"),
         ((), {"callers": "true"}, "'true' is not a namespace with a service account"),
         ((), {"callers": "web/front,*"}, "'*' is not a namespace"),
         ((), {"callers": "*/front"}, "'*/front' is not a namespace"),
@@ -161,7 +160,7 @@ ONLY_EAST = kube_objects.kube_object(
         ((), {"callers": "cluster.local/ns/web/sa/front"}, "is not a namespace"),
         ((), {"callers": ",".join(f"n{n}/*" for n in range(limits.BRIDGE_CALLERS.value + 1))}, "more than"),
         ((), {"labels": {}}, "the Service is not global"),
-        ((), {"notes": {EXPORT_TO: "east"}}, f"it cannot enforce {EXPORT_TO}"),
+        ((), {"notes": {EXPORT_TO.name: "east"}}, f"it cannot enforce {EXPORT_TO}"),
         ((put("Namespace", ONLY_EAST),), {}, f"it cannot enforce this cluster's {IMPORTERS}"),
         ((own_gateway(HBONE),), {}, "has no port for sidecars"),
         (

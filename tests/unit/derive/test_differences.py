@@ -268,7 +268,7 @@ def test_an_annotation_excuses_one_cluster_in_what_it_names():
         Difference(Aspect.AUTHORIZATION, (("east",), ("north",))),
         Difference(Aspect.AUTHENTICATION, (("west",), ("east", "north"))),
     )
-    assert west.problems("Service/shop/reviews") == ["unknown 'waypont'"]
+    assert "'waypont' is not one of" in west.problems("Service/shop/reviews")[0]
 
 
 def test_a_service_inherits_the_annotation_of_its_namespace():

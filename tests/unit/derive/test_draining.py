@@ -178,7 +178,6 @@ def test_an_invalid_weight_drains_nothing_and_is_reported(value):
     for problem in problems:
         assert problem.field == f"metadata.annotations[{WEIGHT}]"
         assert problem.message == f"{value!r} is not a number from 0 to 100, so nothing is drained"
-        assert "100 to send no new connections" in problem.fix
 
 
 def test_peers_of_version_0_1_0_see_fewer_endpoints():

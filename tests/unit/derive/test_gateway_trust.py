@@ -35,7 +35,11 @@ def served(seen):
 def test_a_tenants_gateway_does_nothing_and_says_which_setting_it_needs(class_name):
     seen = derived(a_link("tenant", class_name))
     assert served(seen) == served(derived())
-    (problem,) = [each for each in seen.parts["diagnostics"].values() if "Gateway" in each.object]
+    (problem,) = [
+        each
+        for each in seen.parts["diagnostics"].values()
+        if "Gateway" in each.object and each.code != "KeyOnWrongKind"
+    ]
     assert (problem.object, problem.field) == ("Gateway/tenant/mine", "metadata.namespace")
     assert "istio-system, istio-eastwest only" in problem.message
     assert "--trusted-gateway-namespaces" in problem.fix

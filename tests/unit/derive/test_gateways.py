@@ -2,10 +2,10 @@
 
 import pytest
 
-from peerd.derive.imports.peers import parse_expiry
 from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress
 from peerd.model.changes import PeerChange
 from peerd.model.federation import DataPlaneAddress, Freshness, PeerInfo, PeerView, RemotePeer
+from peerd.model.keys import EXPIRE_AFTER
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from tests.support.rigs.derived import derive, diagnostics, workload
@@ -198,9 +198,9 @@ def test_a_gateway_can_describe_this_cluster_itself(labels, view, is_self):
     [("", 86_400), ("0", 0), ("90", 90), ("90s", 90), ("10m", 600), ("24h", 86_400), ("7d", 604_800)],
 )
 def test_expiry_is_seconds_or_has_a_unit(text, seconds):
-    assert parse_expiry(text) == seconds
+    assert peer(world(notes=f"{EXPIRE_AFTER}: '{text}'")).expire_after == seconds
 
 
 @pytest.mark.parametrize("text", ["soon", "-1", "1w"])
 def test_an_invalid_expiry_is_refused(text):
-    assert parse_expiry(text) is None
+    assert EXPIRE_AFTER.check(text)

@@ -242,7 +242,9 @@ def test_the_distribution_applies_to_the_global_name_in_both_clusters(distributi
     exporter = west(annotations={"networking.istio.io/traffic-distribution": distribution})
     assert exporter.service(NAME).load_balancing == expected
     assert linked(east(), exporter).service(NAME).load_balancing == expected
-    reported = any("unknown 'Nonsense'" in message for message in exporter.problems("Service/shop/reviews"))
+    reported = any(
+        "'Nonsense' is not one of" in message for message in exporter.problems("Service/shop/reviews")
+    )
     assert reported == (distribution == "Nonsense")
 
 

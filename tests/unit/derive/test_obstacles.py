@@ -245,37 +245,6 @@ def test_a_policy_that_relies_on_addresses_is_told_that_it_sees_the_gateway(acti
         assert "the address of our east-west gateway" in message
 
 
-# -- labels in the wrong place ---------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize(
-    ("options", "fix"),
-    [
-        ({"annotations": GLOBAL}, "move it to metadata.labels"),
-        ({"annotations": {"istio.io/global": "true"}}, "move it to metadata.labels"),
-        ({"annotations": {"istio.io/use-waypoint": "waypoint"}}, "move it to metadata.labels"),
-        ({"annotations": {"solo.io/service-scop": "global"}}, "solo.io/service-scope under metadata.labels"),
-        ({"labels": {"networking.istio.io/traffic-distribution": "Any"}}, "move it to metadata.annotations"),
-        ({"selector": {"app": "reviews", **GLOBAL}}, "move it to metadata.labels"),
-    ],
-)
-def test_a_label_or_annotation_in_the_wrong_place_is_told(options, fix):
-    (problem,) = east(service("reviews", **options)).diagnostics.values()
-    assert problem.object == SERVICE
-    assert fix in problem.fix
-
-
-def test_a_scope_as_annotation_of_a_namespace_or_a_service_entry_is_told():
-    shop = put("Namespace", kube_objects.kube_object("Namespace", "shop", annotations=GLOBAL))
-    cluster = east(shop, make("ServiceEntry", "db", ENTRY, annotations=GLOBAL))
-    for place in ("Namespace/shop", "ServiceEntry/shop/db"):
-        assert cluster.problems(place) == ["has no effect here: it is a label"]
-
-
-def test_a_pair_that_stands_in_both_places_is_in_order():
-    assert east(service("reviews", GLOBAL, annotations=GLOBAL), POD).diagnostics == {}
-
-
 # -- work ------------------------------------------------------------------------------------------------
 
 

@@ -2,13 +2,18 @@
 
 import pytest
 
-from peerd.derive.names.scope import LOCAL_ONLY, Reach, check_labels, read_reach
+from peerd.derive.names.scope import LOCAL_ONLY, Reach, read_reach
 from peerd.model.federation import FederationScope
+from peerd.model.key import BareMetadata
 from peerd.model.kube.meta import LabelSelector
 from peerd.model.mesh import MeshConfig, ScopeRule
 
 SCOPE, TAKEOVER = "solo.io/service-scope", "solo.io/service-takeover"
 GLOBAL = FederationScope.GLOBAL
+
+
+def reach(own, inherited, rules):
+    return read_reach(BareMetadata(own), BareMetadata(inherited), rules)
 
 
 @pytest.mark.parametrize(
@@ -26,8 +31,11 @@ GLOBAL = FederationScope.GLOBAL
         ({}, {SCOPE: "global", TAKEOVER: "true"}, Reach(GLOBAL, takeover=True)),
         ({TAKEOVER: "false"}, {SCOPE: "global", TAKEOVER: "true"}, Reach(GLOBAL)),
         ({TAKEOVER: "true"}, {}, Reach(takeover=True)),
-        ({SCOPE: "namespace"}, {SCOPE: "global"}, Reach(GLOBAL)),
-        ({SCOPE: "namespace"}, {}, Reach()),
+        ({SCOPE: "namespace"}, {SCOPE: "global"}, LOCAL_ONLY),
+        ({"solo.io/service-scop": "cluster"}, {SCOPE: "global"}, LOCAL_ONLY),
+        ({SCOPE: "Global"}, {SCOPE: "global"}, Reach(GLOBAL)),
+        ({SCOPE: "Global"}, {}, Reach()),
+        ({TAKEOVER: "no"}, {SCOPE: "global", TAKEOVER: "true"}, Reach(GLOBAL)),
         ({"istio.io/global": "true"}, {}, Reach(GLOBAL, takeover=True, by_rule=True)),
         ({"istio.io/global": "true", SCOPE: "cluster"}, {}, LOCAL_ONLY),
         ({"istio.io/global": "true", SCOPE: "global"}, {}, Reach(GLOBAL)),
@@ -35,7 +43,7 @@ GLOBAL = FederationScope.GLOBAL
     ],
 )
 def test_the_service_wins_over_the_namespace_and_both_over_rules(own, inherited, expected):
-    assert read_reach(own, inherited, MeshConfig().service_scope_configs) == expected
+    assert reach(own, inherited, MeshConfig().service_scope_configs) == expected
 
 
 def test_one_global_rule_is_enough_despite_local_rules():
@@ -44,16 +52,7 @@ def test_one_global_rule_is_enough_despite_local_rules():
         ScopeRule(LabelSelector({"team": "a"}), LabelSelector(), "LOCAL"),
         ScopeRule(LabelSelector(), LabelSelector({"x": "y"}), "GLOBAL"),
     )
-    assert read_reach({"x": "y"}, {}, rules).scope is GLOBAL
-    assert read_reach({"x": "y"}, {"team": "a"}, rules).scope is GLOBAL
-    assert read_reach({}, {"team": "a"}, rules) == Reach()
-    assert read_reach({}, {}, rules) == Reach()
-
-
-def test_unknown_label_values_are_reported_on_their_object():
-    (scope, takeover) = check_labels("Service/shop/a", {SCOPE: "namespace", TAKEOVER: "yes"})
-    assert (scope.object, scope.field) == ("Service/shop/a", f"metadata.labels[{SCOPE}]")
-    assert "'namespace'" in scope.message
-    assert "global, global-only, segment, cluster" in scope.fix
-    assert takeover.field == f"metadata.labels[{TAKEOVER}]"
-    assert check_labels("Service/shop/a", {SCOPE: "cluster", TAKEOVER: "false"}) == ()
+    assert reach({"x": "y"}, {}, rules).scope is GLOBAL
+    assert reach({"x": "y"}, {"team": "a"}, rules).scope is GLOBAL
+    assert reach({}, {"team": "a"}, rules) == Reach()
+    assert reach({}, {}, rules) == Reach()

@@ -65,5 +65,5 @@ def test_endpoints_outside_the_mesh_are_reported():
 def test_an_unknown_scope_is_reported():
     west = cluster(entry(labels={"solo.io/service-scope": "globl"}))
     (message,) = west.problems("ServiceEntry/shop/legacy")
-    assert "unknown scope 'globl'" in message
+    assert "'globl' is not one of" in message
     assert west.exports == {}

@@ -375,19 +375,22 @@ def test_a_link_allows_only_its_own_peer():
 @pytest.mark.parametrize(
     ("annotations", "told"),
     [
-        ({"weights": "east=90;west=10"}, "'90;west=10' is not a whole number"),
-        ({"weights": "east:90,west:10"}, "is not of the form CLUSTER=WEIGHT"),
+        ({"weights": "east,west"}, "is not of the form CLUSTER=WEIGHT"),
+        ({"weights": "west=10%"}, "the percentages add up to 10"),
+        pytest.param(
+            {"weights": "East=90,west=10"}, "'East'", marks=pytest.mark.provokes("WeightsNameUnlinked")
+        ),
         ({"weights": "east=-1,west=10"}, "'-1' is not a whole number"),
         ({"weights": "east=0,west=0"}, "all weights are 0"),
-        ({"weights": "west=1,west=2"}, "it names 'west' twice"),
+        ({"weights": "west=1,west=2"}, "names 'west' twice"),
         ({"weights": "West=1"}, "no link leads to 'West'"),
-        ({"failover": "west north"}, "is not the id of a cluster"),
-        ({"failover": ","}, "it names no cluster"),
-        ({"failover": ",".join(f"c{n}" for n in range(STEERED_CLUSTERS.value + 1))}, "at most 64"),
+        ({"failover": "[west]"}, "is not a cluster id"),
+        ({"failover": ","}, "is empty"),
+        ({"failover": ",".join(f"c{n}" for n in range(STEERED_CLUSTERS.value + 1))}, "more than 64"),
         ({"failover": "south"}, "no link leads to 'south'"),
         ({"min_ready": "50%"}, "is not a whole number"),
         ({"min_ready": "9" * 5000}, "is not a whole number"),
-        ({"allow_steering": "yes"}, "unknown 'yes'"),
+        ({"allow_steering": "yes"}, "'yes' is not one of"),
     ],
 )
 def test_a_mistake_is_told_on_its_object_and_calls_go_on(annotations, told):
@@ -398,6 +401,22 @@ def test_a_mistake_is_told_on_its_object_and_calls_go_on(annotations, told):
         assert percent(mesh) == {"east": 100}
         scale(mesh, "east", 0)
         assert percent(mesh) == {"west": 50, "north": 50}
+
+
+@pytest.mark.parametrize(
+    "weights", ["east=90\nwest=10\n", "east=90 west=10", "east: 90; west: 10", "east = 90 %, west = 10 %"]
+)
+def test_weights_are_read_as_people_type_them(weights):
+    mesh = three(weights=weights)
+    assert (percent(mesh), mesh.east.problems(SERVICE)) == ({"east": 90, "west": 10}, [])
+
+
+@pytest.mark.parametrize(("weights", "west"), [("West=9,north=1", 50), ("west=9,north=1,far=5", 90)])
+def test_a_peers_weights_may_name_clusters_that_we_lack_unless_they_omit_the_peer(weights, west):
+    mesh = three()
+    scale(mesh, "east", 0)
+    change(mesh, "west", steered(weights=weights))
+    assert percent(mesh) == {"west": west, "north": 100 - west}
 
 
 def test_a_peers_invalid_value_is_ignored_and_its_service_is_still_imported():

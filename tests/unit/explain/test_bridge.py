@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.model.bridge import BRIDGE
+from peerd.model.keys import BRIDGE
 from peerd.publish.service_conditions import REACHABLE, service_conditions
 from tests.support.builders.kube_objects import kube_object, service
 from tests.unit.explain.test_trace import GLOBAL, NAME, changed, in_west, outcome, server
@@ -21,7 +21,7 @@ SIDECAR = changed(
 
 def mesh(callers, *objects):
     return in_west(
-        service("reviews", GLOBAL, annotations={BRIDGE: callers} if callers else {}), SIDECAR, *objects
+        service("reviews", GLOBAL, annotations={BRIDGE.name: callers} if callers else {}), SIDECAR, *objects
     )
 
 
@@ -46,7 +46,7 @@ def test_explain_follows_a_call_over_the_bridge(callers, objects, expected, text
     ("callers", "status", "reason", "text"),
     [
         ("web/*", "True", "Bridged", "policies see spiffe://cluster.local/ns/istio-system/sa/edge"),
-        ("", "False", "Sidecars", BRIDGE),
+        ("", "False", "Sidecars", BRIDGE.name),
     ],
 )
 def test_the_status_names_the_identity_that_policies_see(callers, status, reason, text):

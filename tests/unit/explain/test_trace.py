@@ -8,8 +8,8 @@ from peerd.explain import report
 from peerd.explain.facts import Call, Door, Link, Served
 from peerd.explain.trace import explain
 from peerd.explain.view import View
-from peerd.model.audience import EXPORT_TO, IMPORTERS
 from peerd.model.changes import ProbeChange
+from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Health, Probed, ProbedAddress
 from tests.support.builders.kube_objects import kube_object, namespace, pod, service
@@ -89,7 +89,7 @@ IN_WEST = {
     "unknown scope": (
         [service("reviews", {SCOPE: "globl"}), server()],
         "failed name east",
-        "unknown scope 'globl'",
+        "'globl' is not one of",
     ),
     "other name": (
         [service("review", GLOBAL)],
@@ -213,7 +213,7 @@ def test_the_name_of_a_pod_fails_with_that_pod_even_if_others_are_ready():
 
 def test_a_name_that_is_withdrawn_while_the_link_is_down_fails_at_the_gateway():
     mesh = in_west(REVIEWS, server())
-    chosen = service("reviews", GLOBAL, annotations={EXPORT_TO: "north"})
+    chosen = service("reviews", GLOBAL, annotations={EXPORT_TO.name: "north"})
     mesh.clusters["west"] = in_west(chosen, server()).clusters["west"]
     assert "west does not let east call" in mesh.explain(NAME).verdict
 
@@ -437,7 +437,7 @@ def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
         ("north", False, "west exports it only to north"),
         ("north", True, "west exports it only to north"),
         ("east", False, "left out, because no link has this cluster id: east"),
-        ("east north", False, "'east north' is not a cluster id"),
+        ("east+north", False, "'east+north' is not a cluster id"),
     ],
 )
 def test_the_exporter_says_why_a_cluster_does_not_get_a_name(export_to, developer, cause):

@@ -13,6 +13,7 @@ from peerd.inventories.aws.found import Found, Member
 from peerd.inventories.aws.reader import AwsReader
 from peerd.inventories.readers import Failure
 from peerd.inventories.settings import Aws, Ecs
+from peerd.model.keys import REDIRECTION
 from peerd.model.kube.meta import ObjectKey
 
 SETTINGS = Aws(region="eu-west-1", tags={"mesh": "east"})
@@ -39,7 +40,7 @@ class Judge:
 def test_tags_become_an_entry():
     entry = Judge()(member({"peerd:ports": " http=8081  grpc=9090", "Name": "Web 1"})).objects[KEY]
     assert entry.metadata.labels["peerd.io/service"] == "web"
-    assert entry.metadata.annotations.redirection == "enabled"
+    assert REDIRECTION.read(entry.metadata) == "enabled"
     assert (entry.spec.service_account, entry.spec.locality) == ("legacy", "eu-west-1/eu-west-1a")
     assert entry.spec.ports == {"http": 8081, "grpc": 9090}
 
@@ -47,7 +48,7 @@ def test_tags_become_an_entry():
 def test_without_a_ztunnel_an_account_is_not_needed():
     judge = Judge(replace(SETTINGS, ztunnel=False))
     entry = judge(member({"peerd:service-account": None})).objects[KEY]
-    assert (entry.spec.service_account, entry.metadata.annotations.redirection) == ("", "")
+    assert (entry.spec.service_account, REDIRECTION.read(entry.metadata)) == ("", "")
     assert judge(member({"peerd:service-account": "ledger"})).problems
 
 

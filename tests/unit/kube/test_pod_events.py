@@ -5,6 +5,7 @@ import pytest
 from peerd.api.kubernetes import pods_pb2 as pb
 from peerd.kube.messages import MalformedResponseError
 from peerd.kube.pod_events import read_pod_event
+from peerd.model.keys import REDIRECTION
 
 
 def read(pod):
@@ -20,7 +21,7 @@ def test_text_that_is_not_utf_8_is_read_as_from_json():
     owner = b"\x1a\x04web\xff"
     meta = pb.ObjectMeta(name="web-1", namespace="shop", annotations=[annotation], ownerReferences=[owner])
     parsed = read(pb.Pod(metadata=meta)).metadata
-    assert (parsed.annotations.redirection, parsed.owner_references[0].name) == ("\ufffd\ufffd", "web\ufffd")
+    assert (REDIRECTION.read(parsed), parsed.owner_references[0].name) == ("\ufffd\ufffd", "web\ufffd")
 
 
 def test_ports_and_conditions_that_are_not_utf_8_are_read_as_from_json():

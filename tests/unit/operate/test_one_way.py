@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from peerd.model.audience import IMPORTERS
+from peerd.model.keys import IMPORTERS
 from peerd.operate.errors import NotDoneError
 from peerd.operate.links import Side
 from peerd.operate.one_way import make_one_way
@@ -16,7 +16,7 @@ EAST, SOUTH = (f"{name}={key_of(name)}" for name in ("east", "south"))
 
 class Api:
     def __init__(self, importers, labels):
-        annotations = {IMPORTERS: importers} if importers else None
+        annotations = {IMPORTERS.name: importers} if importers else None
         self.tree = kube_object("Namespace", "istio-system", labels=labels, annotations=annotations)
         self.tree["metadata"]["resourceVersion"] = "7"
         self.importers = importers
@@ -25,7 +25,7 @@ class Api:
         return self.tree
 
     async def merge(self, _resource, _namespace, _name, patch, **_):
-        self.importers = patch["metadata"]["annotations"][IMPORTERS]
+        self.importers = patch["metadata"]["annotations"][IMPORTERS.name]
 
 
 def side(name, importers=None, *, labels=None, is_old=False):

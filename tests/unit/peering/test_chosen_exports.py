@@ -223,7 +223,7 @@ async def play(steps):
 
 clusters = st.sampled_from(CLUSTERS)
 lists = st.sampled_from(
-    ["east", "north", "east,north", "east,south", "far", "far,north", "none", "east north", "", "*", None]
+    ["east", "north", "east,north", "east,south", "far", "far,north", "none", "east+north", "", "*", None]
 )
 claims = st.sampled_from([*CLUSTERS, "far", "far"])
 identities = claims.map(lambda name: (name, name)) | st.tuples(claims, claims | st.just("new"))

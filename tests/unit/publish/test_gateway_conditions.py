@@ -7,7 +7,7 @@ import pytest
 
 from peerd.model.diagnostic import Diagnostic, Severity
 from peerd.model.kube.gateway import Gateway, GatewayAddressField, GatewayClass, GatewayClassSpec, GatewaySpec
-from peerd.model.kube.meta import Annotations, ObjectMeta
+from peerd.model.kube.meta import ObjectMeta
 from peerd.peering.core.session import PeerState
 from peerd.publish import gateway_conditions as gw
 from peerd.publish.conditions import PROBLEM, conditions_tree, shorten, true
@@ -81,7 +81,7 @@ def test_the_condition_of_the_data_plane_is_the_result_of_the_probe(path):
 def test_a_drained_cluster_is_named_on_both_gateways(percent, text):
     link = conditions(PeerFacts(PeerState.LIVE, synced=True, cluster="west", draining=percent))
     assert link[gw.CONNECTED].message == f"connected to cluster west{text}"
-    own = Gateway(metadata=ObjectMeta(annotations=Annotations(draining_weight=str(percent))))
+    own = Gateway(metadata=ObjectMeta(annotations={"solo.io/draining-weight": str(percent)}))
     status = gw.gateway_status(own, gw.GatewayFacts((("IPAddress", "192.0.2.1"),)))
     (programmed,) = [each for each in status["conditions"] if each["type"] == gw.PROGRAMMED]
     assert programmed["message"] == f"its Service has an address{text}"

@@ -6,6 +6,7 @@ import pytest
 from peerd.inventories.entries import manifest_of
 from peerd.model.federation import Takeover
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry, GeneratedWorkloadEntry
+from peerd.model.keys import REDIRECTION
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
 from peerd.publish.generated_manifests import manifest, order_of, recorded_takeover, ref_of
 
@@ -49,7 +50,7 @@ def test_written_entries_can_be_read_again():
         REMOTE, address="10.0.0.1", weight=3, locality="r/z", service_account="reviews", ports=(("web", 90),)
     )
     entry = msgspec.convert(manifest(flat), WorkloadEntry)
-    assert entry.metadata.annotations.redirection == "enabled", "otherwise ztunnel would send plain text"
+    assert REDIRECTION.read(entry.metadata) == "enabled", "otherwise ztunnel would send plain text"
     assert (entry.spec.address, entry.spec.weight, entry.spec.locality) == ("10.0.0.1", 3, "r/z")
     assert (entry.spec.service_account, entry.spec.ports) == ("reviews", {"web": 90})
 

@@ -18,7 +18,6 @@ from peerd.model.address import Service as WireService
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.record import Record
-from tests.support.oracles.istiod_model.objects import annotations
 
 _PROTOCOLS = {
     "http": AppProtocol.HTTP11,
@@ -175,7 +174,11 @@ def _distribution(held, spec, obj):
     """Use *spec*, else the annotation of *obj* or of its namespace. Unknown values count as unset."""
     if spec.lower() in _DISTRIBUTIONS:
         return _DISTRIBUTIONS[spec.lower()]
-    own = annotations(obj).traffic_distribution
+    own = obj.metadata.annotations.get("networking.istio.io/traffic-distribution", "")
     namespace = held.namespaces.get(obj.metadata.namespace)
-    inherited = "" if namespace is None else namespace.metadata.known.traffic_distribution
+    inherited = (
+        ""
+        if namespace is None
+        else namespace.metadata.annotations.get("networking.istio.io/traffic-distribution", "")
+    )
     return _DISTRIBUTIONS.get((own or inherited).lower())

@@ -40,5 +40,6 @@ class Networks:
                     addresses=() if ip is None else (ip,),
                     hostname=value if ip is None else "",
                     network=network,
-                    service_account=meta.annotations.gateway_service_account or f"{meta.name}-istio-remote",
+                    service_account=meta.annotations.get("gateway.istio.io/service-account", "")
+                    or f"{meta.name}-istio-remote",
                 )

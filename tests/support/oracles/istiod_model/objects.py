@@ -25,11 +25,6 @@ class Held:
         return [obj for obj in self._objects if isinstance(obj, kind)]
 
 
-def annotations(obj):
-    """Return the annotations that peerd knows. A Service or ServiceEntry has them in a separate field."""
-    return obj.metadata.known if isinstance(obj.metadata.annotations, dict) else obj.metadata.annotations
-
-
 def gateway_address(namespace, network, value, port):
     """Return a gateway's address. An IP address belongs to *network*, and a host name to *namespace*."""
     ip = parse_ip(value)

@@ -1,7 +1,7 @@
 """Finds the waypoint of a service (§4.5)."""
 
 from peerd.model.address import WeightedWaypoint
-from tests.support.oracles.istiod_model.objects import annotations, gateway_address
+from tests.support.oracles.istiod_model.objects import gateway_address
 
 
 class Waypoints:
@@ -13,13 +13,13 @@ class Waypoints:
         labels, namespace = obj.metadata.labels, obj.metadata.namespace
         if labels.get("gateway.istio.io/managed", "").startswith("istio.io-"):
             return None, ()
-        weight = annotations(obj).waypoint_canary_weight
+        weight = obj.metadata.annotations.get("istio.io/use-waypoint-canary-weight", "")
         if "istio.io/use-waypoint" not in labels:
             space = self._held.namespaces.get(namespace)
             if space is None:
                 return None, ()
             labels = {**space.metadata.labels, **{k: v for k, v in labels.items() if "canary" in k}}
-            weight = weight or space.metadata.known.waypoint_canary_weight
+            weight = weight or space.metadata.annotations.get("istio.io/use-waypoint-canary-weight", "")
         primary = self._named(labels, "istio.io/use-waypoint", namespace)
         canary = self._named(labels, "istio.io/use-waypoint-canary", namespace)
         share = int(weight or 0) if (weight or "0").isdigit() else 101

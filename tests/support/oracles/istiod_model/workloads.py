@@ -67,7 +67,9 @@ class Workloads:
                 namespace=meta.namespace,
                 addresses=addresses,
                 network=network,
-                tunnel_protocol=_tunnel(meta.labels, meta.annotations.redirection),
+                tunnel_protocol=_tunnel(
+                    meta.labels, meta.annotations.get("ambient.istio.io/redirection", "")
+                ),
                 service_account=pod.spec.service_account_name,
                 node=pod.spec.node_name,
                 status=WorkloadStatus.HEALTHY if healthy else WorkloadStatus.UNHEALTHY,
@@ -100,7 +102,7 @@ class Workloads:
                 addresses=() if address is None else (address,),
                 hostname=spec.address if address is None else "",
                 network=network,
-                tunnel_protocol=_tunnel(labels, meta.annotations.redirection),
+                tunnel_protocol=_tunnel(labels, meta.annotations.get("ambient.istio.io/redirection", "")),
                 service_account=spec.service_account,
                 cluster_id=self._cluster,
                 network_gateway=self._networks.way(network),

@@ -1,0 +1,207 @@
+"""Every label and annotation that peerd reads or writes.
+
+Readers, the search for typos (derive/typos.py) and docs/annotations.md all use this table.
+"""
+
+from collections.abc import Callable, Mapping
+
+from peerd.model import forms
+from peerd.model import key_values as values
+from peerd.model.audience import ClusterList
+from peerd.model.bridge import Callers
+from peerd.model.key import ANNOTATIONS, KEYS, LABELS, Key, Restriction, concerns_peerd
+
+# Some objects count as kinds of their own. A key on a Namespace is the default for the services in it.
+SYSTEM_NAMESPACE, LINK, EAST_WEST = "system Namespace", "istio-remote Gateway", "east-west Gateway"
+SERVICES = ("Service", "ServiceEntry", "Namespace")
+
+DISTRIBUTIONS = ("PreferNetwork", "PreferClose", "PreferRegion", "PreferSameZone", "PreferSameNode", "Any")
+TO_NOBODY = "no other cluster gets the service"
+
+_EXCUSES = ("authorization", "authentication", "waypoint", "all", "none")
+_EXCUSE = forms.Form("|".join(_EXCUSES), f"is not one of {', '.join(_EXCUSES)}", "")
+_GO_BOOLEAN = values.one_of("true", "false", "1", "0", "t", "f", any_case=True)
+_SERVICE_TYPE = values.one_of("LoadBalancer", "NodePort", "ClusterIP", any_case=True)
+
+
+def _label(name: str, parse: Callable[[str], object] = str, example: str = "") -> str:
+    """Declare a label that the code uses by its name."""
+    return Key[object](name, (), parse, "", example=example, place=LABELS).name
+
+
+def _mark(name: str, *kinds: str, place: str = ANNOTATIONS) -> str:
+    return Key(name, kinds, str, "", place=place).name
+
+
+def relevant(annotations: Mapping[str, str]) -> dict[str, str]:
+    """Drop the annotations of other programs: they may be large, and change often."""
+    return {name: text for name, text in annotations.items() if concerns_peerd(name)}
+
+
+def restrictions(*kinds: str) -> list[Key[object]]:
+    return [key for key in _RESTRICTIONS if any(kind in key.kinds for kind in kinds)]
+
+
+# fmt: off
+# -- services --------------------------------------------------------------------------------------------
+
+SCOPE = Key(
+    "solo.io/service-scope", SERVICES, values.one_of("global", "global-only", "segment", "cluster"), "",
+    "[Who can call the service](global-services.md): `global`, `global-only`, `segment` or `cluster`."
+    " A ServiceEntry does not inherit it", example="global", place=LABELS, may_be_empty=False,
+    restriction=Restriction("cluster", "the scope is cluster", "scope", harmless="(?i)(g.*|true|)"))
+TAKEOVER = Key(
+    "solo.io/service-takeover", ("Service", "Namespace"), values.boolean, False,
+    "In this cluster, the Service's own name [reaches all clusters](global-services.md)",
+    example="true", place=LABELS, if_invalid="it means false")
+EXPORT_TO: Key[ClusterList | None] = Key(
+    "peering.peerd.io/export-to", SERVICES, values.clusters, None,
+    "[The clusters that get the service](identity.md#export-to-chosen-clusters), or `*`, or `none`",
+    example="east,north", may_be_empty=False,
+    restriction=Restriction(ClusterList(), TO_NOBODY,
+        "export|import(ers)?|expose|visib|share|restrict|private|only|deny|exclude|allow(ed)?(clu|peer)"))
+FAILOVER: Key[tuple[str, ...]] = Key(
+    "peering.peerd.io/failover", SERVICES, values.failover, (),
+    "[The order](steering.md) in which other clusters get the calls", example="west,north")
+WEIGHTS: Key[tuple[tuple[str, int], ...]] = Key(
+    "peering.peerd.io/weights", SERVICES, values.weights, (),
+    "[Each cluster's share](steering.md) of the calls", example="east=90,west=10")
+MIN_READY = Key(
+    "peering.peerd.io/min-ready", SERVICES, values.count, 0,
+    "A cluster with fewer ready Pods [shares its calls](steering.md) with the next", example="3")
+ALLOW_STEERING = Key(
+    "peering.peerd.io/allow-steering", (*SERVICES, LINK), values.one_of("true", "false"), "",
+    "`true`: [a peer's annotations](steering.md#whose-annotations-count) may take calls from our ready Pods."
+    " `false`: they never count", example="true")
+DISTRIBUTION = Key(
+    "networking.istio.io/traffic-distribution", SERVICES, values.one_of(*DISTRIBUTIONS, any_case=True), "",
+    "[Which endpoints callers prefer](global-services.md#prefer-near-endpoints)", example="PreferClose")
+CLUSTER_NAMES = Key(
+    "peering.peerd.io/cluster-names", SERVICES, values.boolean_in_any_case, False,
+    "Adds [a name for this cluster's endpoints](stateful-services.md). A ServiceEntry does not inherit it",
+    example="true")
+MAY_DIFFER: Key[frozenset[str]] = Key(
+    "peering.peerd.io/may-differ", SERVICES, values.set_of(_EXCUSE), frozenset(),
+    "The [differences between clusters](differences.md) that are intended", example="authorization,waypoint")
+BRIDGE: Key[tuple[Callers, ...]] = Key(
+    "peering.peerd.io/bridge", ("Service",), values.callers, (),
+    "The service accounts that may call over [the bridge for sidecars](sidecars.md), or `*`",
+    example="web/front,shop/*", may_be_empty=False, if_invalid="the bridge is closed")
+
+# -- namespaces ------------------------------------------------------------------------------------------
+
+IMPORTERS: Key[ClusterList | None] = Key(
+    "peering.peerd.io/importers", (SYSTEM_NAMESPACE,), values.pinned_clusters, None,
+    "[The clusters that may import](identity.md) from this one, or `*`, or `none`",
+    example="east,north=<SHA-256 of its CA's key>", may_be_empty=False,
+    restriction=Restriction(
+        ClusterList(), "no cluster may import from this one", "import|allow(ed)?(clu|peer)"))
+SEGMENT = Key(
+    "admin.solo.io/segment", (SYSTEM_NAMESPACE,), str, "",
+    "The cluster's [segment](global-services.md#segments)", example="blue", place=LABELS)
+MACHINES = Key(
+    "peerd.io/machines", ("Namespace", SYSTEM_NAMESPACE), values.boolean, False,
+    "The namespace may have [machines](machines.md)", example="true", place=LABELS)
+
+# -- gateways --------------------------------------------------------------------------------------------
+
+TRUST_DOMAIN = Key(
+    "gateway.istio.io/trust-domain", (LINK, EAST_WEST), str, "",
+    "The trust domain of the peer and its gateway. Default: ours", example="west.example")
+GATEWAY_ACCOUNT = Key(
+    "gateway.istio.io/service-account", (LINK, EAST_WEST, "Gateway"), str, "",
+    "The service account of the gateway", example="istio-eastwest")
+PEER_NAMESPACE = Key(
+    "peering.peerd.io/system-namespace", (LINK,), str, "",
+    "The namespace of the peer's control plane. Default: ours", example="istio-system")
+PEER_ACCOUNT = Key(
+    "peering.peerd.io/service-account", (LINK,), str, "",
+    "The service account of the peer's control plane. Default: `--peer-service-account`", example="peerd")
+ISSUER: Key[str | None] = Key(
+    "peering.peerd.io/issuer-sha256", (LINK,), values.sha256, "",
+    "The SHA-256 of the public key of the peer's CA. Set it if clusters share a trust domain",
+    example="<64 hex digits from peerd certs show>",
+    restriction=Restriction(None, "peerd does not connect", "issuer|sha256|^pin|fingerprint", harmless=""))
+EXPIRE_AFTER = Key(
+    "peering.peerd.io/expire-after", (LINK,), values.seconds, 86_400,
+    "How long the services of a silent peer are kept, in `s`, `m`, `h` or `d`; `0` means for ever."
+    " Default: `24h`", example="10m", if_invalid="24h is used")
+IMPORT_NAMESPACES: Key[frozenset[str] | None] = Key(
+    "peering.peerd.io/import-namespaces", (LINK,), values.set_of(forms.NAMESPACE), None,
+    "Only the services in these namespaces are imported", example="shop,sales",
+    restriction=Restriction(frozenset(), "nothing is imported", "import|namespaces", harmless=""))
+SEGMENT_DOMAINS: Key[frozenset[str]] = Key(
+    "peering.peerd.io/segment-domains", (LINK,), values.set_of(forms.DOMAIN), frozenset(),
+    "Domains for the peer's names, besides `mesh.internal` and those of our Segments", example="mesh.acme")
+ALLOW_TAKEOVER = Key(
+    "peering.peerd.io/allow-takeover", (LINK,), values.boolean, False,
+    "The peer's services may also answer under their cluster-local names here", example="true")
+DRAINING_WEIGHT = Key(
+    "solo.io/draining-weight", (LINK, EAST_WEST), values.percentage, 0,
+    "The percentage of new connections to [take away from the cluster](peering.md#drain-a-cluster)",
+    example="100", if_invalid="nothing is drained")
+PREFERRED_SERVICE_TYPE = Key(
+    "peering.solo.io/preferred-data-plane-service-type", (LINK,), _SERVICE_TYPE, "",
+    "`NodePort`: call the nodes that the peer announces, not the link's addresses", example="NodePort")
+SERVICE_TYPE = Key(
+    "peering.solo.io/data-plane-service-type", (EAST_WEST,), _SERVICE_TYPE, "LoadBalancer",
+    "The type of [the gateway's](gateway.md) Service. Default: `LoadBalancer`", example="NodePort")
+# fmt: on
+
+# -- of Istio and Kubernetes: peerd reads them as istiod does --------------------------------------------
+
+REDIRECTION = Key("ambient.istio.io/redirection", (), str, "")
+INBOUND_BINDING = Key("ambient.istio.io/waypoint-inbound-binding", (), str, "")
+CANARY_WEIGHT = Key("istio.io/use-waypoint-canary-weight", (), str, "")
+REGISTRATION_GROUP = Key("istio.io/autoRegistrationGroup", (), str, "")
+DRY_RUN = Key("istio.io/dry-run", (), str, "")
+ISTIO_EXPORT_TO = Key("networking.istio.io/exportTo", (), str, "")
+ISTIO_GLOBAL = _label("istio.io/global", values.boolean, "true")
+NETWORK = _label("topology.istio.io/network")
+CLUSTER = _label("topology.istio.io/cluster")
+REGION = _label("topology.kubernetes.io/region")
+ZONE = _label("topology.kubernetes.io/zone")
+SUBZONE = _label("topology.istio.io/subzone")
+REVISION = _label("istio.io/rev")
+DATAPLANE_MODE = _label("istio.io/dataplane-mode")
+TUNNEL = _label("networking.istio.io/tunnel")
+TLS_MODE = _label("security.istio.io/tlsMode")
+AUTO_ALLOCATE = _label("networking.istio.io/enable-autoallocate-ip", _GO_BOOLEAN, "false")
+WORKLOAD_NAME = _label("service.istio.io/workload-name")
+USE_WAYPOINT = _label("istio.io/use-waypoint")
+USE_WAYPOINT_NAMESPACE = _label("istio.io/use-waypoint-namespace")
+CANARY = _label("istio.io/use-waypoint-canary")
+CANARY_NAMESPACE = _label("istio.io/use-waypoint-canary-namespace")
+WAYPOINT_FOR = _label("istio.io/waypoint-for", values.one_of("service", "workload", "all", "none"), "all")
+INGRESS_USE_WAYPOINT = _label("istio.io/ingress-use-waypoint", _GO_BOOLEAN, "true")
+GATEWAY_NAME = _label("gateway.networking.k8s.io/gateway-name")
+GATEWAY_CLASS = _label("gateway.networking.k8s.io/gateway-class-name")
+GATEWAY_MANAGED = _label("gateway.istio.io/managed")
+EXPOSE_ISTIOD = _label("istio.io/expose-istiod")
+GATEWAY_PORT = _label("networking.istio.io/gatewayPort")
+SLICE_SERVICE = _label("kubernetes.io/service-name")
+SLICE_MANAGED_BY = _label("endpointslice.kubernetes.io/managed-by")
+
+# -- marks that peerd and its commands put on objects ----------------------------------------------------
+
+GENERATED_LABEL = _label("peerd.io/generated")
+ENTRY_LABEL = _label("peering.peerd.io/entry")  # a generated ServiceEntry selects its WorkloadEntries by it
+LOCAL_ENTRY_LABEL = _label("peering.peerd.io/entry-local")
+INVENTORY_LABEL = _label("peerd.io/inventory")
+SERVICE_LABEL = _label("peerd.io/service")  # the service that an instance or a task names in its tag
+SEAL_LABEL = _label("peerd.io/inventory-seal")  # a hash of the entry's name, so that a copy is recognised
+MACHINE = _mark("peerd.io/machine", "WorkloadEntry", "Service", "ServiceEntry", place=LABELS)
+TRUSTED_DOMAIN = _mark("peerd.io/trusted-domain", "ConfigMap", place=LABELS)
+TRUSTED_DOMAINS = _mark("peerd.io/trusted-domains", "ConfigMap", place=LABELS)
+TEST_RUN = _label("peerd.io/test")
+FOR_TESTS = _label("peerd.io/for-tests")
+ENTRY_SERVICE = _mark("peering.peerd.io/service", "ServiceEntry")
+ENTRY_CLUSTER = _mark("peering.peerd.io/cluster", "WorkloadEntry")
+ENTRY_GATEWAY = _mark("peering.peerd.io/gateway", "WorkloadEntry")
+ENTRY_TAKEOVER = _mark("peering.peerd.io/takeover", "ServiceEntry")
+ENTRY_CLUSTERS = _mark("peering.peerd.io/clusters", "ServiceEntry")
+ENTRY_ALIASES = _mark("solo.io/service-aliases")
+LINK_REVISION = _mark("peering.peerd.io/revision", LINK)
+REPLICAS_LEFT = _mark("peering.peerd.io/replicas", "Deployment")
+
+_RESTRICTIONS = [key for key in KEYS.values() if key.restriction is not None]
