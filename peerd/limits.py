@@ -520,9 +520,20 @@ GATEWAY_ISSUERS = Limit("gateway_issuers", 20_000, "certificates",
 # A gateway's Envoy enforces the following limits (peerd/gateway/envoy_*.py). Each names its metric.
 GATEWAY_CONNECTIONS = Limit("gateway_connections", 20_000, "connections",
     "New connections are closed.",
-    "Counts the connections to all ports of one replica. The ztunnels of 10,000 nodes open one or two"
-    " connections each.",
+    "Counts the connections to all ports of one replica. ztunnel opens one for each calling Pod.",
     "`envoy_listener_downstream_global_cx_overflow`")
+GATEWAY_STALLED_PERCENT = Limit("gateway_stalled", 45, "% of memory",
+    "Tunnels with much unread data are reset, the fullest first.",
+    "A stalled tunnel holds a hundred times the memory of a healthy one.",
+    "`envoy_envoy_overload_actions_reset_high_memory_stream_count`")
+GATEWAY_FULL_PERCENT = Limit("gateway_full", 65, "% of memory",
+    "New connections are closed. A little later, new tunnels are refused too.",
+    "The rest is for the buffers of open connections, in Envoy and in the kernel.",
+    "`envoy_listener_downstream_cx_overload_reject`")
+GATEWAY_CONNECTION_AGE_S = Limit("gateway_connection_age", 900, "s",
+    "The caller opens another connection for new tunnels. Open tunnels continue.",
+    "So a busy caller reaches new replicas, and shows its certificate again.",
+    "`envoy_http_downstream_cx_max_duration_reached`")
 GATEWAY_STREAMS = Limit("gateway_streams", 1_000, "tunnels",
     "The caller opens another connection.",
     "Counts the tunnels in one connection. ztunnel opens another connection after 100 tunnels. All callers"
@@ -578,12 +589,16 @@ GATEWAY_IDLE_CONNECTION_S = Limit("gateway_idle_connection", 900, "s",
     "`envoy_http_downstream_cx_idle_timeout`")
 GATEWAY_WINDOW_BYTES = Limit("gateway_window_bytes", 4 * _MIB, "bytes",
     "The sender waits.",
-    "Applies to the unread data of one tunnel; a connection may have four times as much. This window allows"
-    " 40 MB/s at 100 ms latency.",
+    "Applies to the unread data of one tunnel. This window allows 40 MB/s at 100 ms latency.",
     "none: flow control")
-GATEWAY_BUFFER_BYTES = Limit("gateway_buffer_bytes", _MIB, "bytes",
+GATEWAY_SOCKET_BYTES = Limit("gateway_socket_bytes", 131_072, "bytes",
     "The sender waits.",
-    "Unread data in Envoy, for each direction.",
+    "Data that waits in the kernel, for each direction of a TCP connection. It counts towards the Pod's"
+    " memory, but Envoy does not see it. This allows 130 MB/s to a Pod that is 1 ms away.",
+    "none: flow control")
+GATEWAY_BUFFER_BYTES = Limit("gateway_buffer_bytes", 65_536, "bytes",
+    "The sender waits.",
+    "Unread data of one TCP connection in Envoy, for each direction. A tunnel also buffers its window.",
     "`envoy_http_downstream_flow_control_paused_reading_total`")
 # fmt: on
 

@@ -13,8 +13,9 @@ import structlog
 
 from peerd.gateway import child
 from peerd.gateway.companion_settings import GatewaySettings
-from peerd.gateway.envoy_admin import AdminError, active, drain, end
+from peerd.gateway.envoy_admin import AdminError, calls, drain, end
 from peerd.gateway.envoy_bootstrap import bootstrap
+from peerd.gateway.envoy_overload import STOPPING_FILE
 from peerd.gateway.envoy_secrets import read_secret, surplus_roots, write, write_secrets
 from peerd.identity.certificate_client import Ask, CertificateError, Identity, read_identity, request
 from peerd.model.clock import Clock
@@ -59,6 +60,7 @@ class Companion:
         """
         self._identity = identity = self._kept() or await self._obtain()
         write_secrets(self._settings, identity)
+        write(self._directory, STOPPING_FILE, "0")
         write(self._directory, BOOTSTRAP_FILE, bootstrap(self._settings))
         log.info("identity", identity=str(self._settings.identity), renew_at=round(identity.renew_at))
 
@@ -108,7 +110,7 @@ class Companion:
             ) from error
         await self._end_leftover()
         self._envoy = await asyncio.create_subprocess_exec(
-            *child.command(program, envoy_command(self._settings.concurrency)),
+            *child.command(program, envoy_command(self._settings.concurrency, self._settings.drain_seconds)),
             cwd=self._directory,
             stdin=subprocess.DEVNULL,
             start_new_session=True,  # only the companion gets signals, so it can drain Envoy first
@@ -129,7 +131,7 @@ class Companion:
             log.warning("envoy_of_an_earlier_run_ended", directory=str(self._directory))
             async with asyncio.timeout(_LEFTOVER_SECONDS):
                 while True:  # until the old Envoy stops answering
-                    await active(self._directory)
+                    await calls(self._directory)
                     await asyncio.sleep(0.1)
 
     async def envoy_ended(self) -> int:

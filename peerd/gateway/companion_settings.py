@@ -2,7 +2,7 @@
 
 from peerd.identity.certificate_client import Applicant
 from peerd.model.address import Locality
-from peerd.model.gateway_config import ANY_IPV4, ANY_IPV6
+from peerd.model.gateway_config import ANY_IPV4, ANY_IPV6, DRAIN_NOTICE_SECONDS, DRAIN_SECONDS, MEMORY_BYTES
 from peerd.model.identity import SpiffeId
 from peerd.model.record import Record
 from peerd.transport.address import join_address, split_address
@@ -43,8 +43,9 @@ class GatewaySettings(Record, frozen=True):
     other_roots: tuple[tuple[str, str], ...] = ()
     other_pem: tuple[tuple[str, str], ...] = ()
     trusted_domains: tuple[str, ...] = ()  # these have our own roots, besides those in `other_roots`
-    drain_notice_seconds: float = 5.0
-    drain_seconds: float = 30.0
+    drain_notice_seconds: float = DRAIN_NOTICE_SECONDS
+    drain_seconds: float = DRAIN_SECONDS
+    memory_bytes: int = MEMORY_BYTES
     concurrency: int = 0
     envoy: str = ""
 

@@ -2,13 +2,17 @@
 
 import asyncio
 import contextlib
+import re
 from pathlib import Path
 
 from peerd.gateway.envoy_bootstrap import ADMIN_SOCKET
+from peerd.gateway.envoy_overload import STOPPING_FILE
+from peerd.gateway.envoy_secrets import write
 
 _ANSWER_S = 5.0
-_TUNNELS = "http.hbone.downstream_rq_active"
-_STREAMS = "tcp.peers.downstream_cx_active"
+_LOOK_S = 0.25
+_STATISTIC = re.compile(r"^(listener|http|tcp)\.(.+)\.downstream_(\w+): (\d+)$", re.MULTILINE)
+_NO_CALLERS = ("admin", "health", "stats")
 
 
 class AdminError(Exception):
@@ -39,27 +43,48 @@ async def ask(directory: Path, method: str, path: str) -> str:
 
 
 async def drain(directory: Path, notice: float, seconds: float) -> None:
-    """Ask callers to leave, and wait at most *seconds* for the open tunnels to end.
+    """Ask callers to leave, and wait at most *seconds* for them.
 
     From now on, health probes fail, and callers are asked (by GOAWAY) to open their next tunnel elsewhere.
-    Load balancers need a moment to notice, so new callers are still served for *notice* seconds. Open tunnels
-    continue. Envoy runs until `end`.
+    Load balancers need a moment to notice, so new callers are still served. The wait ends early if nothing is
+    open, and no caller has come for *notice* seconds. Envoy runs until `end`.
 
     Raises AdminError: Envoy does not answer.
     """
     await ask(directory, "POST", "/healthcheck/fail")
-    await ask(directory, "POST", "/drain_listeners?graceful&skip_exit")
-    await asyncio.sleep(min(notice, seconds))
+    with contextlib.suppress(OSError):  # callers then get GOAWAY with their next tunnel
+        write(directory, STOPPING_FILE, "1")
+    now = asyncio.get_running_loop().time
+    known, last_arrival = None, now()
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(max(0.0, seconds - notice)):
-            while await active(directory):  # noqa: ASYNC110 (Envoy sends no event for this)
-                await asyncio.sleep(0.1)
+        async with asyncio.timeout(seconds):
+            while True:  # Envoy sends no event for this
+                active, total = await calls(directory)
+                if total != known:
+                    known, last_arrival = total, now()
+                if not active and now() - last_arrival >= notice:
+                    return
+                await asyncio.sleep(_LOOK_S)
 
 
-async def active(directory: Path) -> int:
-    """Return how many tunnels and streams are open."""
-    text = await ask(directory, "GET", f"/stats?filter=^({_TUNNELS}|{_STREAMS})$")
-    return sum(int(line.rpartition(":")[2]) for line in text.splitlines() if ":" in line)
+async def calls(directory: Path) -> tuple[int, int]:
+    """Return how many tunnels and forwarded connections are open on all listeners, and how many there were.
+
+    Envoy does not count the open connections that it forwards. They are those that do not speak HTTP.
+    """
+    active = total = 0
+    text = await ask(directory, "GET", "/stats?usedonly&filter=downstream_(cx|rq)_(active|total)$")
+    for kind, name, counted, value in _STATISTIC.findall(text):
+        match kind, counted:
+            case "listener", "cx_active" if not re.search(r"\.(worker_\d+|main_thread)$", name):
+                active += int(value)
+            case "http", "cx_active":
+                active -= int(value)
+            case "http", "rq_active" if name not in _NO_CALLERS:
+                active += int(value)
+            case ("http", "rq_total") | ("tcp", "cx_total") if name not in _NO_CALLERS:
+                total += int(value)
+    return active, total
 
 
 async def end(directory: Path) -> None:

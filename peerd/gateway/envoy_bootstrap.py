@@ -9,8 +9,9 @@ from typing import Any
 
 from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_listeners import PEERS_CLUSTER
+from peerd.gateway.envoy_overload import overload_manager
 from peerd.gateway.envoy_tls import IDENTITY_FILE, IDENTITY_SECRET, ROOTS_FILE, ROOTS_SECRET
-from peerd.limits import GATEWAY_CONNECTIONS, GATEWAY_RESETS
+from peerd.limits import GATEWAY_BUFFER_BYTES, GATEWAY_CONNECTIONS, GATEWAY_RESETS
 from peerd.model.gateway_config import (
     ANY_IPV6,
     BIND_ADDRESS,
@@ -72,14 +73,14 @@ def bootstrap(settings: GatewaySettings) -> str:
         "static_resources": {
             "clusters": [
                 _xds_cluster(settings),
-                _cluster(PEERS_CLUSTER, "STRICT_DNS", "5s", _address(settings.peers)),
+                _peers_cluster(settings),
                 _cluster("admin", "STATIC", "1s", {"pipe": {"path": f"./{ADMIN_SOCKET}"}}),
             ],
             "listeners": [_health_listener(settings), _stats_listener(settings)],
         },
         "bootstrap_extensions": [_INTERNAL_LISTENERS],
-        "layered_runtime": {"layers": [{"name": "limits", "static_layer": _reset_limit()}]},
-        "overload_manager": {"resource_monitors": [_connection_limit()]},
+        "layered_runtime": {"layers": [{"name": "limits", "static_layer": _limits()}]},
+        "overload_manager": overload_manager(settings.memory_bytes),
         # There may be thousands of clusters, but few are used. So Envoy keeps only statistics about tunnels,
         # and only for the clusters that are used. Envoy collects the statistics only on request, because with
         # 20,000 clusters, collecting them every 5 s would delay the configuration by half a second.
@@ -132,6 +133,16 @@ def _xds_cluster(settings: GatewaySettings) -> dict[str, Any]:
     }
 
 
+def _peers_cluster(settings: GatewaySettings) -> dict[str, Any]:
+    """Lift Envoy's default of 1,024 connections, because peerd limits its peers itself."""
+    most = GATEWAY_CONNECTIONS.value
+    return {
+        **_cluster(PEERS_CLUSTER, "STRICT_DNS", "5s", _address(settings.peers)),
+        "circuit_breakers": {"thresholds": [{"max_connections": most, "max_pending_requests": most}]},
+        "per_connection_buffer_limit_bytes": GATEWAY_BUFFER_BYTES.value,
+    }
+
+
 def _cluster(name: str, kind: str, timeout: str, address: dict[str, Any]) -> dict[str, Any]:
     return {
         "name": name,
@@ -144,21 +155,12 @@ def _cluster(name: str, kind: str, timeout: str, address: dict[str, Any]) -> dic
     }
 
 
-def _reset_limit() -> dict[str, int]:
+def _limits() -> dict[str, int]:
     return {
         "overload.premature_reset_total_stream_count": GATEWAY_RESETS.value,
         "overload.premature_reset_min_stream_lifetime_seconds": 1,
-    }
-
-
-def _connection_limit() -> dict[str, Any]:
-    monitor = "extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig"
-    return {
-        "name": "envoy.resource_monitors.global_downstream_max_connections",
-        "typed_config": {
-            "@type": f"{_TYPES}{monitor}",
-            "max_active_downstream_connections": GATEWAY_CONNECTIONS.value,
-        },
+        # A pattern may hold a trust domain of 255 characters. Envoy's default allows about 70.
+        "re2.max_program_size.error_level": 1_000,
     }
 
 
@@ -203,12 +205,14 @@ def _http_listener(
     }
     return {
         "name": name,
+        "per_connection_buffer_limit_bytes": GATEWAY_BUFFER_BYTES.value,
         "address": _address(address),
         "filter_chains": [
             {"filters": [{"name": "envoy.filters.network.http_connection_manager", "typed_config": manager}]}
         ],
-        # Operators must be able to reach this listener even when the gateway is at its connection limit.
+        # Operators must be able to reach this listener even when the gateway is at its limits.
         "ignore_global_conn_limit": True,
+        "bypass_overload_manager": True,
     }
 
 

@@ -6,6 +6,7 @@ route.
 """
 
 import ipaddress
+import socket
 
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.wrappers_pb2 import UInt32Value
@@ -13,7 +14,7 @@ from google.protobuf.wrappers_pb2 import UInt32Value
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_packing import number, packed
-from peerd.limits import GATEWAY_TUNNELS, GATEWAY_WINDOW_BYTES
+from peerd.limits import GATEWAY_BUFFER_BYTES, GATEWAY_SOCKET_BYTES, GATEWAY_TUNNELS, GATEWAY_WINDOW_BYTES
 from peerd.model.address import Locality
 from peerd.model.bridge import Way
 from peerd.model.gateway_config import CHOSEN_CLUSTERS, GatewayCluster, GatewayEndpoint, GatewayEndpoints
@@ -21,6 +22,9 @@ from peerd.model.resource import CLUSTER, ENDPOINT, Resource
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
 ADS = pb.ConfigSource(ads=pb.AggregatedConfigSource(), resource_api_version=pb.V3)
+
+CONNECTION_WINDOW = UInt32Value(value=2**31 - 1)
+"""The largest window of HTTP/2. Stalled tunnels would use up a smaller one, and block all other tunnels."""
 
 _TUNNELS = number(GATEWAY_TUNNELS)
 # The common part of all clusters, serialised once. Protobuf messages can be merged by joining their bytes.
@@ -30,6 +34,13 @@ _COMMON = pb.Cluster(
     # The timeout is short, because a local Pod answers within milliseconds, and a retry must start before the
     # caller gives up.
     connect_timeout=Duration(nanos=500_000_000),
+    per_connection_buffer_limit_bytes=number(GATEWAY_BUFFER_BYTES),
+    upstream_bind_config=pb.BindConfig(
+        socket_options=[
+            pb.SocketOption(level=socket.SOL_SOCKET, name=name, int_value=GATEWAY_SOCKET_BYTES.value)
+            for name in (socket.SO_RCVBUF, socket.SO_SNDBUF)
+        ]
+    ),
     lb_policy=pb.Cluster.ROUND_ROBIN,
     circuit_breakers=pb.CircuitBreakers(
         thresholds=[
@@ -42,10 +53,16 @@ _COMMON = pb.Cluster(
             )
         ]
     ),
-    # After three refused connections in a row, an endpoint is ejected for 10 s, and for longer if that
-    # happens again. At most half of the endpoints are ejected.
+    # Envoy counts the reset of an open tunnel like a failed connect, so failures in a row prove nothing. An
+    # endpoint is ejected only if it also accepted no connection during a whole interval.
     outlier_detection=pb.OutlierDetection(
-        consecutive_5xx=UInt32Value(value=3),
+        split_external_local_origin_errors=True,
+        enforcing_consecutive_local_origin_failure=UInt32Value(value=0),
+        enforcing_local_origin_success_rate=UInt32Value(value=0),
+        enforcing_failure_percentage_local_origin=UInt32Value(value=100),
+        failure_percentage_threshold=UInt32Value(value=100),
+        failure_percentage_request_volume=UInt32Value(value=3),
+        failure_percentage_minimum_hosts=UInt32Value(value=1),
         interval=Duration(seconds=5),
         base_ejection_time=Duration(seconds=10),
         max_ejection_percent=UInt32Value(value=50),
@@ -68,6 +85,7 @@ _HTTP2 = pb.UpstreamHttpOptions(
             allow_connect=True,
             max_concurrent_streams=UInt32Value(value=100),  # a waypoint takes no more on one connection
             initial_stream_window_size=number(GATEWAY_WINDOW_BYTES),
+            initial_connection_window_size=CONNECTION_WINDOW,
         )
     )
 )

@@ -4,6 +4,7 @@ The listener `hbone` terminates TLS 1.3. Callers must belong to a trust domain i
 Its requests take the routes of envoy_routes.py.
 """
 
+import socket
 from collections.abc import Mapping
 
 from google.protobuf.duration_pb2 import Duration
@@ -14,7 +15,7 @@ from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 from peerd import limits
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
-from peerd.gateway.envoy_clusters import ADS
+from peerd.gateway.envoy_clusters import ADS, CONNECTION_WINDOW
 from peerd.gateway.envoy_packing import number, packed, resource, seconds
 from peerd.gateway.envoy_routes import LUA_FILTER, METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER
 from peerd.model.gateway_config import (
@@ -91,6 +92,12 @@ _SIDECARS_LOG = {
 }
 _ISTIO_MTLS = ("istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1", "istio-h2")
 """In Istio's mutual TLS, a caller offers at least one of these protocols (ALPN)."""
+# Load balancers forget a quiet connection, some of them after four minutes.
+_KEEPALIVE = pb.TcpKeepalive(
+    keepalive_time=UInt32Value(value=45),
+    keepalive_interval=UInt32Value(value=15),
+    keepalive_probes=UInt32Value(value=4),
+)
 
 
 def encode_listener(listener: GatewayListener) -> Resource:
@@ -104,6 +111,10 @@ def encode_chains(listener: GatewayListener, chains: list[pb.FilterChain]) -> Re
     address = pb.SocketAddress(
         address=listener.bind, port_value=listener.port, ipv4_compat=listener.bind == ANY_IPV6
     )
+    # Callers may be far away. So this limits only the data that is not sent yet, not the data on its way.
+    unsent = pb.SocketOption(
+        level=socket.IPPROTO_TCP, name=socket.TCP_NOTSENT_LOWAT, int_value=limits.GATEWAY_SOCKET_BYTES.value
+    )
     message = pb.Listener(
         name=listener.name,
         address=pb.Address(socket_address=address),
@@ -112,6 +123,8 @@ def encode_chains(listener: GatewayListener, chains: list[pb.FilterChain]) -> Re
         listener_filters_timeout=seconds(limits.GATEWAY_HANDSHAKE_S) if reads_hello else None,
         per_connection_buffer_limit_bytes=number(limits.GATEWAY_BUFFER_BYTES),
         access_log=[refused_handshakes(TLS_LOG)],
+        tcp_keepalive=_KEEPALIVE,
+        socket_options=[unsent],
     )
     return resource(listener.name, LISTENER, message, groups=(listener.group,))
 
@@ -137,13 +150,13 @@ def hbone_manager(log: Mapping[str, str]) -> pb.HttpConnectionManager:
             allow_connect=True,
             max_concurrent_streams=number(limits.GATEWAY_STREAMS),
             initial_stream_window_size=number(limits.GATEWAY_WINDOW_BYTES),
-            initial_connection_window_size=UInt32Value(value=4 * limits.GATEWAY_WINDOW_BYTES.value),
+            initial_connection_window_size=CONNECTION_WINDOW,
             max_outbound_control_frames=number(limits.GATEWAY_CONTROL_FRAMES),
             max_consecutive_inbound_frames_with_empty_payload=number(limits.GATEWAY_EMPTY_FRAMES),
             max_inbound_priority_frames_per_stream=number(limits.GATEWAY_PRIORITY_FRAMES),
             # Keepalive pings detect callers that vanished behind a firewall. Envoy then ends their tunnels.
             connection_keepalive=pb.KeepaliveSettings(
-                interval=Duration(seconds=30), timeout=Duration(seconds=10)
+                interval=Duration(seconds=30), timeout=Duration(seconds=20)
             ),
         ),
         access_log=[access_log(log)],
@@ -154,6 +167,7 @@ def hbone_manager(log: Mapping[str, str]) -> pb.HttpConnectionManager:
         max_request_headers_kb=number(limits.GATEWAY_HEADER_KIB),
         common_http_protocol_options=pb.HttpProtocolOptions(
             idle_timeout=seconds(limits.GATEWAY_IDLE_CONNECTION_S),
+            max_connection_duration=seconds(limits.GATEWAY_CONNECTION_AGE_S),
             max_headers_count=number(limits.GATEWAY_HEADERS),
         ),
         request_headers_timeout=seconds(limits.GATEWAY_HEAD_S),

@@ -17,6 +17,7 @@ from peerd.derive import labels
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account
+from peerd.gateway.pod_settings import EXIT_SECONDS, PodSettings, pod_settings
 from peerd.identity.trusted_domains import Entry, approved_roots, joined, pod_labels, under_own_roots
 from peerd.kube import resources
 from peerd.kube.objects import Ref
@@ -52,7 +53,6 @@ REPLICAS_LEFT = "peering.peerd.io/replicas"
 """Annotation of a Deployment: the number of replicas when its autoscaler was turned off."""
 
 _REPLICAS = 2
-_DRAIN_SECONDS = 30
 _USER = 65_532
 _DIRECTORY = "/var/run/peerd-gateway"
 _NAME = re.compile(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?")
@@ -96,8 +96,8 @@ def workloads(
 ) -> dict[Ref, dict[str, Any]]:
     """Return every object of one Gateway, in the order of RESOURCES.
 
-    *left* is the number of replicas that an autoscaler has set, or 0. When the autoscaler is turned off, the
-    Deployment keeps this number until the parameters set a different number.
+    *left* is the number of replicas that an autoscaler has set, or 0. When the autoscaler is turned off, an
+    annotation keeps this number. After a rollback, earlier versions of peerd need it.
 
     *other_roots* maps other accepted trust domains to their roots (PEM), and *listed* has more. Both are part
     of the Deployment, so when they change, Kubernetes replaces the replicas one by one.
@@ -111,6 +111,10 @@ def workloads(
             raise ParameterError(f"{key}: is unknown; write one of {', '.join(PARAMETERS)}")
         if not isinstance(value, Mapping):
             raise ParameterError(f"{key}: is {value!r}; write the object's fields, as YAML")
+    try:
+        settings = pod_settings(parameters.get("deployment", {}), gateway.spec.infrastructure.annotations)
+    except ValueError as error:
+        raise ParameterError(str(error)) from error
     scaled = "horizontalPodAutoscaler" in parameters
     bodies = {
         resources.SERVICE_ACCOUNT: {},
@@ -120,7 +124,7 @@ def workloads(
             installation,
             _trust(installation, other_roots, listed),
             pod_labels(listed),
-            scaled=scaled,
+            settings,
         ),
         resources.DISRUPTION_BUDGET: {
             "spec": {"maxUnavailable": 1, "selector": {"matchLabels": _selector(gateway)}}
@@ -138,7 +142,7 @@ def workloads(
             bodies[resource] = merge(body, given)
     stated = (parameters.get("deployment", {}).get("spec") or {}).get("replicas")
     if left > _REPLICAS and not scaled and stated is None:
-        kept = {"metadata": {"annotations": {REPLICAS_LEFT: str(left)}}, "spec": {"replicas": left}}
+        kept = {"metadata": {"annotations": {REPLICAS_LEFT: str(left)}}}
         bodies[resources.DEPLOYMENT] = merge(bodies[resources.DEPLOYMENT], kept)
     budget = bodies[resources.DISRUPTION_BUDGET].get("spec")
     if isinstance(budget, dict) and budget.get("minAvailable") is not None:
@@ -299,8 +303,7 @@ def _deployment(
     installation: Installation,
     trust: list[dict[str, str]],
     marks: dict[str, str],
-    *,
-    scaled: bool,
+    settings: PodSettings,
 ) -> dict[str, Any]:
     meta = gateway.metadata
     selector = _selector(gateway)
@@ -310,20 +313,23 @@ def _deployment(
         {"name": "token", "mountPath": "/var/run/secrets/tokens", "readOnly": True},
         {"name": "roots", "mountPath": "/var/run/secrets/istio", "readOnly": True},
     ]
+    # Kubernetes fills this in, because a LimitRange or a vertical autoscaler may change the limit.
+    limit = {"containerName": "envoy", "resource": "limits.memory", "divisor": "1"}
+    memory = {"name": "PEERD_GATEWAY_MEMORY_BYTES", "valueFrom": {"resourceFieldRef": limit}}
     companion = {
         "image": installation.image,
-        "env": [_field("POD_NAME", "metadata.name"), _field("POD_IPS", "status.podIPs"), *trust],
+        "env": [_field("POD_NAME", "metadata.name"), _field("POD_IPS", "status.podIPs"), memory, *trust],
         "volumeMounts": mounts,
         "securityContext": _CONTAINED,
         "resources": {"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": {"memory": "256Mi"}},
     }
-    arguments = ["gateway", *_arguments(gateway, installation)]
+    arguments = ["gateway", *_arguments(gateway, installation, settings)]
     token = {"audience": "istio-ca", "expirationSeconds": 43_200, "path": "istio-token"}
     envoy = {
         "name": "envoy",
         "image": installation.envoy_image,
         "command": ["envoy"],
-        "args": envoy_command(),
+        "args": envoy_command(settings.workers, settings.drain),
         "workingDir": _DIRECTORY,
         "ports": [
             {"name": name, "containerPort": port, "protocol": "TCP"}
@@ -332,17 +338,19 @@ def _deployment(
         "readinessProbe": {
             "httpGet": {"path": READY_PATH, "port": HEALTH_PORT},
             "periodSeconds": 2,
-            "failureThreshold": 1,
+            # A busy replica must stay in service, or the others get even busier.
+            "timeoutSeconds": 2,
+            "failureThreshold": 3,
         },
         # This sleep gives the companion time to drain Envoy and then stop Envoy.
-        "lifecycle": {"preStop": {"sleep": {"seconds": _DRAIN_SECONDS + 5}}},
+        "lifecycle": {"preStop": {"sleep": {"seconds": settings.drain + EXIT_SECONDS // 2}}},
         "volumeMounts": mounts[:1],
         "securityContext": _CONTAINED,
         "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"memory": "1Gi"}},
     }
     spec = {
         "serviceAccountName": gateway_service_account(gateway),
-        "terminationGracePeriodSeconds": _DRAIN_SECONDS + 10,
+        "terminationGracePeriodSeconds": settings.drain + EXIT_SECONDS,
         "securityContext": {
             "runAsNonRoot": True,
             "runAsUser": _USER,
@@ -380,13 +388,12 @@ def _deployment(
         "spec": spec,
     }
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
-    deployment = {"selector": {"matchLabels": selector}, "strategy": strategy, "template": template}
-    # With an autoscaler, `replicas` is left out, because the autoscaler sets it. The writer then keeps the
-    # replica count of a running Deployment (managed_object.py).
-    return {"spec": deployment if scaled else {"replicas": _REPLICAS, **deployment}}
+    # `replicas` is left out, so that any autoscaler can set it. The writer starts a Deployment with two, and
+    # then keeps its number (managed_object.py).
+    return {"spec": {"selector": {"matchLabels": selector}, "strategy": strategy, "template": template}}
 
 
-def _arguments(gateway: Gateway, installation: Installation) -> list[str]:
+def _arguments(gateway: Gateway, installation: Installation, settings: PodSettings) -> list[str]:
     host = installation.host
     given = {
         "gateway": str(gateway.key),
@@ -403,7 +410,8 @@ def _arguments(gateway: Gateway, installation: Installation) -> list[str]:
         "cluster-id": installation.cluster_id,
         "pod": "$(POD_NAME)",
         "ip": "$(POD_IPS)",
-        "drain-seconds": str(_DRAIN_SECONDS),
+        "drain-notice-seconds": str(settings.notice),
+        "drain-seconds": str(settings.drain),
         "log-format": "json",
     }
     return [f"--{name}={value}" for name, value in given.items()]

@@ -14,6 +14,10 @@ HEALTH_PORT, STATS_PORT = 15021, 15020
 
 READY_PATH = "/healthz/ready"
 
+# The defaults of a replica.
+DRAIN_NOTICE_SECONDS, DRAIN_SECONDS = 5, 30
+MEMORY_BYTES = 1 << 30
+
 BOOTSTRAP_FILE = "envoy.json"
 TRUST_FILE = "sds/trust.yaml"  # the roots of callers, relative to Envoy's working directory
 
@@ -157,16 +161,16 @@ class OwnGateway(Record, frozen=True):
     service_account: str
 
 
-def envoy_command(concurrency: int = 0) -> list[str]:
+def envoy_command(concurrency: int = 0, drain_seconds: float = DRAIN_SECONDS) -> list[str]:
     """Return Envoy's arguments. *concurrency* is the number of threads; 0 means one for each core."""
     arguments = [
         "-c",
         BOOTSTRAP_FILE,
         "--disable-hot-restart",
-        # How long tunnels may stay open after their listener was replaced. At shutdown, the companion's own
-        # time limit applies instead.
+        # How long tunnels stay open after their listener was replaced, as when a bridge loses a caller. An
+        # upgrade may replace listeners too, so this is no shorter than the drain of a replica.
         "--drain-time-s",
-        "3600",
+        str(max(45, round(drain_seconds))),
         "--drain-strategy",
         "immediate",
         "--file-flush-interval-msec",

@@ -10,7 +10,7 @@ from hyperframe.frame import DataFrame, HeadersFrame, PingFrame, PriorityFrame, 
 from peerd import limits
 from peerd.demo.hbone import Caller, Receiver, tunnel_through
 from peerd.demo.pipes import HboneError, RefusedError, SocketPipe
-from peerd.gateway import envoy_bootstrap, envoy_clusters
+from peerd.gateway import envoy_clusters, envoy_overload
 from peerd.limits import Limit
 from tests.support.builders.identities import material
 from tests.support.rigs.envoys import StaticEnvoy
@@ -194,7 +194,7 @@ async def third_is_refused(gateway):
 
 async def test_connections_above_the_limit_are_not_accepted(tmp_path, monkeypatch):
     """Probes and scrapes still work at the limit."""
-    lower(monkeypatch, envoy_bootstrap, "GATEWAY_CONNECTIONS", 2)
+    lower(monkeypatch, envoy_overload, "GATEWAY_CONNECTIONS", 2)
     async with running(tmp_path) as gateway:
         async with asyncio.timeout(60):
             # Retry, because Envoy begins to count connections a moment after its listeners are ready.

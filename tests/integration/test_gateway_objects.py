@@ -90,9 +90,17 @@ async def test_changes_follow_and_an_edit_is_undone(cluster):
     await story.until(lambda: not story.object("HorizontalPodAutoscaler", "istio-eastwest"), "its end")
 
     deployment = story.object("Deployment", "istio-eastwest")
-    cluster.api.admin.patch(deployment, {"spec": {"replicas": 7}})
+    cluster.api.admin.patch(
+        deployment, {"spec": {"replicas": 7, "strategy": {"rollingUpdate": {"maxSurge": 5}}}}
+    )
     await story.until(
-        lambda: story.object("Deployment", "istio-eastwest")["spec"]["replicas"] == 2, "two again"
+        lambda: (
+            story.object("Deployment", "istio-eastwest")["spec"]["strategy"] == deployment["spec"]["strategy"]
+        ),
+        "the strategy as before",
+    )
+    assert story.object("Deployment", "istio-eastwest")["spec"]["replicas"] == 7, (
+        "an autoscaler may have set it"
     )
 
     story.change("istio-eastwest", {"metadata": {"labels": {"istio.io/expose-istiod": None}}})

@@ -59,6 +59,22 @@ class Address(_message.Message):
     envoy_internal_address: EnvoyInternalAddress
     def __init__(self, socket_address: _Optional[_Union[SocketAddress, _Mapping]] = ..., envoy_internal_address: _Optional[_Union[EnvoyInternalAddress, _Mapping]] = ...) -> None: ...
 
+class SocketOption(_message.Message):
+    __slots__ = ("level", "name", "int_value")
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    INT_VALUE_FIELD_NUMBER: _ClassVar[int]
+    level: int
+    name: int
+    int_value: int
+    def __init__(self, level: _Optional[int] = ..., name: _Optional[int] = ..., int_value: _Optional[int] = ...) -> None: ...
+
+class BindConfig(_message.Message):
+    __slots__ = ("socket_options",)
+    SOCKET_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    socket_options: _containers.RepeatedCompositeFieldContainer[SocketOption]
+    def __init__(self, socket_options: _Optional[_Iterable[_Union[SocketOption, _Mapping]]] = ...) -> None: ...
+
 class Locality(_message.Message):
     __slots__ = ("region", "zone", "sub_zone")
     REGION_FIELD_NUMBER: _ClassVar[int]
@@ -159,12 +175,14 @@ class Http2ProtocolOptions(_message.Message):
     def __init__(self, max_concurrent_streams: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., initial_stream_window_size: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., initial_connection_window_size: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., allow_connect: _Optional[bool] = ..., max_outbound_control_frames: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_consecutive_inbound_frames_with_empty_payload: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_inbound_priority_frames_per_stream: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_inbound_window_update_frames_per_data_frame_sent: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., connection_keepalive: _Optional[_Union[KeepaliveSettings, _Mapping]] = ...) -> None: ...
 
 class HttpProtocolOptions(_message.Message):
-    __slots__ = ("idle_timeout", "max_headers_count")
+    __slots__ = ("idle_timeout", "max_headers_count", "max_connection_duration")
     IDLE_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     MAX_HEADERS_COUNT_FIELD_NUMBER: _ClassVar[int]
+    MAX_CONNECTION_DURATION_FIELD_NUMBER: _ClassVar[int]
     idle_timeout: _duration_pb2.Duration
     max_headers_count: _wrappers_pb2.UInt32Value
-    def __init__(self, idle_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_headers_count: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
+    max_connection_duration: _duration_pb2.Duration
+    def __init__(self, idle_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_headers_count: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., max_connection_duration: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class InlineString(_message.Message):
     __slots__ = ("inline_string",)
@@ -304,7 +322,7 @@ class FilterChain(_message.Message):
     def __init__(self, filter_chain_match: _Optional[_Union[FilterChainMatch, _Mapping]] = ..., filters: _Optional[_Iterable[_Union[Filter, _Mapping]]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., transport_socket_connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ...) -> None: ...
 
 class Listener(_message.Message):
-    __slots__ = ("name", "address", "filter_chains", "listener_filters", "per_connection_buffer_limit_bytes", "listener_filters_timeout", "access_log", "internal_listener", "stat_prefix")
+    __slots__ = ("name", "address", "filter_chains", "listener_filters", "per_connection_buffer_limit_bytes", "socket_options", "listener_filters_timeout", "access_log", "internal_listener", "stat_prefix", "tcp_keepalive")
     class InternalListenerConfig(_message.Message):
         __slots__ = ()
         def __init__(self) -> None: ...
@@ -313,20 +331,24 @@ class Listener(_message.Message):
     FILTER_CHAINS_FIELD_NUMBER: _ClassVar[int]
     LISTENER_FILTERS_FIELD_NUMBER: _ClassVar[int]
     PER_CONNECTION_BUFFER_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SOCKET_OPTIONS_FIELD_NUMBER: _ClassVar[int]
     LISTENER_FILTERS_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     ACCESS_LOG_FIELD_NUMBER: _ClassVar[int]
     INTERNAL_LISTENER_FIELD_NUMBER: _ClassVar[int]
     STAT_PREFIX_FIELD_NUMBER: _ClassVar[int]
+    TCP_KEEPALIVE_FIELD_NUMBER: _ClassVar[int]
     name: str
     address: Address
     filter_chains: _containers.RepeatedCompositeFieldContainer[FilterChain]
     listener_filters: _containers.RepeatedCompositeFieldContainer[Extension]
     per_connection_buffer_limit_bytes: _wrappers_pb2.UInt32Value
+    socket_options: _containers.RepeatedCompositeFieldContainer[SocketOption]
     listener_filters_timeout: _duration_pb2.Duration
     access_log: _containers.RepeatedCompositeFieldContainer[AccessLog]
     internal_listener: Listener.InternalListenerConfig
     stat_prefix: str
-    def __init__(self, name: _Optional[str] = ..., address: _Optional[_Union[Address, _Mapping]] = ..., filter_chains: _Optional[_Iterable[_Union[FilterChain, _Mapping]]] = ..., listener_filters: _Optional[_Iterable[_Union[Extension, _Mapping]]] = ..., per_connection_buffer_limit_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., listener_filters_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ..., internal_listener: _Optional[_Union[Listener.InternalListenerConfig, _Mapping]] = ..., stat_prefix: _Optional[str] = ...) -> None: ...
+    tcp_keepalive: TcpKeepalive
+    def __init__(self, name: _Optional[str] = ..., address: _Optional[_Union[Address, _Mapping]] = ..., filter_chains: _Optional[_Iterable[_Union[FilterChain, _Mapping]]] = ..., listener_filters: _Optional[_Iterable[_Union[Extension, _Mapping]]] = ..., per_connection_buffer_limit_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., socket_options: _Optional[_Iterable[_Union[SocketOption, _Mapping]]] = ..., listener_filters_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ..., internal_listener: _Optional[_Union[Listener.InternalListenerConfig, _Mapping]] = ..., stat_prefix: _Optional[str] = ..., tcp_keepalive: _Optional[_Union[TcpKeepalive, _Mapping]] = ...) -> None: ...
 
 class SetFilterState(_message.Message):
     __slots__ = ("on_new_connection", "on_downstream_tls_handshake")
@@ -754,16 +776,30 @@ class CircuitBreakers(_message.Message):
     def __init__(self, thresholds: _Optional[_Iterable[_Union[Thresholds, _Mapping]]] = ...) -> None: ...
 
 class OutlierDetection(_message.Message):
-    __slots__ = ("consecutive_5xx", "interval", "base_ejection_time", "max_ejection_percent")
+    __slots__ = ("consecutive_5xx", "interval", "base_ejection_time", "max_ejection_percent", "split_external_local_origin_errors", "enforcing_consecutive_local_origin_failure", "enforcing_local_origin_success_rate", "failure_percentage_threshold", "enforcing_failure_percentage_local_origin", "failure_percentage_minimum_hosts", "failure_percentage_request_volume")
     CONSECUTIVE_5XX_FIELD_NUMBER: _ClassVar[int]
     INTERVAL_FIELD_NUMBER: _ClassVar[int]
     BASE_EJECTION_TIME_FIELD_NUMBER: _ClassVar[int]
     MAX_EJECTION_PERCENT_FIELD_NUMBER: _ClassVar[int]
+    SPLIT_EXTERNAL_LOCAL_ORIGIN_ERRORS_FIELD_NUMBER: _ClassVar[int]
+    ENFORCING_CONSECUTIVE_LOCAL_ORIGIN_FAILURE_FIELD_NUMBER: _ClassVar[int]
+    ENFORCING_LOCAL_ORIGIN_SUCCESS_RATE_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_PERCENTAGE_THRESHOLD_FIELD_NUMBER: _ClassVar[int]
+    ENFORCING_FAILURE_PERCENTAGE_LOCAL_ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_PERCENTAGE_MINIMUM_HOSTS_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_PERCENTAGE_REQUEST_VOLUME_FIELD_NUMBER: _ClassVar[int]
     consecutive_5xx: _wrappers_pb2.UInt32Value
     interval: _duration_pb2.Duration
     base_ejection_time: _duration_pb2.Duration
     max_ejection_percent: _wrappers_pb2.UInt32Value
-    def __init__(self, consecutive_5xx: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., interval: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., base_ejection_time: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_ejection_percent: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
+    split_external_local_origin_errors: bool
+    enforcing_consecutive_local_origin_failure: _wrappers_pb2.UInt32Value
+    enforcing_local_origin_success_rate: _wrappers_pb2.UInt32Value
+    failure_percentage_threshold: _wrappers_pb2.UInt32Value
+    enforcing_failure_percentage_local_origin: _wrappers_pb2.UInt32Value
+    failure_percentage_minimum_hosts: _wrappers_pb2.UInt32Value
+    failure_percentage_request_volume: _wrappers_pb2.UInt32Value
+    def __init__(self, consecutive_5xx: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., interval: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., base_ejection_time: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_ejection_percent: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., split_external_local_origin_errors: _Optional[bool] = ..., enforcing_consecutive_local_origin_failure: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., enforcing_local_origin_success_rate: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., failure_percentage_threshold: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., enforcing_failure_percentage_local_origin: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., failure_percentage_minimum_hosts: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., failure_percentage_request_volume: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
 
 class TcpKeepalive(_message.Message):
     __slots__ = ("keepalive_probes", "keepalive_time", "keepalive_interval")
@@ -806,7 +842,7 @@ class CompositeCluster(_message.Message):
     def __init__(self, clusters: _Optional[_Iterable[_Union[CompositeCluster.Entry, _Mapping]]] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "lb_policy", "circuit_breakers", "dns_lookup_family", "outlier_detection", "transport_socket", "alt_stat_name", "upstream_connection_options", "load_assignment", "original_dst_lb_config", "typed_extension_protocol_options", "cluster_type")
+    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "per_connection_buffer_limit_bytes", "lb_policy", "circuit_breakers", "dns_lookup_family", "outlier_detection", "upstream_bind_config", "transport_socket", "alt_stat_name", "upstream_connection_options", "load_assignment", "original_dst_lb_config", "typed_extension_protocol_options", "cluster_type")
     class DiscoveryType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         STATIC: _ClassVar[Cluster.DiscoveryType]
@@ -856,10 +892,12 @@ class Cluster(_message.Message):
     TYPE_FIELD_NUMBER: _ClassVar[int]
     EDS_CLUSTER_CONFIG_FIELD_NUMBER: _ClassVar[int]
     CONNECT_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
+    PER_CONNECTION_BUFFER_LIMIT_BYTES_FIELD_NUMBER: _ClassVar[int]
     LB_POLICY_FIELD_NUMBER: _ClassVar[int]
     CIRCUIT_BREAKERS_FIELD_NUMBER: _ClassVar[int]
     DNS_LOOKUP_FAMILY_FIELD_NUMBER: _ClassVar[int]
     OUTLIER_DETECTION_FIELD_NUMBER: _ClassVar[int]
+    UPSTREAM_BIND_CONFIG_FIELD_NUMBER: _ClassVar[int]
     TRANSPORT_SOCKET_FIELD_NUMBER: _ClassVar[int]
     ALT_STAT_NAME_FIELD_NUMBER: _ClassVar[int]
     UPSTREAM_CONNECTION_OPTIONS_FIELD_NUMBER: _ClassVar[int]
@@ -871,10 +909,12 @@ class Cluster(_message.Message):
     type: Cluster.DiscoveryType
     eds_cluster_config: Cluster.EdsClusterConfig
     connect_timeout: _duration_pb2.Duration
+    per_connection_buffer_limit_bytes: _wrappers_pb2.UInt32Value
     lb_policy: Cluster.LbPolicy
     circuit_breakers: CircuitBreakers
     dns_lookup_family: Cluster.DnsLookupFamily
     outlier_detection: OutlierDetection
+    upstream_bind_config: BindConfig
     transport_socket: Extension
     alt_stat_name: str
     upstream_connection_options: UpstreamConnectionOptions
@@ -882,7 +922,7 @@ class Cluster(_message.Message):
     original_dst_lb_config: Cluster.OriginalDstLbConfig
     typed_extension_protocol_options: _containers.MessageMap[str, _any_pb2.Any]
     cluster_type: TypedExtensionConfig
-    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., dns_lookup_family: _Optional[_Union[Cluster.DnsLookupFamily, str]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ..., load_assignment: _Optional[_Union[ClusterLoadAssignment, _Mapping]] = ..., original_dst_lb_config: _Optional[_Union[Cluster.OriginalDstLbConfig, _Mapping]] = ..., typed_extension_protocol_options: _Optional[_Mapping[str, _any_pb2.Any]] = ..., cluster_type: _Optional[_Union[TypedExtensionConfig, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., per_connection_buffer_limit_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., dns_lookup_family: _Optional[_Union[Cluster.DnsLookupFamily, str]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., upstream_bind_config: _Optional[_Union[BindConfig, _Mapping]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ..., load_assignment: _Optional[_Union[ClusterLoadAssignment, _Mapping]] = ..., original_dst_lb_config: _Optional[_Union[Cluster.OriginalDstLbConfig, _Mapping]] = ..., typed_extension_protocol_options: _Optional[_Mapping[str, _any_pb2.Any]] = ..., cluster_type: _Optional[_Union[TypedExtensionConfig, _Mapping]] = ...) -> None: ...
 
 class Endpoint(_message.Message):
     __slots__ = ("address",)

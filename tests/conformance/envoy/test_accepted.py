@@ -21,6 +21,7 @@ from envoy.extensions.filters.http.lua.v3 import lua_pb2  # noqa: F401
 from envoy.extensions.filters.http.router.v3 import router_pb2  # noqa: F401
 from envoy.extensions.filters.network.http_connection_manager.v3 import http_connection_manager_pb2  # noqa: F401
 from envoy.extensions.filters.network.tcp_proxy.v3 import tcp_proxy_pb2  # noqa: F401
+from envoy.extensions.http.early_header_mutation.header_mutation.v3 import header_mutation_pb2  # noqa: F401
 from envoy.extensions.retry.host.previous_hosts.v3 import previous_hosts_pb2  # noqa: F401
 from envoy.extensions.retry.priority.previous_priorities.v3 import previous_priorities_config_pb2  # noqa: F401
 from envoy.extensions.transport_sockets.tls.v3 import tls_pb2
@@ -59,6 +60,7 @@ MESSAGES = {
     CLUSTER: cluster_pb2.Cluster,
     ENDPOINT: endpoint_pb2.ClusterLoadAssignment,
 }
+NEWER_THAN_THE_MESSAGES = {"envoy.config.listener.v3.Listener: 37"}  # tcp_keepalive; a real Envoy tests it
 Resources = dict[tuple[str, str], Resource]
 
 
@@ -153,7 +155,7 @@ def test_envoy_accepts_the_configuration_as_a_file(corpus, tmp_path):
 
 def as_envoy(kind, payload):
     message = MESSAGES[kind].FromString(payload)
-    assert unknown(message) == []
+    assert set(unknown(message)) <= NEWER_THAN_THE_MESSAGES
     return json_format.MessageToDict(message, preserving_proto_field_name=True)
 
 

@@ -1,32 +1,21 @@
 """Certificates and a bootstrap file for an Envoy that runs without Kubernetes."""
 
 import asyncio
+import contextlib
 import json
+import re
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
 import msgspec
 from envoy.config.cluster.v3.cluster_pb2 import Cluster
 from envoy.config.endpoint.v3.endpoint_pb2 import ClusterLoadAssignment
-from envoy.config.listener.v3.listener_pb2 import Listener
-from envoy.config.route.v3.route_pb2 import RouteConfiguration
-from envoy.extensions.access_loggers.filters.cel.v3 import cel_pb2  # noqa: F401 (for Any)
-from envoy.extensions.access_loggers.stream.v3 import stream_pb2  # noqa: F401
-from envoy.extensions.filters.http.lua.v3 import lua_pb2  # noqa: F401
-from envoy.extensions.filters.http.router.v3 import router_pb2  # noqa: F401
-from envoy.extensions.filters.network.http_connection_manager.v3 import (
-    http_connection_manager_pb2,  # noqa: F401
-)
-from envoy.extensions.filters.network.tcp_proxy.v3 import tcp_proxy_pb2  # noqa: F401
-from envoy.extensions.http.early_header_mutation.header_mutation.v3 import (
-    header_mutation_pb2,  # noqa: F401
-)
-from envoy.extensions.retry.host.previous_hosts.v3 import previous_hosts_pb2  # noqa: F401
-from envoy.extensions.retry.priority.previous_priorities.v3 import previous_priorities_config_pb2  # noqa: F401
-from envoy.extensions.transport_sockets.tls.v3 import tls_pb2  # noqa: F401
+from envoy.service.discovery.v3.discovery_pb2 import DiscoveryResponse
 from google.protobuf import json_format
 from google.protobuf.message import Message
 
+from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_admin import ask
 from peerd.gateway.envoy_bootstrap import bootstrap
@@ -49,6 +38,7 @@ from peerd.model.gateway_config import (
     envoy_command,
 )
 from peerd.model.identity import SpiffeId
+from peerd.model.resource import LISTENER
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.builders import identities
 from tests.support.builders.identities import material
@@ -107,7 +97,7 @@ def prepare(ca: CaBundle, given: GatewaySettings) -> None:
 
 
 class StaticEnvoy:
-    """An Envoy with the hbone listener and fixed clusters. It needs no peerd, so tests can check Envoy alone.
+    """An Envoy with all listeners and fixed clusters. It needs no peerd, so tests can check Envoy alone.
 
     Args:
         clusters: endpoint addresses by authority, all with weight 1 and without a locality.
@@ -140,22 +130,32 @@ class StaticEnvoy:
     def hbone(self) -> tuple[str, int]:
         return f"{self.block}.1", 15008
 
-    async def start(self) -> None:
+    @contextlib.asynccontextmanager
+    async def running(self, **changed: Any) -> AsyncIterator[None]:
+        """*changed* are fields of GatewaySettings."""
+        try:
+            await self.start(**changed)
+            yield
+        finally:
+            await self.stop()
+
+    def peak_bytes(self) -> int:
+        """Return the most memory that the process has had."""
+        assert self._process is not None
+        status = Path(f"/proc/{self._process.pid}/status").read_text()
+        return 1024 * int(re.findall(r"VmHWM:\s+(\d+)", status)[0])
+
+    async def start(self, **changed: Any) -> None:
         given = msgspec.structs.replace(
             settings(self._directory, block=self.block, other_pem=self.other_pem),
             locality=self._locality or Locality(),
+            **changed,
         )
         prepare(self.ca, given)
         path = self._directory / BOOTSTRAP_FILE
         tree = json.loads(path.read_text())
-        del tree["dynamic_resources"]
-        listener = GatewayListener(f"istio-system/{ACCOUNT}", ListenerKind.HBONE, f"{self.block}.1", 15008)
-        listener_tree = _as_tree(Listener(), decode_frame(encode_listener(listener).frame).payload)
-        manager = listener_tree["filter_chains"][0]["filters"][0]["typed_config"]
-        del manager["rds"]
-        route = encode_route(self.revoked, self.importers, self.audiences)
-        manager["route_config"] = _as_tree(RouteConfiguration(), decode_frame(route.frame).payload)
-        tree["static_resources"]["listeners"].append(listener_tree)
+        tree["dynamic_resources"] = {"lds_config": {"path_config_source": {"path": "./listeners.pb"}}}
+        (self._directory / "listeners.pb").write_bytes(self._listeners())
         for authority_, addresses in self._clusters.items():
             places = self._places or (
                 GatewayPlace(
@@ -188,6 +188,22 @@ class StaticEnvoy:
                     writer.close()
                     await writer.wait_closed()
                     return
+
+    def _listeners(self) -> bytes:
+        """Return the listeners as peerd encodes them, but with the routes inside."""
+        response = DiscoveryResponse()
+        ports = {ListenerKind.HBONE: 15008, ListenerKind.PEERS: 15012, ListenerKind.SIDECARS: 15443}
+        for kind, port in ports.items():
+            encoded = encode_listener(GatewayListener(f"istio-system/{ACCOUNT}", kind, self.hbone[0], port))
+            listener = pb.Listener.FromString(decode_frame(encoded.frame).payload)
+            if kind is ListenerKind.HBONE:
+                config = listener.filter_chains[0].filters[0].typed_config
+                manager = pb.HttpConnectionManager.FromString(config.value)
+                route = encode_route(self.revoked, self.importers, self.audiences)
+                manager.route_config.MergeFromString(decode_frame(route.frame).payload)
+                config.value = manager.SerializeToString()
+            response.resources.add(type_url=LISTENER, value=listener.SerializeToString())
+        return response.SerializeToString()
 
     async def statistics(self) -> str:
         return await ask(self._directory, "GET", "/stats/prometheus")

@@ -257,3 +257,50 @@ def test_a_gateway_with_a_problem_keeps_its_addresses():
     status = gateway_status(gateway(), GatewayFacts((("IPAddress", "203.0.113.7"),), problem="because"))
     assert status["addresses"] == [{"type": "IPAddress", "value": "203.0.113.7"}]
     assert "addresses" not in gateway_status(gateway(), GatewayFacts(problem="because"))
+
+
+def pod_of(spec, drain=None):
+    annotations = {"proxy.istio.io/config": f"terminationDrainDuration: {drain}"} if drain else {}
+    parameters = {"deployment": {"spec": {"template": {"spec": spec}}}}
+    manifests = workloads(gateway(infrastructure={"annotations": annotations}), parameters, INSTALLATION)
+    return only(manifests, DEPLOYMENT)["spec"]["template"]["spec"]
+
+
+@pytest.mark.parametrize(
+    ("grace", "duration", "seconds"),
+    [(160, None, 150), (None, "2m30s", 150), (330, "300s", 300), (12, None, 2), (None, "1500ms", 2)],
+)
+def test_a_replica_drains_as_long_as_its_operator_asks(grace, duration, seconds):
+    pod = pod_of({"terminationGracePeriodSeconds": grace} if grace else {}, duration)
+    envoy, companion = pod["containers"]
+    assert {f"--drain-seconds={seconds}", f"--drain-notice-seconds={seconds}"} <= set(companion["args"])
+    assert seconds < envoy["lifecycle"]["preStop"]["sleep"]["seconds"] < pod["terminationGracePeriodSeconds"]
+
+
+@pytest.mark.parametrize(
+    ("duration", "fix"),
+    [
+        ("5m", "at least 310"),
+        ("300", "write 150s"),
+        ("-5s", "write 150s"),
+        ("25h", "a day"),
+        ("[", "proxy.istio.io"),
+    ],
+)
+def test_a_drain_that_cannot_be_kept_is_refused(duration, fix):
+    with pytest.raises(ParameterError, match=fix):
+        pod_of({"terminationGracePeriodSeconds": 60}, duration)
+
+
+@pytest.mark.parametrize(
+    ("resources", "workers"),
+    [
+        ({}, "2"),
+        ({"limits": {"cpu": "500m"}}, "1"),
+        ({"requests": {"cpu": 3.5}}, "4"),
+        ({"requests": {"cpu": 1}, "limits": {"cpu": "8"}}, "8"),
+    ],
+)
+def test_the_workers_follow_the_cpu_of_the_container(resources, workers):
+    pod = pod_of({"containers": [{"name": "envoy", "resources": resources}]})
+    assert pod["containers"][0]["args"][-2:] == ["--concurrency", workers]

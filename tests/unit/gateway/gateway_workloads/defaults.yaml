@@ -47,7 +47,6 @@ metadata:
 ---
 kind: Deployment
 spec:
-  replicas: 2
   selector:
     matchLabels:
       gateway.networking.k8s.io/gateway-name: istio-eastwest
@@ -101,6 +100,12 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIPs
+        - name: PEERD_GATEWAY_MEMORY_BYTES
+          valueFrom:
+            resourceFieldRef:
+              containerName: envoy
+              resource: limits.memory
+              divisor: '1'
         volumeMounts:
         - name: gateway
           mountPath: /var/run/peerd-gateway
@@ -138,6 +143,7 @@ spec:
         - --cluster-id=east
         - --pod=$(POD_NAME)
         - --ip=$(POD_IPS)
+        - --drain-notice-seconds=5
         - --drain-seconds=30
         - --log-format=json
         - --once
@@ -151,13 +157,15 @@ spec:
         - envoy.json
         - --disable-hot-restart
         - --drain-time-s
-        - '3600'
+        - '45'
         - --drain-strategy
         - immediate
         - --file-flush-interval-msec
         - '1000'
         - --log-level
         - warning
+        - --concurrency
+        - '2'
         workingDir: /var/run/peerd-gateway
         ports:
         - name: hbone
@@ -177,7 +185,8 @@ spec:
             path: /healthz/ready
             port: 15021
           periodSeconds: 2
-          failureThreshold: 1
+          timeoutSeconds: 2
+          failureThreshold: 3
         lifecycle:
           preStop:
             sleep:
@@ -208,6 +217,12 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIPs
+        - name: PEERD_GATEWAY_MEMORY_BYTES
+          valueFrom:
+            resourceFieldRef:
+              containerName: envoy
+              resource: limits.memory
+              divisor: '1'
         volumeMounts:
         - name: gateway
           mountPath: /var/run/peerd-gateway
@@ -245,6 +260,7 @@ spec:
         - --cluster-id=east
         - --pod=$(POD_NAME)
         - --ip=$(POD_IPS)
+        - --drain-notice-seconds=5
         - --drain-seconds=30
         - --log-format=json
       volumes:
