@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.process import ProcessProblem
 from peerd.observe.problems import Problems
 
 Follower = Callable[[Sequence[ObjectChange]], None]
@@ -66,11 +67,6 @@ class LineageCheck:
     def _check(self, uid: str) -> tuple[Diagnostic, ...]:
         if uid == self._lineage:
             return ()
-        problem = Diagnostic(
-            f"Namespace/{self._namespace}",
-            "metadata.uid",
-            f"was {self._lineage} when peerd started; the cluster was created again, but peers still treat it"
-            " as the old cluster",
-            "restart every replica of peerd",
+        return (
+            ProcessProblem.ClusterRecreated(f"Namespace/{self._namespace}", "metadata.uid", self._lineage),
         )
-        return (problem,)

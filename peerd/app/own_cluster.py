@@ -13,20 +13,17 @@ from peerd.derive.commit import Commit
 from peerd.kube.resources import SERVICE_IMPORT
 from peerd.model.changes import Change, IstiodChange
 from peerd.model.config import ServeConfig
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import IstiodFlags
+from peerd.model.problems.istiod import IstiodProblem
+from peerd.model.problems.process import ProcessProblem
 from peerd.observe.problems import Problems
 from peerd.publish.generated_entries import GeneratedEntries
 from peerd.sources.istiod import explicit_flags
 
 _INTERVAL = 1.0  # seconds between two checks for unused objects and problems
 
-_FLAGS_UNKNOWN = Diagnostic(
-    "Deployment/istiod",
-    "spec.template",
-    "istiod's Deployments have not been read yet; peerd writes nothing until it has read them",
-    "let peerd's account list and watch Deployments in the system namespace, or set --istiod-flags",
-)
+_FLAGS_UNKNOWN = IstiodProblem.IstiodFlagsUnread("Deployment/istiod", "spec.template")
 
 
 class OwnCluster:
@@ -102,12 +99,9 @@ class OwnCluster:
         """Yield a problem for each right that the API server refused to peerd."""
         for refusal in self._kube.rights.missing():
             where = f" in namespace {refusal.namespace}, and perhaps in others" if refusal.namespace else ""
-            yield Diagnostic(
+            yield ProcessProblem.RightMissing(
                 f"Namespace/{self._config.system_namespace}",
                 f"rules ({refusal.right})",
-                f"the API server does not allow peerd to {refusal.right}{where}; peerd cannot do the work"
-                " that needs this right",
-                f"grant it to ServiceAccount {self._config.peer_service_account}; see the ClusterRole and"
-                " the Roles in the chart or in manifests/base",
-                Severity.WARNING,
+                f"{refusal.right}{where}",
+                self._config.peer_service_account,
             )

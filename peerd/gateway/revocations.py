@@ -19,6 +19,7 @@ from peerd.model.changes import Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.problems.identity import IdentityProblem
 from peerd.state.journal import StateError
 from peerd.state.keyed_log import Table
 
@@ -84,8 +85,7 @@ class Revocations:
         self._problems.pop(source, None)
         if damage:
             refused = f"only {len(self.serials)} certificates" if self.serials else "no revoked certificate"
-            effect = f"Gateways refuse {refused}: they use the readable lists and the last undamaged text"
-            self._problems[source] = Diagnostic(where, field, f"{damage}. {effect}", "correct it")
+            self._problems[source] = IdentityProblem.RevocationsDamaged(where, field, damage, refused)
         self._report(tuple(self._problems.values()))
 
     def _record(self, source: str, serials: tuple[str, ...]) -> None:

@@ -26,8 +26,9 @@ from peerd.identity.certificate_signer import (
 from peerd.identity.fair_queue import FairQueue, QueueFullError
 from peerd.identity.holders import Holders
 from peerd.model.clock import Clock
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import PLACEHOLDER_NAMESPACE, Caller, CertificateRequest
+from peerd.model.problems.identity import IdentityProblem
 from peerd.model.resource import DecodeError
 from peerd.transport.address import host_of
 from peerd.transport.base import StatusCode, Stream, StreamClosed
@@ -188,12 +189,8 @@ class CertificateService:
         if caller.pod_name or self._long_for_all:
             return ttl
         self._shortened_until = self._clock.time() + MAX_TTL_FOR_OTHERS
-        self._shortened = Diagnostic(
-            f"ServiceAccount/{caller.identity.namespace}/{caller.identity.service_account}",
-            "(certificate)",
-            "asks for a certificate of more than a day and gets one day, because its token belongs to no Pod",
-            "let the caller renew its certificate every day, or set --long-certificates=all",
-            Severity.WARNING,
+        self._shortened = IdentityProblem.CertificateShortened(
+            f"ServiceAccount/{caller.identity.namespace}/{caller.identity.service_account}", "(certificate)"
         )
         return MAX_TTL_FOR_OTHERS
 

@@ -20,9 +20,10 @@ from peerd.identity.certificate_client import (
 )
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
-from peerd.model.diagnostic import OWN_CERTIFICATE_FIELD, Diagnostic
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import SpiffeId
 from peerd.model.printable import moment
+from peerd.model.problems.identity import ExternalCaProblem
 from peerd.model.problems.renewal import RenewalProblem
 from peerd.model.retry import Backoff
 from peerd.transport.tls import TlsMaterial, TlsSource
@@ -111,12 +112,16 @@ class ExternalIdentity:
             state = f"peerd cannot renew its certificate, which ends at {moment(held.not_after)}"
         else:
             state = f"peerd's certificate ended at {moment(held.not_after)}, so peers and gateways refuse it"
-        fix = (
-            f"see the log of the CA at {config.external_ca}; it must have the cluster id {config.cluster_id}"
-            f" and the trust domain {own.trust_domain}, and write the ConfigMap istio-ca-root-cert"
-        )
         return (
-            Diagnostic(f"Namespace/{own.namespace}", OWN_CERTIFICATE_FIELD, f"{state}: {self.problem}", fix),
+            ExternalCaProblem.CaDoesNotSign(
+                f"Namespace/{own.namespace}",
+                "(certificate)",
+                state,
+                self.problem,
+                config.external_ca,
+                config.cluster_id,
+                own.trust_domain,
+            ),
         )
 
     async def tls(

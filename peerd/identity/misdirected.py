@@ -7,7 +7,8 @@ from peerd.identity.authentication import Authenticate, allowance_of
 from peerd.identity.authorisation import Authorisation, Role
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
-from peerd.model.diagnostic import MISDIRECTED_FIELD, Diagnostic
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.identity import ExternalCaProblem
 from peerd.transport.base import StatusCode, Stream, StreamClosed
 
 _READ_SECONDS = 5.0
@@ -50,10 +51,11 @@ class Misdirected:
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
         return tuple(
-            Diagnostic(
+            ExternalCaProblem.WrongCaAsked(
                 f"Namespace/{self._config.system_namespace}",
-                MISDIRECTED_FIELD,
-                f"a {role.name.lower()} ({identity}) asks peerd for certificates, and peerd signs none",
+                "(address of the CA)",
+                role.name.lower(),
+                identity,
                 self._fixes[role],
             )
             for role, (identity, when) in self._asked.items()

@@ -17,6 +17,7 @@ from peerd.identity.certificate_signer import SigningError, issue
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import SpiffeId
+from peerd.model.problems.identity import IdentityProblem
 from peerd.transport.tls import TlsMaterial, TlsSource
 
 log = structlog.get_logger(__name__)
@@ -162,9 +163,8 @@ class CaIdentity:
         bundle = self._ca.bundle
         if self._checked is None or self._checked[0] is not bundle or self._checked[1] != own:
             self._checked = bundle, own
-            fix = "issue the CA without that constraint; `peerd certs verify --trust-domain` checks it"
             self._ca_problems = tuple(
-                Diagnostic(bundle.source, "nameConstraints", fault, fix)
+                IdentityProblem.CaNameConstraint(bundle.source, "nameConstraints", fault)
                 for fault in name_faults(bundle, own.trust_domain, own.namespace)
             )
         return self._ca_problems

@@ -9,11 +9,12 @@ from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.certificate_signer import MAX_TTL_FOR_OTHERS, Additions
 from peerd.identity.trusted_domains import LIST_LABEL, Entry, TrustedDomains, created, pod_labels
 from peerd.model.changes import Change, ObjectChange
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import ListedDomain
 from peerd.model.identity import placeholder
 from peerd.model.kube.core import Pod
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.problems.identity import IdentityProblem
 from peerd.model.record import Record
 from peerd.model.trust_domains import NAME_KEY
 
@@ -103,8 +104,7 @@ class Placeholders:
         for each in self._domains.entries:
             # One name that the CA must not sign would make the whole certificate invalid.
             if faults := ca_checks.name_faults(path, [x509_builder.uri_san(placeholder(each.name))]):
-                fix = "issue the CA without that constraint"
-                problems.append(Diagnostic(each.source, f"data.{NAME_KEY}", faults[0], fix))
+                problems.append(IdentityProblem.CaNameConstraint(each.source, f"data.{NAME_KEY}", faults[0]))
             elif each.name != own or each.root is not None:  # so all clusters can have the same list
                 entries.append(each)
                 problems += [_not_signed_here(each)] if bundle is None else []
@@ -123,6 +123,4 @@ def _not_signed_here(entry: Entry) -> Diagnostic:
         if entry.root is None
         else "our ztunnels do not get this root"
     )
-    text = f"peerd does not sign this cluster's certificates, so {effect}"
-    fix = "give both clusters one trust domain and one root, or let peerd sign"
-    return Diagnostic(entry.source, f"data.{NAME_KEY}", text, fix, Severity.WARNING)
+    return IdentityProblem.TrustDomainNeedsOwnCa(entry.source, f"data.{NAME_KEY}", effect)

@@ -20,6 +20,7 @@ from peerd.model.changes import Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import ObjectMeta
+from peerd.model.problems.identity import IdentityProblem
 from peerd.model.trust_domains import LABEL, NAME_KEY, ROOTS_KEY
 from peerd.transport.tls import TlsMaterial, TlsSource, public_key_sha256
 
@@ -85,20 +86,18 @@ class TrustedDomains:
         entries, most = tuple(merged.values()), TRUSTED_DOMAINS.value
         for source in dict.fromkeys(each.source for each in entries[most:]):
             hit(TRUSTED_DOMAINS)
-            text = f"is left out, because {most} older trust domains and roots are listed"
-            problems.append(Diagnostic(source, f"data.{NAME_KEY}", text, "delete those that are not needed"))
+            problems.append(IdentityProblem.TooManyTrustDomains(source, f"data.{NAME_KEY}", most))
         self.entries, self.diagnostics = entries[:most], tuple(sorted(problems))
 
 
 def _read(config_map: ConfigMap) -> tuple[Entry, ...] | Diagnostic:
     source, data = f"ConfigMap/{config_map.key}", config_map.data
     if unknown := sorted(data.keys() - {NAME_KEY, ROOTS_KEY}):
-        fix = f"the keys are {NAME_KEY} and {ROOTS_KEY}"
-        return Diagnostic(source, f"data.{unknown[0]}", "is unknown, so nothing is trusted", fix)
+        return IdentityProblem.TrustDomainKeyUnknown(source, f"data.{unknown[0]}")
     name = data.get(NAME_KEY, "").strip()
     if not forms.fits(forms.TRUST_DOMAIN, name):
-        return Diagnostic(
-            source, f"data.{NAME_KEY}", f"{name[:80]!r} is not a trust domain", forms.TRUST_DOMAIN.fix
+        return IdentityProblem.TrustDomainInvalid(
+            source, f"data.{NAME_KEY}", name[:80], forms.TRUST_DOMAIN.fix
         )
     since = created(config_map.metadata)
     if ROOTS_KEY not in data:
@@ -109,8 +108,7 @@ def _read(config_map: ConfigMap) -> tuple[Entry, ...] | Diagnostic:
     except PemError as error:
         fault = str(error)
     if fault:
-        fix = f"write the root certificates of {name} as PEM, or remove the key if it has our own root"
-        return Diagnostic(source, f"data.{ROOTS_KEY}", fault, fix)
+        return IdentityProblem.TrustedRootsInvalid(source, f"data.{ROOTS_KEY}", fault, name)
     return tuple(Entry(name, root, since, source) for root in roots)
 
 

@@ -15,9 +15,11 @@ from peerd.identity.ca_bundle import TLS_SECRET, anchored
 from peerd.identity.ca_checks import ends_soon
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
-from peerd.model.diagnostic import XDS_CERTIFICATE_FIELD, Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.forms import ConfigError
 from peerd.model.printable import moment
+from peerd.model.problems.base import Problem
+from peerd.model.problems.identity import ExternalCaProblem
 from peerd.transport.tls import TlsMaterial
 
 _LOOK_SECONDS = 10.0
@@ -61,28 +63,26 @@ class XdsCertificate:
     def problems(self, roots: tuple[x509.Certificate, ...]) -> Iterator[Diagnostic]:
         """Say why ztunnels that trust *roots* refuse the certificate, or soon will."""
         config = self._config
-        fix = f"issue it for {config.own_host} under the mesh's root; the chart mounts the Secret xdsSecret"
-        for severity, fault in self._faults(roots):
-            text = f"the certificate of the ztunnels' port, in {config.xds_cert_dir}, {fault}"
-            yield Diagnostic(
-                f"Namespace/{config.system_namespace}", XDS_CERTIFICATE_FIELD, text, fix, severity
-            )
+        place = f"Namespace/{config.system_namespace}", "(certificate for ztunnels)"
+        for kind, fault in self._faults(roots):
+            yield kind(*place, config.xds_cert_dir, fault, config.own_host)
 
-    def _faults(self, roots: tuple[x509.Certificate, ...]) -> Iterator[tuple[Severity, str]]:
+    def _faults(self, roots: tuple[x509.Certificate, ...]) -> Iterator[tuple[Problem[object, str, str], str]]:
         leaf, now, host = self._chain[0], self._clock.time(), self._config.own_host
         start, end = leaf.not_valid_before_utc.timestamp(), leaf.not_valid_after_utc.timestamp()
+        error, warning = ExternalCaProblem.XdsCertificateRefused, ExternalCaProblem.XdsCertificateAtRisk
         refused = "so ztunnels cannot connect"
         if self._unreadable:
-            yield Severity.WARNING, f"cannot be read, so the last good one stays: {self._unreadable}"
+            yield warning, f"cannot be read, so the last good one stays: {self._unreadable}"
         if not start <= now <= end:
-            yield Severity.ERROR, f"is valid only from {moment(start)} to {moment(end)}, {refused}"
+            yield error, f"is valid only from {moment(start)} to {moment(end)}, {refused}"
         elif ends_soon(end - now, end - start):
-            yield Severity.WARNING, f"ends at {moment(end)}"
+            yield warning, f"ends at {moment(end)}"
         if roots and not any(anchored(each, roots) for each in self._chain):
-            yield Severity.ERROR, f"is not under a root of the mesh, or lacks its intermediates, {refused}"
+            yield error, f"is not under a root of the mesh, or lacks its intermediates, {refused}"
         # Outside Kubernetes, peerd does not know the name by which ztunnels reach it.
         if self._config.source.startswith("kube") and not _is_for(leaf, host):
-            yield Severity.ERROR, f"is not for {host}, {refused} to that name"
+            yield error, f"is not for {host}, {refused} to that name"
 
 
 def _read(directory: Path) -> tuple[tuple[x509.Certificate, ...], TlsMaterial]:

@@ -11,15 +11,16 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from peerd.inventories.choose import Inventory
-from peerd.inventories.entries import INVENTORY_LABEL, Entry, Key, inventory_of, is_same, marked
+from peerd.inventories.entries import Entry, Key, inventory_of, is_same, marked
 from peerd.inventories.guard import Guard
 from peerd.inventories.readers import Answer, Failure
 from peerd.inventories.stores import Store, WriteError
 from peerd.limits import INVENTORY_ENTRIES, INVENTORY_PROBLEMS, hit
 from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
-from peerd.model.diagnostic import INVENTORY_FIELD, INVENTORY_PLACE, Diagnostic, Severity
+from peerd.model.diagnostic import INVENTORY_PLACE, Diagnostic
 from peerd.model.kube.meta import KubeObject
+from peerd.model.problems.sources import InventoryProblem
 from peerd.model.record import Record
 from peerd.transport.tasks import Slice
 
@@ -92,14 +93,8 @@ class Inventories:
         """They are not deleted: a setting may have been lost by mistake, or another revision may have it."""
         counts = Counter((name, key.namespace) for (_, key), name in self._left_over.items())
         for (name, namespace), count in sorted(counts.items())[: INVENTORY_PROBLEMS.value]:
-            yield Diagnostic(
-                self._about,
-                INVENTORY_FIELD,
-                f"{name} is not given namespace {namespace}, so its entries there ({count}) are not updated",
-                f"restore it, or run `kubectl delete serviceentries,workloadentries --namespace {namespace}"
-                f" --selector {INVENTORY_LABEL}={name}`",
-                Severity.WARNING,
-                INVENTORY_PLACE + name,
+            yield InventoryProblem.EntriesLeftOver(
+                self._about, "(inventory)", name, namespace, count, where=INVENTORY_PLACE + name
             )
 
     async def run(self) -> None:
@@ -196,7 +191,7 @@ class Keeper:
     def _is_allowed(self, key: Key, entry: Entry, problems: list[Diagnostic]) -> bool:
         refusal = self._guard.refusal(self.inventory.name, self.inventory.namespaces, key, entry)
         if refusal is not None:
-            problems.append(Diagnostic(_label(key), *refusal))
+            problems.append(InventoryProblem.EntryRefused(_label(key), *refusal))
         return refusal is None
 
     async def _write(self, writes: dict[Key, Entry | None]) -> None:
@@ -219,26 +214,23 @@ class Keeper:
                 await self._store.put(self.inventory.name, key, entry)
                 self._unwritten.pop(key, None)
             except WriteError as error:
-                message = f"cannot be {'deleted' if entry is None else 'written'}: {error}"
-                self._unwritten[key] = Diagnostic(_label(key), "(whole object)", message, error.fix)
+                self._unwritten[key] = InventoryProblem.EntryNotWritten(
+                    _label(key), "(whole object)", "deleted" if entry is None else "written", error, error.fix
+                )
 
     def _show(self, answer: Answer | None, problems: Iterable[Diagnostic]) -> None:
         shown = sorted({*problems, *self._unwritten.values()}, key=lambda each: (each.severity, each))
+        whole = self._about, "(inventory)", self.inventory.name
         if (more := len(shown) - INVENTORY_PROBLEMS.value) > 0:
             hit(INVENTORY_PROBLEMS)
-            shown[-more:] = [
-                self._whole(f"has {more:,} more problems", "correct the others", Severity.WARNING)
-            ]
+            shown[-more:] = [InventoryProblem.MoreInventoryProblems(*whole, more)]
         if answer is None:
-            shown.append(self._whole("has not answered yet", "wait", Severity.WARNING))
+            shown.append(InventoryProblem.InventorySilent(*whole))
         elif answer.failure is not None:
-            message = f"{answer.failure.message.rstrip('.')}; no entry is removed"
-            shown.append(self._whole(message, answer.failure.fix, Severity.ERROR))
+            error = answer.failure.message.rstrip(".")
+            shown.append(InventoryProblem.InventoryFails(*whole, error, answer.failure.fix))
         place = INVENTORY_PLACE + self.inventory.name
         self._report(place, [replace(each, where=place, blocks_start=False) for each in shown])
-
-    def _whole(self, message: str, fix: str, severity: Severity) -> Diagnostic:
-        return Diagnostic(self._about, INVENTORY_FIELD, f"{self.inventory.name} {message}", fix, severity)
 
 
 def _label(key: Key) -> str:
@@ -247,6 +239,5 @@ def _label(key: Key) -> str:
 
 def _left_out(key: Key) -> Diagnostic:
     # An inventory that also works alone needs its Namespace. Without any other object, calls may go wrong.
-    severity = Severity.WARNING if key[0] == "Namespace" else Severity.ERROR
-    message = "is left out, because an inventory may add only ServiceEntries and WorkloadEntries"
-    return Diagnostic(_label(key), "kind", message, "create the object in the cluster", severity)
+    kind = InventoryProblem.NamespaceLeftOut if key[0] == "Namespace" else InventoryProblem.KindLeftOut
+    return kind(_label(key), "kind")

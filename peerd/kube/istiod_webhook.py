@@ -11,13 +11,9 @@ from typing import Any
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import SERVICE, Resource
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.istiod import IstiodProblem
 
 CONFIGURATION = "istiod-default-validator"
-FIX = (
-    "if no istiod runs any more, delete the webhook:"
-    f" kubectl delete validatingwebhookconfiguration {CONFIGURATION};"
-    " when you upgrade Istio's chart base with helm, add --set defaultRevision="
-)
 _WEBHOOKS = Resource(
     "admissionregistration.k8s.io",
     "v1",
@@ -31,7 +27,8 @@ _FAILED = re.compile(r'failed calling webhook "(?:[a-z]+\.)?validation\.istio\.i
 def explain(refusal: str) -> str:
     if not _FAILED.search(refusal):
         return refusal
-    return f"{refusal}; ValidatingWebhookConfiguration/{CONFIGURATION} sends the object to istiod: {FIX}"
+    fix = IstiodProblem.WebhookWithoutIstiod.fix
+    return f"{refusal}; ValidatingWebhookConfiguration/{CONFIGURATION} sends the object to istiod: {fix}"
 
 
 async def find_problem(client: KubeClient, system_namespace: str) -> Diagnostic | None:
@@ -46,12 +43,8 @@ async def find_problem(client: KubeClient, system_namespace: str) -> Diagnostic 
         if webhook.get("failurePolicy") == "Ignore" or not service or await _is_served(client, service):
             continue
         name = f"{service['namespace']}/{service['name']}"
-        return Diagnostic(
-            f"Namespace/{system_namespace}",
-            f"ValidatingWebhookConfiguration/{CONFIGURATION}",
-            f"needs istiod at Service {name}, which does not answer: the API server refuses all of Istio's"
-            " objects (ServiceEntry, AuthorizationPolicy, …)",
-            FIX,
+        return IstiodProblem.WebhookWithoutIstiod(
+            f"Namespace/{system_namespace}", f"ValidatingWebhookConfiguration/{CONFIGURATION}", name
         )
     return None
 

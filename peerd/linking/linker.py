@@ -14,12 +14,13 @@ from peerd.derive.local.own_addresses import is_foreign_name
 from peerd.limits import MEMBERS, TOLD_GATEWAYS, hit
 from peerd.model.address import parse_ip
 from peerd.model.clock import Clock
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Freshness, HostPort, Member, PeerInfo, RemotePeer
 from peerd.model.identity import SpiffeId
 from peerd.model.keys import EXPIRE_AFTER
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
+from peerd.model.problems.links import LinkProblem
 from peerd.model.steps import run_to_end
 from peerd.peering.core.linking import Announced, Choice, Link, allow_list, choose_links
 from peerd.peering.core.members import CAPABILITY
@@ -181,7 +182,8 @@ class Linking:
     def _introduce(self, info: PeerInfo) -> None:
         """Announce our addresses in each connection. If the addresses change, all links reconnect."""
         addresses = info.addresses[: TOLD_GATEWAYS.value]
-        self._report(() if addresses else (self._nobody_can_enter(),))
+        where = f"Namespace/{self._settings.system_namespace}"
+        self._report(() if addresses else (LinkProblem.NoGatewayToLinkBack(where, "linking"),))
         present = self._introduction
         own = self._own()
         member = Member(
@@ -199,16 +201,6 @@ class Linking:
         if addresses and member != present:
             self._introduction = member
             self._federation.introduce(member)
-
-    def _nobody_can_enter(self) -> Diagnostic:
-        return Diagnostic(
-            f"Namespace/{self._settings.system_namespace}",
-            "linking",
-            "this cluster links automatically, but has no gateway with an address; others cannot link back",
-            "create a Gateway of class istio-eastwest (`peerd multicluster expose`) with label"
-            " istio.io/expose-istiod",
-            Severity.WARNING,
-        )
 
     def _announce_members(
         self, rows: tuple[PeerSnapshot, ...], proven: Mapping[ObjectKey, Member | None]

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable
 import structlog
 
 from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.problems.sources import SourceProblem
 
 DERIVED = "derive/"
 """In `Problems`, this prefix marks the places whose diagnostics come from derivation."""
@@ -73,15 +74,16 @@ class Problems:
 
 def waiting_for(cause: Diagnostic) -> Diagnostic:
     """Return the diagnostic which says that *cause* keeps peerd from becoming ready."""
-    message = f"{cause.message}; a policy may be missing, so peerd is not ready"
-    fix = f"{cause.fix}, {_START_ANYWAY}"
-    return Diagnostic(cause.object, cause.field, message, fix, Severity.ERROR, cause.where)
+    return SourceProblem.WaitingForPolicies(
+        cause.object, cause.field, cause.message, cause.fix, where=cause.where
+    )
 
 
 def _log(diagnostic: Diagnostic) -> None:
     write = log.error if diagnostic.severity is Severity.ERROR else log.warning
     write(
         "object_problem",
+        code=diagnostic.code,
         where=diagnostic.where or None,
         object=diagnostic.object,
         field=diagnostic.field,

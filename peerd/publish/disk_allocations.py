@@ -14,6 +14,7 @@ from peerd.model.changes import AllocationChange
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation
+from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
 from peerd.state.journal import StateError
 from peerd.state.keyed_log import Table
@@ -27,13 +28,7 @@ Choose = Callable[[str, str, Set[bytes]], Allocation | None]
 
 def exhausted(hosts: Mapping[str, str]) -> tuple[Diagnostic, ...]:
     return tuple(
-        Diagnostic(
-            f"Host/{host}",
-            "address",
-            f"pool {pool} has no free address",
-            "make fewer services global, or wait: a freed address is reused only after an hour",
-        )
-        for host, pool in sorted(hosts.items())
+        NameProblem.NoFreeAddress(f"Host/{host}", "address", pool) for host, pool in sorted(hosts.items())
     )
 
 

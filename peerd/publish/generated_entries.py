@@ -11,8 +11,9 @@ from peerd.kube.resources import SERVICE_ENTRY
 from peerd.kube.writer import Writer
 from peerd.model.changes import Change, GeneratedChange, ObjectChange, TakeoverChange
 from peerd.model.clock import Clock
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
+from peerd.model.problems.process import ProcessProblem
 from peerd.publish.allocator import Allocator
 from peerd.publish.cluster_allocations import ClusterAllocations
 from peerd.publish.generated_manifests import recorded_takeover
@@ -140,14 +141,12 @@ class GeneratedEntries(Allocator):
     def problems(self) -> tuple[Diagnostic, ...]:
         """The objects that could not be written, with the reason."""
         problems = list(self._objects.diagnostics)
-        fix = "see the reason; peerd tries again"
         for ref, reason in self._writer.problems().items():
-            problems.append(Diagnostic(str(ref), "(whole object)", reason, fix))
+            problems.append(ProcessProblem.WriteRefused(str(ref), "(whole object)", reason))
             service = self._objects.local_service(str(ref))
             if service:  # users look at their Service, not at the generated object
-                text = f"peerd cannot write {ref} for this Service: {reason}"
                 problems.append(
-                    Diagnostic(f"Service/{service}", "(global name)", text, fix, Severity.WARNING)
+                    ProcessProblem.GlobalNameNotWritten(f"Service/{service}", "(global name)", ref, reason)
                 )
         return tuple(problems)
 

@@ -26,6 +26,7 @@ from peerd.model.changes import GeneratedChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName, Takeover
 from peerd.model.generated import Generated, GeneratedServiceEntry, GeneratedServiceImport
+from peerd.model.problems.process import ProcessProblem
 from peerd.model.record import Record
 from peerd.publish.generated_manifests import (
     CLUSTERS,
@@ -187,12 +188,7 @@ class GeneratedObjects:
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
         return tuple(
-            Diagnostic(
-                key,
-                "spec",
-                f"would have {size} bytes, but the API server accepts at most {GENERATED_BYTES.value}",
-                "give the service fewer accounts, or export it from fewer clusters; the object is unchanged",
-            )
+            ProcessProblem.GeneratedTooLarge(key, "spec", size, GENERATED_BYTES.value)
             for key, size in sorted(self._too_large.items())
         )
 

@@ -14,9 +14,10 @@ from peerd.kube.resources import IMPORTS_CONFIG_MAP
 from peerd.limits import SNAPSHOT_BYTES, SNAPSHOT_PAUSE_S, hit
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
-from peerd.model.diagnostic import SNAPSHOT_FIELD, Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import RemotePeer
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.problems.process import SnapshotProblem
 from peerd.model.resource import DecodeError
 from peerd.model.retry import TokenBucket
 from peerd.peering.core.importer import Importer
@@ -27,6 +28,7 @@ from peerd.transport.tasks import Slice, run_in_turns
 
 log = structlog.get_logger("peerd.imports")
 
+_FIELD = "(snapshot of imports)"
 _TICK = 2.0  # seconds between two looks at the imports
 _LOOK = 60.0  # seconds between two looks at the stored snapshot, if the imports do not change
 _BURST = 6
@@ -138,8 +140,7 @@ class ImportSnapshots:
         except StoreError as failure:
             error = failure
         if self._importer.links():
-            text = f"{error}. A new Pod of peerd may lack the services of peers that it cannot reach"
-            self._report([Diagnostic(self._about, SNAPSHOT_FIELD, text, error.fix, Severity.WARNING)])
+            self._report([SnapshotProblem.SnapshotNotSaved(self._about, _FIELD, error, error.fix)])
         return False
 
     async def _merge(self) -> None:
@@ -164,11 +165,7 @@ class ImportSnapshots:
         fix = "import fewer services from this peer"
         if limit is SNAPSHOT_BYTES:
             fix = "give peerd a volume: set imports.existingClaim in the chart, or --snapshot-dir"
-        text = (
-            f"the imports of all peers need more than {limit.value // 1024:,} KiB, so those of this peer"
-            " are not saved. If a new Pod of peerd cannot reach this peer, it lacks the peer's services"
-        )
-        return Diagnostic(f"Gateway/{link}", SNAPSHOT_FIELD, text, fix, Severity.WARNING)
+        return SnapshotProblem.SnapshotTooLarge(f"Gateway/{link}", _FIELD, limit.value // 1024, fix)
 
 
 def _mark(peer: HeldPeer) -> object:

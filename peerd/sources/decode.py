@@ -13,6 +13,7 @@ import msgspec
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.kinds import Kind
 from peerd.model.kube.meta import KubeObject, ObjectKey
+from peerd.model.problems.sources import SourceProblem
 from peerd.sources.faulty_policies import POLICIES, check_policy, restrict, restriction
 from peerd.sources.faulty_restrictions import keep_restrictions
 from peerd.sources.validation import Fault, check_fields, without_nulls
@@ -34,9 +35,7 @@ def decode_json(kind: Kind, raw: bytes | msgspec.Raw, where: str = "") -> KubeOb
     except msgspec.ValidationError:
         return decode_tree(kind, msgspec.json.decode(raw), where)  # it may have nulls
     except msgspec.DecodeError as error:
-        raise DecodeError(
-            Diagnostic(kind.name, "(whole object)", f"is not JSON: {error}", "send valid JSON", where=where)
-        ) from error
+        raise DecodeError(SourceProblem.NotJson(kind.name, "(whole object)", error, where=where)) from error
 
 
 def decode_tree(kind: Kind, tree: object, where: str = "") -> KubeObject:
@@ -100,15 +99,15 @@ def _explain(kind: Kind, tree: object, error: str, where: str) -> Diagnostic:
     what, path = (match["what"], match["path"] or "") if match is not None else (error, "")
     types = _WRONG_TYPE.match(what)
     if types is None:
-        fix = "see the field's type in the API"
-        return Diagnostic(label, path or "(whole object)", what, fix, where=where)
+        return SourceProblem.FieldUnreadable(label, path or "(whole object)", what, where=where)
     expected, actual = types["expected"], types["actual"]
     path = f"{path} (a key)" if match is not None and match["key"] else _insert_key(tree, path, expected)
     expected_type, actual_type = _TYPES.get(expected, expected), _TYPES.get(actual, actual)
     quotes = expected == "str" and actual in {"bool", "int", "float"}
     fix = 'write it in quotes: "…"' if quotes else f"write it as {expected_type}"
-    message = f"is {actual_type}, not {expected_type}"
-    return Diagnostic(label, path or "(whole object)", message, fix, where=where)
+    return SourceProblem.WrongType(
+        label, path or "(whole object)", actual_type, expected_type, fix, where=where
+    )
 
 
 def _insert_key(tree: object, path: str, expected: str) -> str:

@@ -6,22 +6,24 @@ from typing import Any, cast
 
 import msgspec
 
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube import core, gateway
 from peerd.model.kube.kinds import GATEWAY, POD, SERVICE, Kind
 from peerd.model.kube.meta import KubeObject
+from peerd.model.problems.base import Problem
+from peerd.model.problems.sources import SourceProblem
 
-Warn = Callable[[str, str, str], None]
-"""Reports a problem: field, message and fix."""
+Warn = Callable[[Problem[()], str], None]
+"""Reports a problem of a field."""
 
 
 def complete(kind: Kind, value: KubeObject, where: str) -> tuple[KubeObject, tuple[Diagnostic, ...]]:
     """Apply an API server's defaults. Warn if an IP address is missing, because nothing will assign one."""
+    label = f"{kind.name}/{value.key}"
     warnings: list[Diagnostic] = []
 
-    def warn(field: str, message: str, fix: str) -> None:
-        label = f"{kind.name}/{value.key}"
-        warnings.append(Diagnostic(label, field, message, fix, Severity.WARNING, where))
+    def warn(problem: Problem[()], field: str) -> None:
+        warnings.append(problem(label, field, where=where))
 
     completer = _COMPLETERS.get(kind.name)
     return (completer(value, warn) if completer is not None else value), tuple(warnings)
@@ -37,11 +39,7 @@ def _complete_pod(value: KubeObject, warn: Warn) -> core.Pod:
     elif status.pod_ip and not status.pod_ips:
         status = msgspec.structs.replace(status, pod_ips=(core.PodIP(status.pod_ip),))
     if not status.pod_ip and status.phase not in {"Succeeded", "Failed"}:
-        warn(
-            "status.podIP",
-            "is not set, so the Pod receives no traffic",
-            "set status.podIP and status.podIPs",
-        )
+        warn(SourceProblem.PodWithoutIp, "status.podIP")
     return msgspec.structs.replace(pod, spec=spec, status=status)
 
 
@@ -52,11 +50,7 @@ def _complete_service(value: KubeObject, warn: Warn) -> core.Service:
         return service
     addresses = spec.cluster_ips or ((spec.cluster_ip,) if spec.cluster_ip else ())
     if not addresses:
-        warn(
-            "spec.clusterIP",
-            "is not set, and without an API server the Service gets no address",
-            'set spec.clusterIP to an address, or to "None" for a headless Service',
-        )
+        warn(SourceProblem.ServiceWithoutIp, "spec.clusterIP")
     changes: dict[str, Any] = {
         "ports": tuple(
             port if port.target_port else msgspec.structs.replace(port, target_port=port.port)

@@ -14,9 +14,11 @@ from pathlib import Path
 
 from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import UnreadableFileError
 from peerd.model.kube.meta import KubeObject
+from peerd.model.problems.base import Problem
+from peerd.model.problems.sources import SourceProblem
 from peerd.sources.base import Sink, SourceError
 from peerd.sources.files import (
     SUFFIXES,
@@ -121,8 +123,7 @@ class DirectorySource:
         try:
             listing = list_files(self._root)
         except OSError as error:
-            problem = f"cannot be listed: {error.strerror or error}; the last good objects stay"
-            self._report_root(sink, problem, "bring the directory back", Severity.ERROR)
+            self._report_root(sink, SourceProblem.DirectoryUnreadable, str(error.strerror or error))
             return
         files = self._current_files(listing, sink)
         now, wall_time = self._clock.monotonic(), self._clock.time()
@@ -154,11 +155,9 @@ class DirectorySource:
                 if file.fingerprint is not None and (known == path or known.startswith(path + os.sep)):
                     files[known] = file.fingerprint
             if self._unreadable.get(path) != reason:
-                problem = f"cannot be read: {reason}; the last good objects stay"
-                fix = "let peerd's user read it, or remove it from the directory"
                 blocks = Path(path).name != "lost+found"  # every ext4 volume has one, for root only
-                diagnostic = Diagnostic(
-                    "(directory)", "(all files)", problem, fix, Severity.ERROR, path, blocks
+                diagnostic = SourceProblem.PathUnreadable(
+                    "(directory)", "(all files)", reason, where=path, blocks_start=blocks
                 )
                 sink.report(path, (diagnostic,))
         self._readable_again = (self._readable_again | self._unreadable.keys()) - listing.unreadable.keys()
@@ -174,14 +173,13 @@ class DirectorySource:
                 if count
                 else f"has no file whose name ends in {', '.join(SUFFIXES)}"
             )
-        self._report_root(sink, problem, "write manifests there, or name another directory", Severity.WARNING)
+        self._report_root(sink, SourceProblem.DirectoryEmpty, problem)
 
-    def _report_root(self, sink: Sink, problem: str, fix: str, severity: Severity) -> None:
+    def _report_root(self, sink: Sink, kind: Problem[str], problem: str) -> None:
         if problem != self._root_problem:
             self._root_problem = problem
             where = str(self._root)
-            diagnostic = Diagnostic("(directory)", "(all files)", problem, fix, severity, where)
-            sink.report(where, (diagnostic,) if problem else ())
+            sink.report(where, (kind("(directory)", "(all files)", problem, where=where),) if problem else ())
 
     async def _read(self, path: str) -> set[FileKey]:
         """Read one file, and return the keys of the objects that may have changed."""
@@ -274,9 +272,7 @@ class DirectorySource:
         for key in sorted(file.manifest.objects):
             first = self._paths[key][0]
             if first != path:
-                message = f"is also in {first}, which is used because it is first by name"
-                fix = "remove one of the two"
-                yield Diagnostic(labels_of([key]), "metadata.name", message, fix, where=path)
+                yield SourceProblem.ObjectInTwoFiles(labels_of([key]), "metadata.name", first, where=path)
 
     def _unknown_kinds(self) -> tuple[Diagnostic, ...]:
         first: dict[tuple[str, str], tuple[str, UnknownKind]] = {}
@@ -290,6 +286,4 @@ def _unreadable(path: str, file: _File, message: str, *, blocks_start: bool = Tr
     if file.manifest.objects:
         message += "; its last good objects stay"
     shown = labels_of(file.manifest.objects) or "(no object yet)"
-    return Diagnostic(
-        shown, "(whole file)", message, "correct the file", where=path, blocks_start=blocks_start
-    )
+    return SourceProblem.FileUnreadable(shown, "(whole file)", message, where=path, blocks_start=blocks_start)

@@ -12,6 +12,7 @@ from typing import Any
 from peerd.model.address import parse_ip, parse_number
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.kinds import AUTHORIZATION_POLICY, PEER_AUTHENTICATION
+from peerd.model.problems.policies import PolicyProblem
 from peerd.sources.validation import Fault, FaultKind, Path
 
 POLICIES = (AUTHORIZATION_POLICY.name, PEER_AUTHENTICATION.name)
@@ -49,8 +50,7 @@ def restriction(label: str, effect: str, where: str = "") -> Diagnostic:
     restricted policy (peerd/sources/directory.py).
     """
     kept = "its last good state stays, or, if there is none, " if where else ""
-    message = f"cannot be read in full: {kept}{effect}"
-    return Diagnostic(label, "spec", message, "correct the fields reported for this policy", where=where)
+    return PolicyProblem.PolicyUnreadable(label, "spec", kept + effect, where=where)
 
 
 def _restrict_authorization(spec: Tree, faults: list[Fault]) -> tuple[Tree, str]:

@@ -11,7 +11,8 @@ from typing import Any
 
 from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.sources import SourceProblem
 from peerd.model.urls import without_secrets
 from peerd.sources.base import Sink
 from peerd.sources.manifests import Manifest, collect, with_last_good_objects
@@ -94,10 +95,9 @@ class FeedSource:
     def _report(self, sink: Sink, problem: str, *others: Diagnostic) -> None:
         if self._manifest.objects:
             problem += "; the last good objects stay"
-        fix = "check the inventory and the value of --source"
         # The objects that stay may be the incomplete first answer.
         blocks = any(each.blocks_start for each in self._manifest.diagnostics)
-        diagnostic = Diagnostic(
-            WHOLE_INVENTORY, "(all objects)", problem, fix, Severity.ERROR, self._name, blocks
+        diagnostic = SourceProblem.FeedFails(
+            WHOLE_INVENTORY, "(all objects)", problem, where=self._name, blocks_start=blocks
         )
         sink.report(self._name, (diagnostic, *others))

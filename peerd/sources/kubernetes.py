@@ -24,6 +24,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GENERATED_KINDS, GENERATED_LABEL, GENERATED_PREFIX, is_generated
 from peerd.model.kube.kinds import CONFIG_MAP, KINDS, POD, Kind
 from peerd.model.kube.meta import KubeObject, ObjectKey
+from peerd.model.problems.sources import SourceProblem
 from peerd.sources.base import Sink
 from peerd.sources.decode import DecodeError, decode_checked, decode_json, decode_tree
 from peerd.sources.faulty_policies import POLICIES
@@ -328,9 +329,4 @@ class _Failures:
 
 
 def _diagnostic(problem: str) -> Diagnostic:
-    return Diagnostic(
-        "(API server)",
-        "(list and watch)",
-        f"{problem}; known objects stay",
-        "allow peerd's account to list and watch the resources in its ClusterRole, and check the API server",
-    )
+    return SourceProblem.WatchFails("(API server)", "(list and watch)", problem)

@@ -8,10 +8,12 @@ from typing import Any
 import msgspec
 
 from peerd import limits
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import UnreadableFileError, read_json, read_yaml
 from peerd.model.kube.kinds import KINDS_BY_NAME, Kind, kind_of
 from peerd.model.kube.meta import KubeObject, ObjectKey, ObjectMeta
+from peerd.model.printable import some
+from peerd.model.problems.sources import SourceProblem
 from peerd.model.record import Record
 from peerd.sources import slips
 from peerd.sources.decode import DecodeError, decode_checked
@@ -35,8 +37,9 @@ class UnknownKind(Record, frozen=True, order=True):
     fix: str = "nothing to do, unless apiVersion or kind is misspelt"
 
     def diagnostic(self, where: str) -> Diagnostic:
-        text = f"{self.api_version} {self.kind} is not a kind that peerd reads; it is left out"
-        return Diagnostic(self.object, "kind", text, self.fix, Severity.WARNING, where)
+        return SourceProblem.KindUnknown(
+            self.object, "kind", self.api_version, self.kind, self.fix, where=where
+        )
 
 
 class Manifest(Record, frozen=True):
@@ -70,10 +73,7 @@ def parse(path: str, raw: bytes, modified: float, created: Mapping[FileKey, str]
     if raw.strip():
         return manifest
     # Warn about an empty file, because a failed `kubectl get > file` leaves one behind.
-    fix = "write it again, or delete it"
-    warning = Diagnostic(
-        "(no object)", "(whole file)", "is empty", fix, Severity.WARNING, path, blocks_start=True
-    )
+    warning = SourceProblem.FileEmpty("(no object)", "(whole file)", where=path, blocks_start=True)
     return msgspec.structs.replace(manifest, diagnostics=(warning,))
 
 
@@ -117,9 +117,7 @@ def with_last_good_objects(manifest: Manifest, previous: Manifest, where: str) -
     created = {key: previous.created[key] for key in (*good, *hidden) if key in previous.created}
     notes: tuple[Diagnostic, ...] = ()
     if hidden:
-        message = "is no longer found, but may be in a part that cannot be read; its last good state stays"
-        fix = "correct or remove the documents that are reported for this place"
-        notes = (Diagnostic(labels_of(hidden), "(whole object)", message, fix, Severity.WARNING, where),)
+        notes = (SourceProblem.ObjectHidden(labels_of(hidden), "(whole object)", where=where),)
     return msgspec.structs.replace(
         manifest,
         objects={**manifest.objects, **hidden, **good},
@@ -132,7 +130,7 @@ def with_last_good_objects(manifest: Manifest, previous: Manifest, where: str) -
 def labels_of(keys: Iterable[FileKey]) -> str:
     """Name the first three objects, and count the others."""
     labels = [f"{kind}/{key}" for kind, key in sorted(keys)]
-    return ", ".join(labels[:3]) + (f" and {len(labels) - 3} more" if len(labels) > 3 else "")
+    return some(labels)
 
 
 def _hidden(manifest: Manifest, previous: Manifest) -> Iterator[FileKey]:
@@ -166,8 +164,7 @@ class _Parser:
         for kind_name, (place, field) in self._lists.items():
             if field:
                 kind = kind_name.removesuffix("List")
-                message, fix = "says that the list is not complete", "give all objects in one list"
-                self._slip(Slip(kind), place, field, message, fix, blocks_start=True)
+                self._slip(Slip(kind), SourceProblem.ListIncomplete(place, field), blocks_start=True)
 
     def warnings(self) -> Iterator[Diagnostic]:
         for first, *others in self._faults.values():
@@ -179,13 +176,13 @@ class _Parser:
         if tree is None:
             return  # an empty document: a comment, or a trailing separator
         if not isinstance(tree, dict):
-            message, fix = "is not an object", "start it with apiVersion and kind"
             blocks = self._only_objects or slips.may_restrict(tree)
-            self._slip(Slip(), place, "(whole document)", message, fix, blocks_start=blocks)
+            self._slip(Slip(), SourceProblem.NotAnObject(place, "(whole document)"), blocks_start=blocks)
             return
         if slips.is_merged(tree):
-            message, fix = "is written twice, so an object is lost", "write --- between two objects"
-            self._slip(Slip(), place, "metadata", message, fix, blocks_start=slips.may_restrict(tree))
+            self._slip(
+                Slip(), SourceProblem.ObjectsMerged(place, "metadata"), blocks_start=slips.may_restrict(tree)
+            )
         api_version, kind_name = tree.get("apiVersion"), tree.get("kind")
         if item_type is not None and kind_name is None:
             api_version, kind_name = item_type
@@ -193,9 +190,8 @@ class _Parser:
             field = "apiVersion" if not isinstance(api_version, str) else "kind"
             kind_name = kind_name if isinstance(kind_name, str) else ""
             slip = Slip(kind_name if kind_name in KINDS_BY_NAME else "", slips.name_in(tree))
-            message, fix = "is missing or not a string", f"write {field} as kubectl shows it"
             blocks = (self._only_objects and not slip.name) or slips.may_restrict(tree)
-            self._slip(slip, place, field, message, fix, blocks_start=blocks)
+            self._slip(slip, SourceProblem.KindMissing(place, field, field), blocks_start=blocks)
             return
         kind = kind_of(api_version, kind_name)
         if kind is not None:
@@ -208,9 +204,8 @@ class _Parser:
 
     def _add_items(self, items: object, place: str, api_version: str, kind_name: str) -> None:
         if items is not None and not isinstance(items, list):
-            message, fix = "is not a list", "write items as a list of objects"
             blocks = self._only_objects or slips.may_restrict(items)
-            self._slip(Slip(), place, "items", message, fix, blocks_start=blocks)
+            self._slip(Slip(), SourceProblem.ItemsNotAList(place, "items"), blocks_start=blocks)
             return
         # An API server writes the items of a PodList without apiVersion and kind.
         item_type = None if kind_name == "List" else (api_version, kind_name.removesuffix("List"))
@@ -221,9 +216,9 @@ class _Parser:
         name, intended = slips.name_in(tree), slips.intended_kind(api_version, kind_name)
         is_list = "items" in tree or kind_name.endswith("List")
         if not name and not intended and (self._only_objects or is_list or kind_name == "Status"):
-            message = f"is {kind_name}, which is neither an object nor a list of objects"
-            fix = "if it is an error message, remove its cause; otherwise correct kind and items"
-            self._slip(Slip(), place, "kind", message, fix, blocks_start=True)
+            self._slip(
+                Slip(), SourceProblem.NeitherObjectNorList(place, "kind", kind_name), blocks_start=True
+            )
             return
         metadata = tree.get("metadata")
         metadata = metadata if isinstance(metadata, dict) else {}
@@ -234,8 +229,10 @@ class _Parser:
         if intended:
             self.slips[Slip(intended, name)] = None
             if slips.may_restrict(tree):
-                problem = unknown.diagnostic(self._path)
-                self._report(problem.object, problem.field, problem.message, fix, blocks_start=True)
+                self._report(
+                    SourceProblem.PolicyKindUnknown(unknown.object, "kind", api_version, kind_name, fix),
+                    blocks_start=True,
+                )
                 return
         self.unknown.setdefault((api_version, kind_name), unknown)
 
@@ -249,17 +246,15 @@ class _Parser:
             fix = "name the object" if missing else 'write it in quotes: "…"'
             blocks = kind.name in POLICIES or slips.may_restrict(tree)
             self._slip(
-                Slip(kind.name), f"{kind.name} in {place}", "metadata.name", message, fix, blocks_start=blocks
+                Slip(kind.name),
+                SourceProblem.NameMissing(f"{kind.name} in {place}", "metadata.name", message, fix),
+                blocks_start=blocks,
             )
             return
         if "/" in name and kind.name in POLICIES:  # derivation would leave the policy out
-            fix = "write the namespace in metadata.namespace"
             self._slip(
                 Slip(kind.name),
-                f"{kind.name} in {place}",
-                "metadata.name",
-                "has a slash",
-                fix,
+                SourceProblem.PolicyNameHasSlash(f"{kind.name} in {place}", "metadata.name"),
                 blocks_start=True,
             )
             return
@@ -269,10 +264,11 @@ class _Parser:
         if kind.namespaced and slips.has_doubtful_namespace(tree):
             self.slips[Slip(kind.name, name)] = None
             if kind.name in POLICIES:
-                message = "is misspelt, misplaced, empty or written twice"
-                fix = "write namespace once, under metadata, with lower-case letters, digits and hyphens"
                 self._report(
-                    f"{kind.name} {name} in {place}", "metadata.namespace", message, fix, blocks_start=True
+                    SourceProblem.PolicyNamespaceUnclear(
+                        f"{kind.name} {name} in {place}", "metadata.namespace"
+                    ),
+                    blocks_start=True,
                 )
                 if not metadata.get("namespace"):
                     return  # in the namespace `default`, the policy would refuse or admit the wrong callers
@@ -290,7 +286,7 @@ class _Parser:
         self._add_faults(kind, label, (*check_names(metadata), *faults))
         self.diagnostics.extend(problems)
         if key in self.objects:
-            self._report(label, place, "is in this file twice; the first one is used", "remove one of them")
+            self._report(SourceProblem.ObjectTwiceInFile(label, place))
             return
         if problems:
             self.broken.add(key)
@@ -313,15 +309,12 @@ class _Parser:
         uid = metadata.uid or str(uuid.uuid5(_UID_NAMESPACE, f"{kind_name}/{namespace}/{name}"))
         return msgspec.structs.replace(metadata, namespace=namespace, uid=uid, creation_timestamp=created)
 
-    def _slip(
-        self, slip: Slip, label: str, field: str, message: str, fix: str, *, blocks_start: bool
-    ) -> None:
+    def _slip(self, slip: Slip, problem: Diagnostic, *, blocks_start: bool) -> None:
         self.slips[slip] = None
-        self._report(label, field, message, fix, blocks_start=blocks_start)
+        self._report(problem, blocks_start=blocks_start)
 
-    def _report(self, label: str, field: str, message: str, fix: str, *, blocks_start: bool = False) -> None:
-        problem = Diagnostic(label, field, message, fix, Severity.ERROR, self._path, blocks_start)
-        self.diagnostics.append(problem)
+    def _report(self, problem: Diagnostic, *, blocks_start: bool = False) -> None:
+        self.diagnostics.append(msgspec.structs.replace(problem, where=self._path, blocks_start=blocks_start))
 
 
 def _unknown_kind_fix(tree: dict[Any, Any], kind_name: str, intended: str) -> str:

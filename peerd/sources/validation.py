@@ -12,9 +12,10 @@ from collections.abc import Callable, Iterator, Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import DuplicateField
 from peerd.model.kube.kinds import POD
+from peerd.model.problems.sources import SourceProblem
 from peerd.model.record import Record
 from peerd.sources.fields import TIME, Field, ObjectType, field_parents, object_type
 
@@ -48,7 +49,7 @@ class Fault(Record, frozen=True):
         return path_text(self.path)
 
     def diagnostic(self, label: str, where: str) -> Diagnostic:
-        return Diagnostic(label, self.field, self.message, self.fix, Severity.WARNING, where)
+        return SourceProblem.SchemaViolated(label, self.field, self.message, self.fix, where=where)
 
 
 def path_text(path: Path) -> str:

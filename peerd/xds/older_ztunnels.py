@@ -3,7 +3,9 @@
 from collections.abc import Collection
 from itertools import product
 
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.printable import some
+from peerd.model.problems.process import ProcessProblem
 from peerd.model.resource import Frame
 from peerd.model.ztunnel_features import GUARDED, ZTUNNELS, Feature, lacking, release_of
 from peerd.xds.core.older import Loss, for_older
@@ -68,12 +70,10 @@ class OlderZtunnels:
 
 
 def _problem(feature: Feature, names: list[str], *, known: bool) -> Diagnostic:
-    shown = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
     if known:
         who, fix = f"ztunnels before {feature.since} lack it", f"upgrade them to {feature.since}"
     else:
         who, fix = "ztunnels that report no version may lack it", "set ISTIO_META_ISTIO_VERSION for them"
-    fix += f", or accept that they ignore the field: --assume-ztunnel-features={feature.name}"
-    return Diagnostic(
-        ZTUNNELS, feature.name, f"{who}; to them, {feature.lack}: {shown}", fix, Severity.WARNING
+    return ProcessProblem.ZtunnelLacksFeature(
+        ZTUNNELS, feature.name, who, feature.lack, some(names), fix, feature.name
     )

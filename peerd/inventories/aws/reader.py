@@ -17,8 +17,9 @@ from peerd.inventories.entries import Key
 from peerd.inventories.readers import Answer, Failure
 from peerd.inventories.settings import Aws, Namespaces
 from peerd.model.clock import Clock
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.meta import KubeObject
+from peerd.model.problems.sources import InventoryProblem
 from peerd.model.retry import Backoff
 
 CONSISTENT_SECONDS = 300.0
@@ -91,7 +92,7 @@ class AwsReader:
                 try:
                     entry = entry_of(member, self._settings, self._namespaces)
                 except TagError as error:
-                    problems.append(Diagnostic(member.title, *error.args))
+                    problems.append(InventoryProblem.TagInvalid(member.title, *error.args))
                 else:
                     objects["WorkloadEntry", entry.key] = entry
                     decided.add(member.name)
@@ -110,11 +111,8 @@ class AwsReader:
             if name in unseen and waited >= CONSISTENT_SECONDS:
                 decided.add(name)
             elif name in unseen:
-                message = "is not known to AWS; its entry is removed if that lasts for five minutes"
-                fix = "if it exists, check the inventory's region and the account of its credentials"
-                problems.append(Diagnostic(name, "(whole object)", message, fix, Severity.WARNING))
+                problems.append(InventoryProblem.UnknownToAws(name, "(whole object)"))
             elif waited:
-                message, fix = "is listed, but ECS cannot describe it yet", "wait; peerd asks again"
-                problems.append(Diagnostic(name, "(whole object)", message, fix, Severity.WARNING))
+                problems.append(InventoryProblem.TaskNotDescribed(name, "(whole object)"))
         gone = frozenset(key for key in held if key[1].name in decided and key not in objects)
         return Answer(objects, gone, tuple(problems))

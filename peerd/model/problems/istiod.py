@@ -89,3 +89,14 @@ class IstiodProblem(Area):
         " east-west gateway, even within one network",
         "run peerd with --mode=split, because istiod uses no gateway within one network",
     )
+    IstiodFlagsUnread = Error[()](
+        "istiod's Deployments have not been read yet; peerd writes nothing until it has read them",
+        "let peerd's account list and watch Deployments in the system namespace, or set --istiod-flags",
+    )
+    WebhookWithoutIstiod = Error[str](
+        "needs istiod at Service {name}, which does not answer: the API server refuses all of Istio's"
+        " objects (ServiceEntry, AuthorizationPolicy, …)",
+        "if no istiod runs any more, delete the webhook: kubectl delete validatingwebhookconfiguration"
+        " istiod-default-validator; when you upgrade Istio's chart base with helm, add --set"
+        " defaultRevision=",
+    )

@@ -76,3 +76,8 @@ class LinkProblem(Area):
         "there is no gateway into network {network!r} of cluster {cluster}",
         "add an HBONE listener (port 15008) and an address, or expose the peer's gateway",
     )
+    NoGatewayToLinkBack = Warn[()](
+        "this cluster links automatically, but has no gateway with an address; others cannot link back",
+        "create a Gateway of class istio-eastwest (`peerd multicluster expose`) with label"
+        " istio.io/expose-istiod",
+    )

@@ -73,6 +73,10 @@ class NameProblem(Area):
         "{error}", "give the segment its own domain, like mesh.acme; until then, mesh.internal is used"
     )
     AliasTemplateInvalid = Error[str]("{error}", "correct the template; until then, it makes no names")
+    NoFreeAddress = Error[str](
+        "pool {pool} has no free address",
+        "make fewer services global, or wait: a freed address is reused only after an hour",
+    )
 
 
 class NarrowNameProblem(Area):

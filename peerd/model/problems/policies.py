@@ -77,3 +77,6 @@ class PolicyProblem(Area):
         "{value!r} matches no caller, because the trust domain is {domain}",
         "write {meant}, or add cluster.local to trustDomainAliases in the mesh configuration",
     )
+    PolicyUnreadable = Error[str](
+        "cannot be read in full: {effect}", "correct the fields reported for this policy"
+    )

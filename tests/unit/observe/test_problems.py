@@ -7,7 +7,9 @@ from peerd.observe.problems import Problems
 
 
 def problem(name, message="is no address", **fields):
-    return Diagnostic(f"Pod/shop/{name}", "status.podIP", message, "give an IP address", **fields)
+    return Diagnostic(
+        f"Pod/shop/{name}", "status.podIP", message, "give an IP address", **fields, code="AddressInvalid"
+    )
 
 
 def test_a_problem_is_logged_once_with_object_field_and_fix():
@@ -18,6 +20,7 @@ def test_a_problem_is_logged_once_with_object_field_and_fix():
     assert logs == [
         {
             "event": "object_problem",
+            "code": "AddressInvalid",
             "log_level": "error",
             "where": "a.yaml",
             "object": "Pod/shop/a",

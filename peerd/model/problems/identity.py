@@ -1,0 +1,59 @@
+"""Problems of certificates and trust."""
+
+from peerd.model.problems.base import Area, Error, Warn
+
+
+class IdentityProblem(Area):
+    """Certificates and trust domains."""
+
+    guide = "identity.md"
+
+    RevocationsDamaged = Error[str, str](
+        "{error}. Gateways refuse {certificates}: they use the readable lists and the last undamaged text",
+        "correct it",
+    )
+    CertificateShortened = Warn[()](
+        "asks for a certificate of more than a day and gets one day, because its token belongs to no Pod",
+        "let the caller renew its certificate every day, or set --long-certificates=all",
+    )
+    CaNameConstraint = Error[str](
+        "{error}", "issue the CA without that constraint; `peerd certs verify --trust-domain` checks it"
+    )
+    TrustDomainNeedsOwnCa = Warn[str](
+        "peerd does not sign this cluster's certificates, so {effect}",
+        "give both clusters one trust domain and one root, or let peerd sign",
+    )
+    TooManyTrustDomains = Error[int](
+        "is left out, because {most} older trust domains and roots are listed",
+        "delete those that are not needed",
+    )
+    TrustDomainKeyUnknown = Error[()](
+        "is unknown, so nothing is trusted", "the keys are trustDomain and roots"
+    )
+    TrustDomainInvalid = Error[str, str]("{name!r} is not a trust domain", "{fix}")
+    TrustedRootsInvalid = Error[str, str](
+        "{error}", "write the root certificates of {domain} as PEM, or remove the key if it has our own root"
+    )
+
+
+class ExternalCaProblem(Area):
+    """An external CA."""
+
+    guide = "identity.md#no-signing-key-in-peerd"
+
+    CaDoesNotSign = Error[str, str, str, str, str](
+        "{state}: {error}",
+        "see the log of the CA at {address}; it must have the cluster id {cluster} and the trust domain"
+        " {domain}, and write the ConfigMap istio-ca-root-cert",
+    )
+    WrongCaAsked = Error[str, str, str](
+        "a {client} ({identity}) asks peerd for certificates, and peerd signs none", "{fix}"
+    )
+    XdsCertificateRefused = Error[object, str, str](
+        "the certificate of the ztunnels' port, in {directory}, {fault}",
+        "issue it for {host} under the mesh's root; the chart mounts the Secret xdsSecret",
+    )
+    XdsCertificateAtRisk = Warn[object, str, str](
+        "the certificate of the ztunnels' port, in {directory}, {fault}",
+        "issue it for {host} under the mesh's root; the chart mounts the Secret xdsSecret",
+    )
