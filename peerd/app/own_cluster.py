@@ -36,7 +36,7 @@ class OwnCluster:
         self._random = parts.random
         self._kube = kube
         self._emit = emit
-        self._flags_known = not derivation_settings(config).generate.for_istiod
+        self._flags_known = not derivation_settings(config).mode.has_istiod
         self.flags: IstiodFlags | None = None
         """The flags of the istiod that runs beside peerd; None until they are known."""
         self.publishing = Publishing(config, kube.transport, clock=parts.clock, source=parts.random)

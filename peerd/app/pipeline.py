@@ -16,8 +16,8 @@ from peerd.derive.commit import Commit
 from peerd.derive.world import World
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.config import ServeConfig
-from peerd.model.generated import Generate
 from peerd.model.mesh import Settings
+from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.transport.tasks import Slice
 from peerd.xds.core.address import encode_address
@@ -52,7 +52,7 @@ def derivation_settings(config: ServeConfig) -> Settings:
         probe_failover=config.follows_probes,
         domain=config.cluster_domain,
         peer_service_account=config.peer_service_account,
-        generate=Generate(config.mode) if config.source.startswith("kube") else Generate.NOTHING,
+        mode=RunMode(config.mode) if config.source.startswith("kube") else RunMode.NO_API_SERVER,
         gateway_namespaces=config.gateway_namespaces,
         envoy_image=config.envoy_image if config.gateway_image else "",
         trusted_gateway_namespaces=config.trusted_gateway_namespaces,

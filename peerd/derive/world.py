@@ -67,7 +67,6 @@ from peerd.derive.workloads.slices import Slices
 from peerd.derive.workloads.workload_entries import WorkloadEntries
 from peerd.model.changes import Change
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import Generate
 from peerd.model.mesh import Settings
 
 
@@ -98,7 +97,7 @@ class World:
         self._find_obstacles()
         self._compare_policies()
         self._configure_gateways()
-        if settings.generate is Generate.NOTHING:
+        if not settings.mode.writes_objects:
             self._commit_as("takeovers", self.global_services.takeovers)
         else:
             self._generate()
@@ -143,7 +142,7 @@ class World:
             histories=inputs.histories,
             probes=inputs.probes,
             own=self.own_addresses,
-            beside=settings.generate is Generate.BESIDE,
+            beside=not settings.mode.serves_ztunnels,
         )
         self._peers = peers = Peers(
             engine,
@@ -230,7 +229,7 @@ class World:
         )
         self._report(*names.diagnostics)
         # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
-        if settings.generate is not Generate.BESIDE:
+        if settings.mode.serves_ztunnels:
             self._commit_as("wanted_hosts", engine.union("wanted hosts", names.wanted, self._entries.wanted))
 
     def _derive_workloads(self) -> None:
@@ -324,7 +323,7 @@ class World:
             sidecar_port=self._info.sidecar_port,
             audiences=audiences,
             bridges=self._bridges.table,
-            waypoints_know_names=settings.generate.waypoints_know_names,
+            waypoints_know_names=settings.mode.waypoints_know_names,
         )
         flat = FlatExports(
             engine,
@@ -446,7 +445,7 @@ class World:
             bridge_refusals=on_bridges.table,
             sidecar_port=self._info.sidecar_port,
             is_imported=self._calls.routing.ranks.has,
-            waypoints_know_names=self._settings.generate.waypoints_know_names,
+            waypoints_know_names=self._settings.mode.waypoints_know_names,
         )
         self._commit_as("obstacles", self._obstacles.table)
         self._report(*self._obstacles.diagnostics)
@@ -554,13 +553,11 @@ class World:
         self._commit_as("takeovers", generation.takeovers)
         targets = PolicyTargets(engine, policies=inputs.authorizations, scoped=names.scoped)
         self._report(targets.diagnostics, *generation.diagnostics)
-        if settings.generate.for_istiod:
+        if settings.mode.has_istiod:
             callers = SidecarCallers(
-                engine, workloads=self.local_workloads, imports=names.imports, generate=settings.generate
+                engine, workloads=self.local_workloads, imports=names.imports, mode=settings.mode
             )
-            lost = LostFields(
-                engine, generate=settings.generate, scoped=names.scoped, workloads=self.local_workloads
-            )
+            lost = LostFields(engine, mode=settings.mode, scoped=names.scoped, workloads=self.local_workloads)
             self._report(callers.diagnostics, lost.diagnostics)
             misread = MisreadPolicies(
                 engine,

@@ -1,7 +1,6 @@
 """The objects that peerd generates in its own cluster, and how to recognise them (decisions D5, D36)."""
 
 from collections.abc import Iterable, Mapping
-from enum import StrEnum
 from typing import Any
 
 from peerd.model.federation import FederatedPort
@@ -57,35 +56,6 @@ def is_generated(metadata: Mapping[str, Any]) -> bool:
     labels = metadata.get("labels") or {}
     has_prefix = str(metadata.get("name", "")).startswith(GENERATED_PREFIX)
     return has_prefix and labels.get(GENERATED_LABEL) == GENERATED_VALUE
-
-
-class Generate(StrEnum):
-    """Which objects peerd generates."""
-
-    NOTHING = "nothing"  # there is no API server
-    STANDALONE = "standalone"  # a record of each global name; peerd serves the ztunnels
-    BESIDE = "beside"  # `--mode=beside`: everything that an istiod needs to serve global names
-    BOTH = "both"  # `--mode=both`: STANDALONE and BESIDE together, during a migration
-    SPLIT = "split"  # `--mode=split`: peerd serves ztunnels; istiod serves waypoints, ingress and sidecars
-
-    @property
-    def for_istiod(self) -> bool:
-        """Whether an istiod reads the generated objects."""
-        return self in {Generate.BESIDE, Generate.BOTH, Generate.SPLIT}
-
-    @property
-    def istiods_callers(self) -> str:
-        """The callers that istiod serves, for messages."""
-        return "waypoints, ingress gateways and sidecars" if self is Generate.SPLIT else "callers"
-
-    @property
-    def waypoints_know_names(self) -> bool:
-        """Whether waypoints accept calls to a host name, not only to an address. Peers always call by name.
-
-        Waypoints accept such calls only if a flag of istiod is on. That flag must be off while istiod serves
-        ztunnels.
-        """
-        return self not in {Generate.BESIDE, Generate.BOTH}
 
 
 class IstiodFlags(Record, frozen=True):

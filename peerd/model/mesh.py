@@ -1,7 +1,7 @@
 """Settings of the mesh and of this cluster (decision D6)."""
 
-from peerd.model.generated import Generate
 from peerd.model.kube.meta import KubeRecord, LabelSelector
+from peerd.model.mode import RunMode
 from peerd.model.record import Record
 
 
@@ -18,7 +18,7 @@ class Settings(Record, frozen=True):
     domain: str = "cluster.local"  # the DNS domain: Services are `<name>.<namespace>.svc.<domain>`
     # The service account of a peer's control plane, unless the peer's Gateway names another account (D14).
     peer_service_account: str = "peerd"
-    generate: Generate = Generate.NOTHING
+    mode: RunMode = RunMode.NO_API_SERVER
     gateway_namespaces: tuple[str, ...] = ()  # where peerd runs east-west gateways
     envoy_image: str = ""  # of these gateways; empty if peerd runs none
     # Gateways that link clusters are trusted in these namespaces and in the system namespace. Our own

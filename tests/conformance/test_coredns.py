@@ -8,8 +8,8 @@ number and the protocol.
 import msgspec
 import pytest
 
-from peerd.model.generated import Generate
 from peerd.model.kube.core import ServicePort
+from peerd.model.mode import RunMode
 from peerd.publish.generated_manifests import manifest
 from tests.support.rigs.clusters import Cluster, namespace, pod, remote_gateway, service, system
 from tests.unit.derive.builders import manifest as export
@@ -41,7 +41,7 @@ def test_service_imports_have_the_fields_that_coredns_reads(name, ports, fields,
     kubernetes = service("kubernetes", namespace="default", clusterIP="10.96.0.1")
     link = remote_gateway("west", "west", "192.0.2.7")
     objects = [system("east"), namespace("shop"), kubernetes, link]
-    east = Cluster("east", objects, generate=Generate.STANDALONE)
+    east = Cluster("east", objects, mode=RunMode.STANDALONE)
     east.pull("west", Cluster("west", exported))
 
     written = manifest(east.generated[f"ServiceImport/shop/{name}"])["spec"]

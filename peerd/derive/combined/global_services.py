@@ -39,7 +39,6 @@ from peerd.model.address import Mode, ServicePorts, Workload
 from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService, PeerView, Takeover
-from peerd.model.generated import Generate
 from peerd.model.kube.core import Service
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
@@ -84,7 +83,7 @@ class GlobalServices:
         waypoints: Waypoints,
         pod_names: Input[str, PodName],
     ) -> None:
-        self._beside_istiod = settings.generate is Generate.BESIDE
+        self._beside_istiod = not settings.mode.serves_ztunnels
         self._mesh = mesh
         self._hostnames = hostnames
         self._allocations = allocations

@@ -19,7 +19,6 @@ from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
-from peerd.model.generated import Generate
 from peerd.model.key import BareMetadata
 from peerd.model.keys import TAKEOVER
 from peerd.model.mesh import Settings
@@ -53,7 +52,7 @@ class Takeovers:
         recorded: Input[str, Takeover],
     ) -> None:
         self._settings = settings
-        self._beside_istiod = settings.generate is Generate.BESIDE
+        self._beside_istiod = not settings.mode.serves_ztunnels
         self._namespaces = namespaces
         self._hostnames = hostnames
         self._scoped = scoped

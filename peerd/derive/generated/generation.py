@@ -22,7 +22,7 @@ from peerd.derive.routing.weights import Weights
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
-from peerd.model.generated import Generate, IstiodFlags
+from peerd.model.generated import IstiodFlags
 from peerd.model.kube.core import Service
 from peerd.model.mesh import Settings
 
@@ -66,17 +66,17 @@ class Generation:
             placement=placement,
             weighted=weights.plans,
         )
-        generate = settings.generate
+        mode = settings.mode
         imports = ServiceImports(
             engine, mesh=mesh, namespaces=namespaces, objects=objects, global_services=global_services
         )
         self.tables: list[Collection[str, Any]] = [services.table, imports.table]
         self.diagnostics: list[Collection[str, Diagnostic]] = []
-        if generate.for_istiod:
+        if mode.has_istiod:
             weighted = IstiodWeights(
                 engine,
                 cluster=settings.cluster_id,
-                generate=generate,
+                mode=mode,
                 global_services=global_services,
                 placement=placement,
                 wishes=wishes,
@@ -85,7 +85,7 @@ class Generation:
             )
             endpoints: list[Collection[str, Workload]] = [weighted.workloads, remote, flat]
             sidecars = None
-            if generate is Generate.SPLIT:  # in other modes, ztunnels would get these endpoints too
+            if mode.istiod_serves_only_envoys:  # in other modes, ztunnels would get these endpoints too
                 sidecars = RemoteSidecars(
                     engine, mesh=mesh, global_services=global_services, gateways=gateways, routing=routing
                 )
@@ -106,11 +106,11 @@ class Generation:
                 services.diagnostics,
                 weighted.diagnostics,
                 engine.derive_many(
-                    "istiod's flags", flags, lambda _ctx, _key, istiod: check_flags(istiod, generate)
+                    "istiod's flags", flags, lambda _ctx, _key, istiod: check_flags(istiod, mode)
                 ),
             ]
         self.takeovers: Collection[str, Takeover] = global_services.takeovers
-        if generate is Generate.BESIDE:
+        if not mode.serves_ztunnels:
             # Beside istiod, a name is taken over only when its Service is gone. So the takeover request is
             # recorded even before a peer has the name.
             requested = engine.derive(

@@ -14,17 +14,18 @@ from peerd.derive.problems import keyed, name_of
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
-from peerd.model.generated import Generate, IstiodFlags
+from peerd.model.generated import IstiodFlags
 from peerd.model.keys import TAKEOVER
 from peerd.model.kube.istio import AuthorizationPolicy
+from peerd.model.mode import RunMode
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.trust_domains import Party
 
 
-def check_flags(flags: IstiodFlags, generate: Generate) -> dict[str, Diagnostic]:
+def check_flags(flags: IstiodFlags, mode: RunMode) -> dict[str, Diagnostic]:
     if flags.safe:
         return {}
-    multi_network = "true" if generate is Generate.SPLIT else "false"
+    multi_network = "true" if mode.istiod_serves_only_envoys else "false"
     where = flags.where or "Deployment/istiod"
     return keyed([IstiodProblem.IstiodFlagsWrong(where, "spec.template", flags.problem, multi_network)])
 
@@ -42,11 +43,11 @@ class LostFields:
         self,
         engine: Engine,
         *,
-        generate: Generate,
+        mode: RunMode,
         scoped: Collection[str, ScopedService],
         workloads: tuple[Collection[str, Workload], ...],
     ) -> None:
-        self._generate = generate
+        self._mode = mode
         sums = engine.aggregate("dual-stack endpoints", workloads, _services_of_dual_stack)
         self._dual_stack = engine.view("services with dual-stack endpoints", sums, lambda _old, _new: True)
         self.diagnostics = engine.derive_many("fields that istiod loses", scoped, self._check)
@@ -55,7 +56,7 @@ class LostFields:
         if scoped.definition is None or is_narrow(key):
             return {}
         service, host = scoped.info.service, scoped.definition.host
-        where, callers = f"Service/{key}", self._generate.istiods_callers
+        where, callers = f"Service/{key}", self._mode.istiods_callers
         problems = []
         field = "spec.publishNotReadyAddresses"
         if service.publishes_unready and not service.has_waypoint:
@@ -152,9 +153,9 @@ class SidecarCallers:
         *,
         workloads: tuple[Collection[str, Workload], ...],
         imports: Collection[tuple[str, str], Import],
-        generate: Generate,
+        mode: RunMode,
     ) -> None:
-        self._is_split = generate is Generate.SPLIT
+        self._is_split = mode.istiod_serves_only_envoys
         count = engine.aggregate("imports that sidecars do not reach", (imports,), self._unreached)
         self._has_any = engine.derive("whether sidecars miss imports", count, lambda _c, _k, _total: True)
         self.by_namespace = sidecars = engine.aggregate(

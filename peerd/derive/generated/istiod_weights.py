@@ -16,7 +16,7 @@ from peerd.derive.routing.shares import Plan
 from peerd.derive.routing.weights import Weights, spread
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import Generate
+from peerd.model.mode import RunMode
 from peerd.model.problems.routing import SteeringProblem
 
 # The weight of all remote endpoints if ours get no calls. istiod multiplies it, and Envoy allows 32 bits.
@@ -32,7 +32,7 @@ class IstiodWeights:
         engine: Engine,
         *,
         cluster: str,
-        generate: Generate,
+        mode: RunMode,
         global_services: GlobalServices,
         placement: Placement,
         wishes: Collection[str, Wish],
@@ -40,7 +40,7 @@ class IstiodWeights:
         weights: Weights,
     ) -> None:
         self._cluster = cluster
-        self._generate = generate
+        self._mode = mode
         self._global_services = global_services
         self._placement = placement
         self._wishes = wishes
@@ -59,7 +59,7 @@ class IstiodWeights:
         return totals | {self._cluster: ours} if self._cluster in totals else totals
 
     def _workloads(self, ctx: Context, key: str, plan: Plan) -> dict[str, Workload]:
-        if not plan.weighted and not (plan.reserves and self._generate is Generate.SPLIT):
+        if not plan.weighted and not (plan.reserves and self._mode.istiod_serves_only_envoys):
             return {}
         endpoints = self._weights.endpoints(ctx, key)
         return {
@@ -77,7 +77,7 @@ class IstiodWeights:
         istiod lists a gateway once for each locality, and Envoy keeps only the first with its weight. With
         outlier detection, Envoy would also prefer a near locality to a heavy one.
         """
-        keeps_locality = workload.addresses or self._generate is not Generate.SPLIT
+        keeps_locality = workload.addresses or not self._mode.istiod_serves_only_envoys
         locality = workload.locality if keeps_locality else None
         return msgspec.structs.replace(workload, capacity=weight, locality=locality)
 
@@ -93,7 +93,7 @@ class IstiodWeights:
     def _check(self, ctx: Context, _key: str, wish: Wish) -> dict[str, Diagnostic]:
         scoped = ctx.get(self._global_services.scoped, wish.service)
         where = f"{'Service' if scoped is None else scoped.info.source}/{wish.service}"
-        callers = "ingress gateways and waypoints" if self._generate is Generate.SPLIT else "its proxies"
+        callers = "ingress gateways and waypoints" if self._mode.istiod_serves_only_envoys else "its proxies"
         return keyed(self._problems(ctx, wish, where, callers))
 
     def _problems(self, ctx: Context, wish: Wish, where: str, callers: str) -> Iterator[Diagnostic]:
@@ -102,7 +102,7 @@ class IstiodWeights:
             yield SteeringProblem.SteeringSharesSelector(where, wish.steering.field, callers, text)
         for each in ctx.find(self._global_services.definitions, wish.key):
             imported = ctx.get(self._global_services.imports, (each.peer, wish.service))
-            if imported is not None and imported.service.sidecars and self._generate is Generate.SPLIT:
+            if imported is not None and imported.service.sidecars and self._mode.istiod_serves_only_envoys:
                 text = "the annotations do not apply to Pods with a sidecar in other clusters"
                 yield SteeringProblem.SteeringSkipsSidecars(where, wish.steering.field, callers, text)
                 break

@@ -103,7 +103,7 @@ class Placement:
         return min((each.key for each in others if each != own and each.selector == own.selector), default="")
 
     def _istiod_flags(self, ctx: Context) -> IstiodFlags:
-        if not self._settings.generate.for_istiod:
+        if not self._settings.mode.has_istiod:
             return IstiodFlags(True)
         return ctx.get(self._flags, ONLY) or UNKNOWN_FLAGS
 

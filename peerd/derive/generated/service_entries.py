@@ -208,7 +208,7 @@ class GeneratedServices:
         """Every entry gets this annotation, because otherwise the Namespace's value would apply."""
         if own is not None and own.service.load_balancing == LOCAL_NODE:
             return "PreferSameNode"
-        if self._settings.generate.for_istiod and ctx.get(self._weighted, name.key) is not None:
+        if self._settings.mode.has_istiod and ctx.get(self._weighted, name.key) is not None:
             return "Any"  # a preference would come before the weights
         return _DISTRIBUTIONS.get(self._global_services.distribution(ctx, name).lower(), "PreferClose")
 
@@ -232,7 +232,7 @@ class GeneratedServices:
 
     def _diagnostics(self, ctx: Context, service: str, group: _Group) -> dict[str, Diagnostic]:
         """Warn where istiod behaves differently from peerd. The warnings name our own Service, if any."""
-        if not self._settings.generate.for_istiod:
+        if not self._settings.mode.has_istiod:
             return {}
         entry = group.entries[0]
         where = (

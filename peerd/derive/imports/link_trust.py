@@ -56,7 +56,7 @@ class LinkTrust:
 
     def _admission(self, _ctx: Context, _key: str, ends: tuple[Party, Party]) -> Admission | None:
         admission = find_admission(*ends)
-        if not self._settings.generate.for_istiod:  # this cluster has no Envoys
+        if not self._settings.mode.has_istiod:  # this cluster has no Envoys
             admission = msgspec.structs.replace(admission, envoy_to_pod=None, envoy_to_envoy=None)
         return None if admission == Admission() else admission
 

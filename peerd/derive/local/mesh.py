@@ -243,7 +243,7 @@ class Mesh:
             diagnostics.append(
                 MeshProblem.NetworkSettingDiffers(f"Namespace/{system}", field, label, network)
             )
-        if self._settings.generate.for_istiod and not ctx.ask(self.discovered, system):
+        if self._settings.mode.has_istiod and not ctx.ask(self.discovered, system):
             diagnostics.append(
                 IstiodProblem.SystemNamespaceNotDiscovered(f"Namespace/{system}", "metadata.labels")
             )

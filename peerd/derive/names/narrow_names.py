@@ -22,7 +22,6 @@ from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.limits import POD_NAMES, hit
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import Generate
 from peerd.model.keys import CLUSTER_NAMES
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
@@ -97,7 +96,7 @@ class NarrowNames:
         pods: Input[str, PodName],
     ) -> None:
         self._cluster = settings.cluster_id
-        self._generate = settings.generate
+        self._mode = settings.mode
         self._namespaces = namespaces
         self._waypoints = waypoints
         self._objects = objects
@@ -187,9 +186,9 @@ class NarrowNames:
     ) -> Problem[str] | None:
         if not hosts:
             return NarrowNameProblem.NameTooLong
-        if selector or not self._generate.for_istiod:
+        if selector or not self._mode.has_istiod:
             return None
-        if self._generate is Generate.SPLIT:
+        if self._mode.istiod_serves_only_envoys:
             return IstiodProblem.NameNotForEnvoys
         has_named_port = any(target for _, target in whole.info.port_names)
         return NarrowNameProblem.NameNeedsPortNumbers if has_named_port else IstiodProblem.NameOnlyForPeers

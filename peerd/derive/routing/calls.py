@@ -15,7 +15,6 @@ from peerd.derive.routing.drained_exports import DrainedExports
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
 from peerd.derive.routing.unusual_routes import UnusualRoutes
 from peerd.model.address import Service
-from peerd.model.generated import Generate
 from peerd.model.mesh import Settings
 
 
@@ -37,7 +36,7 @@ class Calls:
         for_machines: Collection[str, Service],
         istiod_has_ours: Callable[[Context, str], bool],
     ) -> None:
-        beside = settings.generate is Generate.BESIDE
+        beside = not settings.mode.serves_ztunnels
         self.routing = routing = Routing(
             engine,
             cluster=settings.cluster_id,

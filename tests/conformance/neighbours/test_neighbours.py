@@ -26,7 +26,8 @@ from peerd.demo.pipes import SocketPipe
 from peerd.identity.ca_bundle import load_bundle
 from peerd.model.address import TunnelProtocol
 from peerd.model.changes import IstiodChange
-from peerd.model.generated import Generate, IstiodFlags
+from peerd.model.generated import IstiodFlags
+from peerd.model.mode import RunMode
 from tests.support.builders.identities import material
 from tests.support.oracles.beside import manifests
 from tests.support.oracles.paths import answers, words
@@ -42,10 +43,10 @@ CALLER = "spiffe://cluster.local/ns/web/sa/"
 INTERNAL = "type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.InternalListener"
 
 
-def cluster(name, file, generate):
+def cluster(name, file, mode):
     trees = yaml.safe_load_all((HERE / file).read_text("utf-8"))
     objects = [IstiodChange(IstiodFlags(True)), *(put(tree["kind"], tree) for tree in trees)]
-    return Cluster(name, objects, generate=generate)
+    return Cluster(name, objects, mode=mode)
 
 
 @pytest.fixture(scope="module")
@@ -53,9 +54,9 @@ def modes():
     """Return the pair (east, west) for each folder. East has imported west's exports."""
     pairs = {}
     for folder, mode, gateway in (
-        ("split", Generate.SPLIT, "peer-west"),
-        ("sidecars", Generate.SPLIT, "istio-remote-peer-west"),
-        ("beside", Generate.BESIDE, "istio-remote-peer-west"),
+        ("split", RunMode.SPLIT, "peer-west"),
+        ("sidecars", RunMode.SPLIT, "istio-remote-peer-west"),
+        ("beside", RunMode.BESIDE, "istio-remote-peer-west"),
     ):
         east, west = (cluster(name, f"{folder}/{name}.yaml", mode) for name in ("east", "west"))
         east.pull(gateway, west)
@@ -95,7 +96,7 @@ def test_beside_istiod_only_ztunnels_reach_other_clusters(modes):
 
 def test_the_gateway_leads_to_waypoints_and_shares_calls_during_a_canary():
     """As recorded, two waypoints each get half of the calls to `reviews`."""
-    west = cluster("west", "canary.yaml", Generate.SPLIT)
+    west = cluster("west", "canary.yaml", RunMode.SPLIT)
     waypoint, canary, plain = "10.244.2.10", "10.244.2.12", "10.244.2.8"
     weights = {}
     for name in ("plain", "reviews", "side", "old", "bare"):
@@ -111,8 +112,8 @@ def test_envoy_gateway_calls_addresses_that_lead_to_other_clusters():
 
     Envoy got the first for a Service. It got the second for a Backend that points to a global name.
     """
-    west = cluster("west", "canary.yaml", Generate.SPLIT)
-    east = cluster("east", "envoy-gateway.yaml", Generate.STANDALONE)
+    west = cluster("west", "canary.yaml", RunMode.SPLIT)
+    east = cluster("east", "envoy-gateway.yaml", RunMode.STANDALONE)
     east.pull("istio-remote-peer-west", west)
     (proxy,) = east.workloads_of(
         "envoy-gateway-system/envoy-shop-web-97375646.envoy-gateway-system.svc.cluster.local"

@@ -4,8 +4,9 @@ from hypothesis import strategies as st
 
 from peerd.model.changes import AllocationChange, IstiodChange, ObjectChange
 from peerd.model.federation import Allocation
-from peerd.model.generated import Generate, IstiodFlags
+from peerd.model.generated import IstiodFlags
 from peerd.model.mesh import Settings
+from peerd.model.mode import RunMode
 from tests.support.builders import random_peers
 from tests.support.builders.random_objects import (
     NAMES,
@@ -150,6 +151,6 @@ histories = st.one_of(_batches, st.builds(lambda ground, rest: [ground, *rest], 
 worlds = st.one_of(st.lists(_puts, max_size=3), st.lists(_puts, min_size=15, max_size=50))
 # Objects and peers.
 populated = st.builds(lambda ground, rest: [*ground, *rest], _grounds, st.lists(_events, max_size=30))
-# The setting `generate` says which objects peerd writes into its own cluster. It changes what is derived.
+# The setting `mode` says which objects peerd writes into its own cluster. It changes what is derived.
 # The default cluster id is no DNS label, and so gets no narrow names.
-settings_of_worlds = one_of(*(Settings(cluster_id="east", generate=generate) for generate in Generate))
+settings_of_worlds = one_of(*(Settings(cluster_id="east", mode=mode) for mode in RunMode))

@@ -8,9 +8,10 @@ from peerd.derive.local.services import LOCAL_NODE, SAME_NODE, SAME_ZONE
 from peerd.derive.names.global_names import PREFER_NETWORK, PREFER_REGION
 from peerd.model.address import Locality, Service, TunnelProtocol, Workload, WorkloadStatus, ip_text
 from peerd.model.changes import IstiodChange
-from peerd.model.generated import Generate, GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.generated import GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.kube.istio import AllocatedAddress, ServiceEntry, ServiceEntryStatus
 from peerd.model.kube.kinds import KINDS_BY_NAME
+from peerd.model.mode import RunMode
 from peerd.publish.generated_manifests import manifest
 from tests.support.oracles.istiod_model import istiod
 from tests.support.rigs.clusters import Cluster
@@ -141,7 +142,7 @@ class Beside(Scenario):
     """A scenario whose clusters run peerd with an istiod that has *flags*."""
 
     def __init__(self, name, flags=SAFE):
-        super().__init__(SCENARIOS / f"{name}.yaml", generate=Generate.BESIDE)
+        super().__init__(SCENARIOS / f"{name}.yaml", mode=RunMode.BESIDE)
         for cluster in self.clusters.values():
             cluster.apply([] if flags is None else [IstiodChange(flags)])
 

@@ -6,8 +6,9 @@ from peerd.kube.client import KubeClient
 from peerd.kube.writer import Writer
 from peerd.model.changes import GeneratedChange, ImportChange, IstiodChange, PeerChange, ProbeChange
 from peerd.model.federation import Freshness, PeerView
-from peerd.model.generated import Generate, IstiodFlags
+from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.model.routing import Health, Probed, ProbedAddress
 from peerd.peering.core.steady import SteadyExports
 from peerd.publish.generated_manifests import RESOURCES
@@ -56,7 +57,7 @@ class Rig:
     def __init__(self, api):
         self.clock = SteppedTime()
         base = [system("east"), namespace("shop"), IstiodChange(IstiodFlags(True))]
-        self.east = Cluster("east", base, generate=Generate.BESIDE)
+        self.east = Cluster("east", base, mode=RunMode.BESIDE)
         self.api = api
         self.api.changed = self._watch
         self.notices = []

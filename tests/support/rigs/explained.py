@@ -18,8 +18,9 @@ from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.model.changes import TrustChange
 from peerd.model.federation import ListedDomain, Root, Trust
-from peerd.model.generated import Generate, GeneratedServiceEntry
+from peerd.model.generated import GeneratedServiceEntry
 from peerd.model.kube.kinds import KINDS_BY_NAME
+from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.model.steps import run_to_end
 from peerd.publish.generated_manifests import manifest
@@ -75,7 +76,7 @@ class Mesh:
             listed = tuple(ListedDomain(each) for each in trusted or () if each != name)
             trust = Trust((Root("root", trust_domain=domain),), "root", listed=listed, signs=True)
             changes += [system(networks[name]), TrustChange(trust)]
-            self.clusters[name] = Cluster(name, changes, generate=Generate.STANDALONE, trust_domain=domain)
+            self.clusters[name] = Cluster(name, changes, mode=RunMode.STANDALONE, trust_domain=domain)
             self.clusters[name].info = msgspec.structs.replace(self.clusters[name].info, trust=trust)
         for number, name in enumerate(self.others, 1):
             self.clusters[self.home].apply([remote_gateway(name, networks[name], f"198.51.100.{number}")])

@@ -9,8 +9,8 @@ from peerd import limits
 from peerd.model.changes import TrustChange
 from peerd.model.config import ServeConfig
 from peerd.model.federation import Trust
-from peerd.model.generated import Generate
 from peerd.model.keys import BRIDGE, EXPORT_TO, IMPORTERS
+from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.oracles.beside import manifests
 from tests.support.rigs.clusters import Cluster, gone, pod, put, remote_gateway, service, sidecar, system
@@ -35,7 +35,7 @@ WAYPOINT = (waypoint(), service("wp", ports=({"port": 15008},)), pod("wp-1", "wp
 def west(*objects, callers="web/front", labels=GLOBAL, notes=(), network="west-net", **options):
     annotations = dict(notes) | ({} if callers is None else {BRIDGE.name: callers})
     own = (system(network), GATEWAY, service("old", labels, annotations=annotations))
-    return Cluster("west", [*own, *objects], generate=Generate.SPLIT, **options)
+    return Cluster("west", [*own, *objects], mode=RunMode.SPLIT, **options)
 
 
 def leads_to(cluster, name):
@@ -59,10 +59,10 @@ def test_ztunnels_reach_sidecars_over_the_bridge_and_envoys_keep_their_own_way()
     assert [(mode, spec["network"]) for mode, spec in endpoints(importer)] == [("istio", "east-net")]
 
 
-@pytest.mark.parametrize("generate", [Generate.SPLIT, Generate.BESIDE])
-def test_istiod_gets_the_bridge_to_sidecars_for_waypoints_and_its_own_ztunnels(generate):
-    ours = (*WAYPOINT, service("old", GLOBAL | USES_WAYPOINT)) if generate is Generate.SPLIT else ()
-    importer = east(west(SIDECAR), *ours, generate=generate)
+@pytest.mark.parametrize("mode", [RunMode.SPLIT, RunMode.BESIDE])
+def test_istiod_gets_the_bridge_to_sidecars_for_waypoints_and_its_own_ztunnels(mode):
+    ours = (*WAYPOINT, service("old", GLOBAL | USES_WAYPOINT)) if mode is RunMode.SPLIT else ()
+    importer = east(west(SIDECAR), *ours, mode=mode)
     assert [(mode, spec["network"]) for mode, spec in endpoints(importer)] == [("disabled", "west-net")]
 
 

@@ -11,7 +11,7 @@ from peerd.app.pipeline import derivation_settings
 from peerd.model.config import ServeConfig
 from peerd.model.differences import Aspect, Comparison, Difference, Gap, NotCompared
 from peerd.model.federation import Freshness
-from peerd.model.generated import Generate
+from peerd.model.mode import RunMode
 from peerd.peering.core.digests import encode_digests
 from peerd.peering.core.resources import service_payload
 from tests.support.rigs.clusters import gone, put
@@ -188,9 +188,9 @@ FILES = [
 ]
 
 
-@pytest.mark.parametrize("mode", Generate)
+@pytest.mark.parametrize("mode", RunMode)
 def test_the_same_files_never_differ_in_any_mode_whatever_pods_run(mode):
-    east, west = serving("east", *FILES), serving("west", *FILES, generate=mode)
+    east, west = serving("east", *FILES), serving("west", *FILES, mode=mode)
     digests = west.exports["shop/reviews"].policies
     for step in (labelled_pod(2, version="v2"), *(gone("Pod", "shop", f"reviews-{n}") for n in (1, 2))):
         west.apply([step])
@@ -302,9 +302,9 @@ def test_too_many_selectors_are_equal_or_not_compared(selectors):
 # -- cost ------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("mode", [Generate.STANDALONE, Generate.SPLIT, Generate.BESIDE])
+@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.SPLIT, RunMode.BESIDE])
 def test_a_peers_policy_changes_nothing_that_is_pushed_or_written(mode):
-    east, west = serving("east", generate=mode), serving("west")
+    east, west = serving("east", mode=mode), serving("west")
     hear(east, west)
     before = {part: dict(records) for part, records in east.parts.items()}
     west.apply([policy("a", A)])

@@ -7,7 +7,8 @@ import pytest
 from peerd.api.peering.v1 import peering_pb2
 from peerd.derive.routing.decision import FINER
 from peerd.model.federation import Freshness
-from peerd.model.generated import Generate, GeneratedWorkloadEntry
+from peerd.model.generated import GeneratedWorkloadEntry
+from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, encode_federated_service
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
@@ -31,9 +32,9 @@ def pods(cluster, count):
 class Mesh:
     """East is the caller. Each other cluster exports `reviews` with the given number of Pods."""
 
-    def __init__(self, *, east=(), flat=False, generate=Generate.NOTHING, **counts):
+    def __init__(self, *, east=(), flat=False, mode=RunMode.NO_API_SERVER, **counts):
         self.flat = flat
-        self.east = Cluster("east", [system(self.network("east")), *east], generate=generate)
+        self.east = Cluster("east", [system(self.network("east")), *east], mode=mode)
         self.peers = {}
         for name, count in counts.items():
             objects = [system(self.network(name)), service("reviews", GLOBAL), *pods(name, count)]
@@ -152,7 +153,7 @@ def test_endpoints_on_a_shared_network_are_drained_too():
 
 
 def test_beside_istiod_the_generated_entries_have_the_weights():
-    mesh = Mesh(west=2, north=2, generate=Generate.BESIDE)
+    mesh = Mesh(west=2, north=2, mode=RunMode.BESIDE)
 
     def weights():
         generated = mesh.east.generated.values()

@@ -2,15 +2,15 @@
 
 from peerd.limits import STATUS_NAMES
 from peerd.model.federation import FederatedName
-from peerd.model.generated import Generate
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, NAME, east
 
 
 def a_cluster(*objects):
     """Return cluster east, configured as if it had an API server."""
-    return Cluster("east", [system("east"), *objects], generate=Generate.STANDALONE)
+    return Cluster("east", [system("east"), *objects], mode=RunMode.STANDALONE)
 
 
 def exporter(cluster):

@@ -3,7 +3,8 @@
 import pytest
 
 from peerd.model.changes import IstiodChange
-from peerd.model.generated import Generate, GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.mode import RunMode
 from tests.support.rigs.clusters import node, pod, service
 from tests.unit.derive.builders import GLOBAL
 from tests.unit.derive.test_routing import FAILING, GOOD, Mesh, behind_waypoint, reviews
@@ -12,9 +13,9 @@ from tests.unit.derive.test_steering import SERVICE, change, percent, scale, sho
 MILLION = pytest.approx(1_000_000, rel=0.01)
 
 
-def calling(*objects, generate=Generate.SPLIT, flat=False):
+def calling(*objects, mode=RunMode.SPLIT, flat=False):
     """West and north have two Pods each. East has only *objects*."""
-    return Mesh([*objects, IstiodChange(IstiodFlags(True))], generate=generate, flat=flat)
+    return Mesh([*objects, IstiodChange(IstiodFlags(True))], mode=mode, flat=flat)
 
 
 def entries(mesh, kind=GeneratedWorkloadEntry):
@@ -71,7 +72,7 @@ def test_while_our_pods_get_the_calls_the_next_in_line_needs_no_weight():
     assert weights(mesh) == {"west": MILLION, "north": 1}
 
 
-@pytest.mark.parametrize("options", [{"generate": Generate.BESIDE}, {"flat": True}], ids=str)
+@pytest.mark.parametrize("options", [{"mode": RunMode.BESIDE}, {"flat": True}], ids=str)
 def test_there_is_no_reserve_for_istiods_ztunnels_or_on_a_flat_network(options):
     assert weights(calling(steered(failover="west,north"), **options)) == {"west": 2}
 
@@ -90,11 +91,11 @@ def test_a_weighted_cluster_has_one_locality_because_envoy_keeps_one_weight_for_
     assert {each.locality for each in entries(mesh)} == {"west/west-a", "west/west-b", "north/north-a"}
 
 
-@pytest.mark.parametrize("generate", list(Generate))
-def test_a_service_is_told_that_an_ingress_cannot_use_its_waypoint_for_the_global_name(generate):
-    mesh = calling(*behind_waypoint("east"), generate=generate)
+@pytest.mark.parametrize("mode", list(RunMode))
+def test_a_service_is_told_that_an_ingress_cannot_use_its_waypoint_for_the_global_name(mode):
+    mesh = calling(*behind_waypoint("east"), mode=mode)
     assert not any("ingress" in problem for problem in mesh.east.problems(SERVICE))
     labels = {**GLOBAL, "istio.io/use-waypoint": "wp", "istio.io/ingress-use-waypoint": "true"}
     mesh.east.apply([service("reviews", labels)])
     problems = " ".join(mesh.east.problems(SERVICE))
-    assert ("ingress gateways cannot call reviews.shop.mesh.internal" in problems) is generate.for_istiod
+    assert ("ingress gateways cannot call reviews.shop.mesh.internal" in problems) is mode.has_istiod

@@ -7,9 +7,10 @@ import pytest
 
 from peerd.model.address import Service, Workload
 from peerd.model.changes import IstiodChange
-from peerd.model.generated import Generate, GeneratedServiceEntry, IstiodFlags
+from peerd.model.generated import GeneratedServiceEntry, IstiodFlags
 from peerd.model.kube.core import Service as KubeService
 from peerd.model.kube.istio import ServiceEntry
+from peerd.model.mode import RunMode
 from tests.support.oracles.beside import Seen, manifests, sent_by_istiod
 from tests.support.oracles.istiod_model import Flags
 from tests.support.oracles.istiod_webhook import refusals
@@ -94,7 +95,7 @@ def a_world(draw):
         for at, (name, network) in enumerate(networks.items(), 1)
     ]
     safe = IstiodChange(IstiodFlags(draw.random() < 0.8))
-    cluster = Cluster("east", [*own, *gateways, safe], generate=Generate.BESIDE)
+    cluster = Cluster("east", [*own, *gateways, safe], mode=RunMode.BESIDE)
     peers = {}
     for at, (name, network) in enumerate(networks.items(), 2):
         services = [a_service(draw, each) for each in NAMES if draw.random() < 0.7]

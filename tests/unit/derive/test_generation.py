@@ -5,7 +5,8 @@ import pytest
 from peerd.derive.generated.names import ENTRY_LABEL, LOCAL_ENTRY_LABEL
 from peerd.model.changes import IstiodChange, TakeoverChange
 from peerd.model.federation import Takeover
-from peerd.model.generated import Generate, GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.mode import RunMode
 from tests.support.oracles.beside import Seen, sent_by_istiod
 from tests.support.rigs.clusters import (
     Cluster,
@@ -29,9 +30,9 @@ OWN_SELECTOR = (("app", "reviews"),)
 REMOTE_POD = pod("reviews-1", "reviews", "10.9.0.1")
 
 
-def beside(*objects, generate=Generate.BESIDE):
+def beside(*objects, mode=RunMode.BESIDE):
     """Return cluster east, whose istiod has the right flags."""
-    return Cluster("east", [*BASE, RIGHT_FLAGS, *objects], generate=generate)
+    return Cluster("east", [*BASE, RIGHT_FLAGS, *objects], mode=mode)
 
 
 def peer(*objects, name="west"):
@@ -124,7 +125,7 @@ def test_a_namespace_that_istiod_does_not_discover_has_no_entries():
 def test_with_wrong_or_unknown_flags_entries_do_not_select_pods(flags):
     """The entries go into the system namespace, and select only a label of peerd's own (D41)."""
     objects = [*BASE, service("reviews", GLOBAL)] + ([IstiodChange(flags)] if flags else [])
-    east = Cluster("east", objects, generate=Generate.BESIDE)
+    east = Cluster("east", objects, mode=RunMode.BESIDE)
     east.pull("west", exporting())
     (workload,) = endpoints(east)
     assert reviews(east).namespace == workload.namespace == "istio-system"
@@ -401,7 +402,7 @@ def test_an_entry_has_the_waypoint_of_the_local_service():
 
 def test_standalone_generates_the_same_entries_without_endpoints():
     own = service("reviews", GLOBAL)
-    standalone, with_istiod = linked(own, generate=Generate.STANDALONE), linked(own)
+    standalone, with_istiod = linked(own, mode=RunMode.STANDALONE), linked(own)
     assert entries(standalone) == entries(with_istiod)
     assert (len(endpoints(standalone)), len(endpoints(with_istiod))) == (0, 1)
 
@@ -412,7 +413,7 @@ def test_mode_both_writes_for_istiod_and_serves_as_standalone():
     The ztunnels that peerd serves need names and addresses from peerd.
     """
     own = service("reviews", GLOBAL | TAKEOVER)
-    both = linked(own, generate=Generate.BOTH)
+    both = linked(own, mode=RunMode.BOTH)
     assert both.generated == linked(own).generated
     assert both.service(f"shop/{GLOBAL_HOST}").addresses
     assert len(both.workloads_of(f"shop/{LOCAL_HOST}")) == 1, "the takeover works as in standalone mode"
@@ -453,17 +454,17 @@ def test_endpoints_behind_a_gateway_with_a_host_name_have_an_address(of_gateway,
 
 
 @pytest.mark.parametrize(
-    ("generate", "healthy"),
-    [(Generate.STANDALONE, 1), (Generate.SPLIT, 1), (Generate.BESIDE, 0), (Generate.BOTH, 0)],
+    ("mode", "healthy"),
+    [(RunMode.STANDALONE, 1), (RunMode.SPLIT, 1), (RunMode.BESIDE, 0), (RunMode.BOTH, 0)],
 )
-def test_endpoints_behind_a_waypoint_are_exported_only_if_peers_can_reach_them(generate, healthy):
+def test_endpoints_behind_a_waypoint_are_exported_only_if_peers_can_reach_them(mode, healthy):
     """Istiod's waypoints need a flag to accept calls by host name.
 
     But if istiod also serves the ztunnels, that flag must be off.
     """
     own = [service("reviews", GLOBAL | USES_WAYPOINT), pod("a", "reviews", "10.0.0.1"), waypoint()]
     own += [service("wp", ports=(15008,)), pod("wp", "wp", "10.0.0.9", ambient=False)]
-    west = Cluster("west", [system("west"), namespace("shop"), *own], generate=generate)
+    west = Cluster("west", [system("west"), namespace("shop"), *own], mode=mode)
     assert sum(each.healthy for each in west.exports["shop/reviews"].capacity) == healthy
     fixes = [each.fix for each in west.diagnostics.values() if each.object == "Service/shop/reviews"]
     assert ("run peerd with --mode=split, or remove the label" in fixes) == (not healthy)

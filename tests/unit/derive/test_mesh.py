@@ -5,10 +5,10 @@ import pytest
 from peerd.derive.local.mesh import parse_mesh
 from peerd.derive.world import World
 from peerd.model.authorization import PolicyScope
-from peerd.model.generated import Generate
 from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import LabelRequirement, LabelSelector, ObjectMeta
 from peerd.model.mesh import MeshConfig, ScopeRule, Settings
+from peerd.model.mode import RunMode
 from tests.support.rigs.clusters import namespace, pod, put, service, system
 from tests.support.rigs.derived import diagnostics, workload
 from tests.support.rigs.worlds import Seen, finish, from_scratch
@@ -178,12 +178,12 @@ def test_policies_that_are_mesh_wide_only_for_istio_are_reported():
 
 
 @pytest.mark.parametrize(
-    ("generate", "places"), [(Generate.NOTHING, []), (Generate.BESIDE, ["Namespace/istio-system"])]
+    ("mode", "places"), [(RunMode.NO_API_SERVER, []), (RunMode.BESIDE, ["Namespace/istio-system"])]
 )
-def test_beside_istiod_selectors_that_exclude_the_system_namespace_are_reported(generate, places):
+def test_beside_istiod_selectors_that_exclude_the_system_namespace_are_reported(mode, places):
     """istiod would ignore everything that peerd writes into that namespace."""
     mesh = config_map("discoverySelectors: [{matchLabels: {team: shop}}]")
-    seen = from_scratch([system("net1"), mesh], Settings(generate=generate))
+    seen = from_scratch([system("net1"), mesh], Settings(mode=mode))
     assert [problem.object for problem in diagnostics(seen)] == places
 
 

@@ -6,7 +6,8 @@ import pytest
 from peerd.limits import POD_NAMES
 from peerd.model.address import ip_text
 from peerd.model.changes import IstiodChange
-from peerd.model.generated import Generate, IstiodFlags
+from peerd.model.generated import IstiodFlags
+from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.oracles.paths import answers
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
@@ -214,7 +215,7 @@ def test_a_service_entry_can_ask_for_the_name_of_its_cluster():
 
 def test_a_service_export_adds_the_standards_name_for_pods_only():
     objects = [put("Namespace", kube_objects.namespace("shop")), manifest("ServiceExport", "db")]
-    exporter = west(*objects, headless({}, annotations=ASKS), member(0), generate=Generate.STANDALONE)
+    exporter = west(*objects, headless({}, annotations=ASKS), member(0), mode=RunMode.STANDALONE)
     standard = "shop/db-0.west.db.shop.svc.clusterset.local"
     for cluster in (exporter, near(exporter), linked(east(), exporter)):
         assert narrow(cluster) == [FIRST, standard, OF_WEST]
@@ -262,7 +263,7 @@ def test_istiod_gives_each_name_only_its_own_endpoints(network):
     own = [headless(annotations=ASKS), member(7)]
     link = remote_gateway("west", "west", "192.0.2.7")
     namespace = put("Namespace", kube_objects.namespace("shop"))
-    importer = Cluster("east", [system(network), link, namespace, SAFE, *own], generate=Generate.BESIDE)
+    importer = Cluster("east", [system(network), link, namespace, SAFE, *own], mode=RunMode.BESIDE)
     importer.pull("west", west(headless(annotations=ASKS), member(0), member(1)))
     assert [each.weight for each in selected_by(importer, FIRST)[1]] == [1]
     assert sum(each.weight for each in selected_by(importer, OF_WEST)[1]) == 2
@@ -276,16 +277,16 @@ def test_istiod_gives_each_name_only_its_own_endpoints(network):
 
 
 @pytest.mark.parametrize(
-    ("generate", "target", "told", "made"),
+    ("mode", "target", "told", "made"),
     [
-        (Generate.BESIDE, 8080, "only other clusters reach it", True),
-        (Generate.BESIDE, "sql", "not their named ports", False),
-        (Generate.SPLIT, "sql", "waypoints, ingress gateways and sidecars do not reach it", True),
+        (RunMode.BESIDE, 8080, "only other clusters reach it", True),
+        (RunMode.BESIDE, "sql", "not their named ports", False),
+        (RunMode.SPLIT, "sql", "waypoints, ingress gateways and sidecars do not reach it", True),
     ],
 )
-def test_what_istiod_cannot_select_is_told_on_the_service(generate, target, told, made):
+def test_what_istiod_cannot_select_is_told_on_the_service(mode, target, told, made):
     db = headless(annotations=ASKS, ports=[{"port": 80, "targetPort": target}])
-    exporter = west(SAFE, db, member(0), member(1, labels={}), generate=generate)
+    exporter = west(SAFE, db, member(0), member(1, labels={}), mode=mode)
     assert narrow(exporter) == ([FIRST, SECOND, OF_WEST] if made else [FIRST])
     (problem,) = [each for each in exporter.problems(PLACE) if "has the targetPort" not in each]
     assert problem.startswith("west.db.shop.mesh.internal and 1 more")

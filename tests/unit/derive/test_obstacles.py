@@ -2,8 +2,8 @@
 
 import pytest
 
-from peerd.model.generated import Generate
 from peerd.model.mesh import Settings
+from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.rigs.clusters import (
     Cluster,
@@ -24,8 +24,8 @@ AMBIENT = {"istio.io/dataplane-mode": "ambient"}
 REVIEWS, POD = service("reviews", GLOBAL), pod("a", "reviews", "10.5.0.1")
 
 
-def east(*objects, generate=Generate.STANDALONE):
-    return Cluster("east", [system("east"), *objects], generate=generate)
+def east(*objects, mode=RunMode.STANDALONE):
+    return Cluster("east", [system("east"), *objects], mode=mode)
 
 
 def obstacles(cluster):
@@ -70,7 +70,7 @@ def test_a_name_without_a_usable_endpoint_says_why(objects, cause, text):
     assert causes(cluster) == [cause]
     assert cluster.federation[NAME].idle_here
     assert cluster.exports["shop/reviews"].capacity == ()
-    (message,) = east(*objects, generate=Generate.NOTHING).problems(SERVICE)
+    (message,) = east(*objects, mode=RunMode.NO_API_SERVER).problems(SERVICE)
     assert text in message
 
 
@@ -145,14 +145,14 @@ def test_the_advice_fits_the_endpoint(objects, fix):
 
 
 def test_beside_istiod_a_waypoint_alone_is_not_advised():
-    cluster = east(REVIEWS, sidecar("a", "reviews", "10.5.0.1"), generate=Generate.BESIDE)
+    cluster = east(REVIEWS, sidecar("a", "reviews", "10.5.0.1"), mode=RunMode.BESIDE)
     assert "--mode=split and put a waypoint" in obstacles(cluster)[0].fix
 
 
 def test_a_machine_in_another_network_is_said_not_to_be_offered():
     in_mesh = {"ambient.istio.io/redirection": "enabled"}
     machine = make("WorkloadEntry", "vm", MACHINE | {"network": "vm-net"}, annotations=in_mesh)
-    cluster = from_scratch([system("east"), REVIEWS, machine], Settings(generate=Generate.STANDALONE))
+    cluster = from_scratch([system("east"), REVIEWS, machine], Settings(mode=RunMode.STANDALONE))
     assert cluster.exports["shop/reviews"].capacity == ()
     assert causes(cluster) == ["OtherNetwork"]
 

@@ -18,9 +18,9 @@ from peerd.model.federation import (
 )
 from peerd.model.gateway_history import announced_places, remember
 from peerd.model.gateway_record import recorded_history, write_record
-from peerd.model.generated import Generate
 from peerd.model.kube.gateway import GatewayAddressField
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
 from tests.support.rigs.peering import service as exported
 from tests.unit.derive.builders import NAME
@@ -191,7 +191,7 @@ def test_harmless_address_changes_do_not_make_a_link_outdated(before, now):
 
 def test_beside_istiod_the_outdated_link_is_only_reported():
     """peerd cannot replace the address, because istiod reads it from the Gateway."""
-    east = East(info(OLD), info(NEW), generate=Generate.BESIDE)
+    east = East(info(OLD), info(NEW), mode=RunMode.BESIDE)
     east.probed(answering=(NEW,), silent=(OLD,))
     assert {way.value for way in east.paths.values() if not way.spare} == {OLD}
     assert east.link_problems == [f"{MOVED}; istiod uses the old address until this is corrected"]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.model.generated import Generate
+from peerd.model.mode import RunMode
 from tests.support.rigs.clusters import Cluster, namespace, service, system
 from tests.unit.derive.builders import GLOBAL, manifest, waypoint
 
@@ -25,7 +25,7 @@ ENTRY = {"group": "networking.istio.io", "kind": "ServiceEntry", "name": "autoge
 def test_a_policy_that_remote_calls_bypass_is_reported(targets, labels, reported):
     policy = manifest("AuthorizationPolicy", "no", {"targetRefs": targets})
     objects = [system("east"), namespace("shop"), waypoint(), service("reviews", labels), policy]
-    problems = Cluster("east", objects, generate=Generate.SPLIT).diagnostics.values()
+    problems = Cluster("east", objects, mode=RunMode.SPLIT).diagnostics.values()
     problems = [each for each in problems if each.object == "AuthorizationPolicy/shop/no"]
     assert len(problems) == reported
     for problem in problems:

@@ -3,7 +3,8 @@
 import pytest
 
 from peerd.model.changes import IstiodChange
-from peerd.model.generated import Generate, IstiodFlags
+from peerd.model.generated import IstiodFlags
+from peerd.model.mode import RunMode
 from tests.support.oracles.beside import manifests
 from tests.support.rigs.clusters import Cluster, pod, remote_gateway, service, sidecar, system
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
@@ -22,13 +23,13 @@ GATEWAY = own_gateway(HBONE, PASSTHROUGH)
 def west(*objects, labels=GLOBAL):
     """Return a cluster with a global Service. The Service's only Pod has a sidecar."""
     own = (system("west-net"), service("old", labels), sidecar("old-1", "old", "10.9.0.1"))
-    return Cluster("west", [*own, *objects], generate=Generate.SPLIT)
+    return Cluster("west", [*own, *objects], mode=RunMode.SPLIT)
 
 
-def east(peer, *objects, generate=Generate.SPLIT):
+def east(peer, *objects, mode=RunMode.SPLIT):
     link = remote_gateway("peer-west", "west-net", "203.0.113.7")
     flags = IstiodChange(IstiodFlags(True))
-    cluster = Cluster("east", [flags, system("east-net"), link, *objects], generate=generate)
+    cluster = Cluster("east", [flags, system("east-net"), link, *objects], mode=mode)
     cluster.pull("peer-west", peer)
     return cluster
 
@@ -97,7 +98,7 @@ def test_draining_moves_calls_of_sidecars_to_other_clusters(weight, other, expec
     exporter = west(own_gateway(HBONE, PASSTHROUGH, annotations={"solo.io/draining-weight": weight}))
     objects = [system("north-net"), service("old", GLOBAL), other, GATEWAY]
     importer = east(exporter, remote_gateway("peer-north", "north-net", "203.0.113.9"))
-    importer.pull("peer-north", Cluster("north", objects, generate=Generate.SPLIT))
+    importer.pull("peer-north", Cluster("north", objects, mode=RunMode.SPLIT))
     weights = {spec["address"]: spec["weight"] for mode, spec in endpoints(importer) if mode == "istio"}
     assert weights == expected
 
@@ -110,10 +111,10 @@ def test_no_caller_bypasses_a_waypoint():
     assert endpoints(east(west(GATEWAY), waypoint(), service("old", GLOBAL | USES_WAYPOINT))) == []
 
 
-@pytest.mark.parametrize("generate", [Generate.BESIDE, Generate.BOTH, Generate.STANDALONE])
-def test_an_istiod_that_serves_ztunnels_gets_no_such_endpoints(generate):
+@pytest.mark.parametrize("mode", [RunMode.BESIDE, RunMode.BOTH, RunMode.STANDALONE])
+def test_an_istiod_that_serves_ztunnels_gets_no_such_endpoints(mode):
     """istiod would give these endpoints to its ztunnels, too."""
-    assert endpoints(east(west(GATEWAY), generate=generate)) == []
+    assert endpoints(east(west(GATEWAY), mode=mode)) == []
 
 
 def test_a_gateway_without_an_ip_address_is_reported():

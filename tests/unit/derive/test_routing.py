@@ -8,8 +8,9 @@ import pytest
 from peerd.model.address import Locality, ip_text
 from peerd.model.changes import ProbeChange
 from peerd.model.federation import Freshness
-from peerd.model.generated import Generate, GeneratedWorkloadEntry
+from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.model.routing import DATA_PLANE, Affected, Effect, Health, Probed, ProbedAddress, Reason
 from peerd.observe.page import findings
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED, service_conditions
@@ -209,9 +210,9 @@ def test_each_name_of_a_service_keeps_its_own_last_path():
     assert mesh.east.affected == {"istio-system/north": Affected(moved=1, failing=1)}
 
 
-@pytest.mark.parametrize("mode", [Generate.BESIDE, Generate.SPLIT])
+@pytest.mark.parametrize("mode", [RunMode.BESIDE, RunMode.SPLIT])
 def test_istiod_gets_no_entries_of_a_dead_cluster(mode):
-    mesh = Mesh(generate=mode)
+    mesh = Mesh(mode=mode)
     mesh.probed("north", FAILING)
     entries = [each for each in mesh.east.generated.values() if isinstance(each, GeneratedWorkloadEntry)]
     assert {each.cluster for each in entries} == {"west"}
@@ -291,7 +292,7 @@ def test_a_waypoint_on_our_network_needs_a_gateway_and_the_link_says_so():
 
 
 def test_status_and_page_say_where_calls_go_and_are_not_green_while_they_fail():
-    mesh = Mesh([service("reviews", GLOBAL)], generate=Generate.STANDALONE)
+    mesh = Mesh([service("reviews", GLOBAL)], mode=RunMode.STANDALONE)
     assert mesh.conditions()[ROUTED] == ("True, AsUsual", f"calls to {HOST} go to north, west")
 
     mesh.probed("north", FAILING)
@@ -312,5 +313,5 @@ def test_status_and_page_say_where_calls_go_and_are_not_green_while_they_fail():
 
 
 def test_the_status_says_if_no_cluster_has_an_endpoint():
-    mesh = Mesh(objects=lambda _name: [service("reviews", GLOBAL)], generate=Generate.STANDALONE)
+    mesh = Mesh(objects=lambda _name: [service("reviews", GLOBAL)], mode=RunMode.STANDALONE)
     assert mesh.conditions()[ROUTED] == ("False, NoEndpoints", f"no cluster has a ready endpoint for {HOST}")

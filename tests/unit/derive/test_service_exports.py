@@ -4,8 +4,8 @@ import msgspec
 import pytest
 
 from peerd.model.address import ip_text
-from peerd.model.generated import Generate
 from peerd.model.kube.core import ServicePort
+from peerd.model.mode import RunMode
 from tests.support.rigs.clusters import Cluster, gone, namespace, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, NAME, manifest
 
@@ -137,7 +137,7 @@ def test_each_cluster_with_the_namespace_has_a_service_import(api_server, first)
 
     kubernetes = service("kubernetes", namespace="default", clusterIP=api_server)
     exported = [service("reviews"), EXPORT, REMOTE_POD]
-    east = linked(kubernetes, west=exported, generate=Generate.STANDALONE)
+    east = linked(kubernetes, west=exported, mode=RunMode.STANDALONE)
     assert service_import() is None
     east.apply([namespace("shop")])
     (address,) = service_import().addresses

@@ -4,7 +4,8 @@ import pytest
 
 from peerd.model.address import IPFamilies, WorkloadStatus, ip_text
 from peerd.model.changes import IstiodChange
-from peerd.model.generated import Generate, IstiodFlags
+from peerd.model.generated import IstiodFlags
+from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, GLOBAL_ONLY, LOCAL, NAME, east, linked, waypoint, west
@@ -68,7 +69,7 @@ def test_a_single_stack_service_is_called_on_its_family(families, address, kept,
     assert exporter.service(NAME).ip_families is kept
     both = near(exporter, service("reviews", GLOBAL_ONLY, ipFamilies=["IPv4", "IPv6"]))
     assert both.service(NAME).ip_families is both.service(LOCAL).ip_families is kept
-    generated = near(exporter, SAFE, generate=Generate.BESIDE).generated
+    generated = near(exporter, SAFE, mode=RunMode.BESIDE).generated
     assert [each.address for key, each in generated.items() if key.startswith("Workload")] == [address]
 
 
@@ -89,14 +90,14 @@ def test_two_families_in_one_network_are_a_conflict_that_our_service_wins():
     assert "another IP family in cluster west" in importer.problems(PLACE)[0]
 
 
-@pytest.mark.parametrize("generate", [Generate.STANDALONE, Generate.SPLIT, Generate.BESIDE])
-def test_fields_that_a_service_entry_lacks_are_told_with_an_istiod(generate):
+@pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.SPLIT, RunMode.BESIDE])
+def test_fields_that_a_service_entry_lacks_are_told_with_an_istiod(mode):
     reviews = service("reviews", GLOBAL, ipFamilies=["IPv4"], publishNotReadyAddresses=True)
-    cluster = Cluster("west", [system("west"), SAFE, reviews, UNREADY], generate=generate)
+    cluster = Cluster("west", [system("west"), SAFE, reviews, UNREADY], mode=mode)
 
     def fields():
         return sorted(each.field for each in cluster.diagnostics.values() if each.object == PLACE)
 
-    assert fields() == (["spec.publishNotReadyAddresses"] if generate.for_istiod else [])
+    assert fields() == (["spec.publishNotReadyAddresses"] if mode.has_istiod else [])
     cluster.apply([dual_stack("10.5.0.1", "fd00::1")])
-    assert ("spec.ipFamilies" in fields()) == generate.for_istiod
+    assert ("spec.ipFamilies" in fields()) == mode.has_istiod

@@ -9,8 +9,9 @@ from peerd.limits import STEERED_CLUSTERS
 from peerd.model.address import Workload
 from peerd.model.changes import ImportedWorkloadChange, IstiodChange, PeerChange
 from peerd.model.federation import Freshness, PeerView
-from peerd.model.generated import Generate, GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.model.routing import Affected, Reason
 from peerd.model.steering import Steering
 from peerd.observe.page import findings
@@ -52,9 +53,9 @@ def shop(**annotations):
     return put("Namespace", kube_objects.kube_object("Namespace", "shop", annotations=notes(**annotations)))
 
 
-def three(*, flat=False, generate=Generate.STANDALONE, **annotations):
+def three(*, flat=False, mode=RunMode.STANDALONE, **annotations):
     """East, west and north have two Pods each. East's Service has the *annotations*."""
-    return Mesh([*reviews("east"), steered(**annotations)], flat=flat, generate=generate)
+    return Mesh([*reviews("east"), steered(**annotations)], flat=flat, mode=mode)
 
 
 def scale(mesh, name, ready):
@@ -501,9 +502,9 @@ def as_istiod_weighs(mesh):
 
 
 @NETWORKS
-@pytest.mark.parametrize("mode", [Generate.BESIDE, Generate.SPLIT])
+@pytest.mark.parametrize("mode", [RunMode.BESIDE, RunMode.SPLIT])
 def test_istiod_gets_weights_relative_to_our_pods_and_coarse_ones_are_told(mode, flat):
-    mesh = Mesh([*reviews("east"), steered(weights="east=90,west=10")], flat=flat, generate=mode)
+    mesh = Mesh([*reviews("east"), steered(weights="east=90,west=10")], flat=flat, mode=mode)
     mesh.east.apply([IstiodChange(IstiodFlags(True))])
     assert as_istiod_weighs(mesh) == ("Any", {"east": 100})
     assert "more than 3 points off" in mesh.east.problems(SERVICE)[0]
@@ -517,5 +518,5 @@ def test_istiod_gets_weights_relative_to_our_pods_and_coarse_ones_are_told(mode,
 def test_beside_istiod_services_with_one_selector_are_told_that_they_share_their_annotations():
     wide = service("wide", GLOBAL, selector={"app": "reviews"})
     east = [*reviews("east"), steered(failover="west"), wide, IstiodChange(IstiodFlags(True))]
-    mesh = Mesh(east, objects=lambda name: [*reviews(name), wide], generate=Generate.BESIDE)
+    mesh = Mesh(east, objects=lambda name: [*reviews(name), wide], mode=RunMode.BESIDE)
     assert "Service shop/wide has the same selector" in mesh.east.problems(SERVICE)[0]

@@ -5,7 +5,8 @@ import pytest
 
 from peerd.model.changes import TrustChange
 from peerd.model.federation import ListedDomain, Root, Trust
-from peerd.model.generated import Generate, GeneratedWorkloadEntry
+from peerd.model.generated import GeneratedWorkloadEntry
+from peerd.model.mode import RunMode
 from peerd.model.routing import Effect, Reason
 from peerd.model.trust_domains import Admission, Party, find_admission, find_refusal
 from peerd.peering.core.resources import decode_peer_info, peer_info_payload
@@ -109,7 +110,7 @@ def test_an_approved_root_of_our_own_trust_domain_must_reach_the_ztunnels_first(
         )
 
 
-def linked(ours, theirs, *objects, generate=Generate.SPLIT, network="west"):
+def linked(ours, theirs, *objects, mode=RunMode.SPLIT, network="west"):
     west = Cluster(
         "west",
         [system(network), service("reviews", GLOBAL), pod("reviews-0", "reviews", "10.5.0.1")],
@@ -119,7 +120,7 @@ def linked(ours, theirs, *objects, generate=Generate.SPLIT, network="west"):
     west.info = decode_peer_info(announced)
     link = remote_gateway("west", network, "198.51.100.20")
     changes = [system("east"), link, TrustChange(ours.trust), *objects]
-    east = Cluster("east", changes, trust_domain="east", generate=generate)
+    east = Cluster("east", changes, trust_domain="east", mode=mode)
     east.pull("west", west)
     return east
 

@@ -1,0 +1,48 @@
+"""How peerd shares the work with an istiod: the setting `--mode`."""
+
+from enum import StrEnum
+
+
+class RunMode(StrEnum):
+    """Code asks the properties, so that each place says why the mode matters there."""
+
+    STANDALONE = "standalone"
+    SPLIT = "split"
+    BESIDE = "beside"
+    BOTH = "both"  # while ztunnels migrate between istiod and peerd
+    NO_API_SERVER = "no-api-server"  # only in derivation: standalone, with no cluster to write into
+
+    @property
+    def writes_objects(self) -> bool:
+        return self is not RunMode.NO_API_SERVER
+
+    @property
+    def has_istiod(self) -> bool:
+        """Whether an istiod reads the generated objects."""
+        return self.istiod_serves_ztunnels or self.istiod_serves_only_envoys
+
+    @property
+    def serves_ztunnels(self) -> bool:
+        """If peerd does not, istiod also signs certificates and allocates the addresses of global names."""
+        return self is not RunMode.BESIDE
+
+    @property
+    def istiod_serves_ztunnels(self) -> bool:
+        return self in {RunMode.BESIDE, RunMode.BOTH}
+
+    @property
+    def istiod_serves_only_envoys(self) -> bool:
+        return self is RunMode.SPLIT
+
+    @property
+    def istiods_callers(self) -> str:
+        """The callers that istiod serves, for messages."""
+        return "waypoints, ingress gateways and sidecars" if self.istiod_serves_only_envoys else "callers"
+
+    @property
+    def waypoints_know_names(self) -> bool:
+        """Whether waypoints accept calls to a host name, not only to an address. Peers always call by name.
+
+        That needs a flag of istiod which must be off while istiod serves ztunnels.
+        """
+        return not self.istiod_serves_ztunnels
