@@ -4,6 +4,7 @@ import click
 
 from peerd.cli.contexts import contexts_option, kubeconfig_option, run_each, system_namespace_option
 from peerd.cli.manifests import yaml_text
+from peerd.cli.parameters import choice
 from peerd.cli.terminal import say_json
 from peerd.operate.card import write_card
 from peerd.operate.clusters import Cluster
@@ -15,7 +16,7 @@ from peerd.operate.overview import read_overview
 @kubeconfig_option
 @system_namespace_option
 @contexts_option
-@click.option("-o", "--output", type=click.Choice(["yaml", "json"]), default="yaml", help="The format.")
+@click.option("-o", "--output", type=choice("yaml", "json"), default="yaml", help="The format.")
 def card(*, kubeconfig: str, contexts: tuple[str, ...], output: str) -> None:
     """Print what other clusters need to know to link to this one.
 

@@ -19,7 +19,7 @@ from peerd.cli.contexts import (
     open_contexts,
     system_namespace_option,
 )
-from peerd.cli.parameters import NonEmptyPath, Text
+from peerd.cli.parameters import NonEmptyPath, Text, UserPath
 from peerd.cli.terminal import say
 from peerd.identity import ca_create, ca_rotate, local_tokens, own_certificate, pem
 from peerd.identity.ca_bundle import CACERTS, TLS_SECRET, BundleError, anchored, load_bundle
@@ -131,8 +131,13 @@ def root(*, directory: Path, organization: str, days: int, use_rsa: bool) -> Non
     say(f"{directory}: root-cert.pem and root-key.pem; keep the key offline")
 
 
+def _cluster_ids(ctx: click.Context, param: click.Parameter, words: tuple[str, ...]) -> tuple[str, ...]:
+    names = (name for word in words for name in word.strip(",").split(","))
+    return tuple(Text(forms.CLUSTER_ID).convert(name, param, ctx) for name in names)
+
+
 @certs.command(epilog="Example: peerd certs cluster east west --root certs --dir certs")
-@click.argument("names", nargs=-1, required=True, metavar="NAME...", type=Text(forms.CLUSTER_ID))
+@click.argument("names", nargs=-1, required=True, metavar="NAME...", callback=_cluster_ids)
 @click.option("--root", "root_directory", type=_DIRECTORY, required=True, help="The directory of the root.")
 @click.option(
     "--dir", "directory", type=_DIRECTORY, required=True, help="Where to create one folder for each cluster."
@@ -156,7 +161,7 @@ def cluster(
 
 
 @certs.command(epilog="Example: peerd certs show certs/east certs/root-cert.pem")
-@click.argument("paths", nargs=-1, required=True, type=click.Path(path_type=Path, exists=True))
+@click.argument("paths", nargs=-1, required=True, type=UserPath(path_type=Path, exists=True))
 @_short_errors
 def show(paths: tuple[Path, ...]) -> None:
     """Print each certificate's names, validity and key type, and the key hash that a Gateway can pin."""

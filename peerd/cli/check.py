@@ -17,7 +17,7 @@ from peerd.cli.contexts import (
     run,
     system_namespace_option,
 )
-from peerd.cli.parameters import Duration
+from peerd.cli.parameters import Duration, UserPath, choice
 from peerd.cli.terminal import fail, say, say_json
 from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import DIALS, IDS
@@ -56,12 +56,12 @@ _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at
     "-o",
     "--output",
     default="table",
-    type=click.Choice(["table", "short", "json"]),
+    type=choice("table", "short", "json"),
     help="short: only problems.",
 )
 @click.option(
     "--directory",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=UserPath(path_type=Path, file_okay=False),
     help="Also write a report about the clusters into this new directory. It has no secrets.",
 )
 def check(

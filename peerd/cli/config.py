@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from peerd.cli.parameters import ListText
+from peerd.cli.parameters import ListText, UserPath
 from peerd.model import forms
 from peerd.model.address import parse_number
 from peerd.model.config import SETTINGS, ServeConfig, Setting
@@ -44,7 +44,7 @@ def options(command: Callable[..., Any]) -> Callable[..., Any]:
         "--config",
         "config_file",
         metavar="FILE",
-        type=click.Path(path_type=Path),
+        type=UserPath(path_type=Path),
         envvar="PEERD_CONFIG",
         show_envvar=True,
         help="A YAML file with any of the options below as keys.",
@@ -104,6 +104,8 @@ def _read_file(path: Path) -> dict[str, str]:
         raise ConfigError("--config", str(path), problem, "name a YAML file") from error
     except UnreadableFileError as error:
         raise ConfigError("--config", str(path), str(error), "correct the file") from error
+    if isinstance(tree, dict) and list(tree) == ["settings"]:  # as in the chart's values
+        tree = tree["settings"]
     if tree is None:
         return {}
     if not isinstance(tree, dict):
@@ -144,18 +146,18 @@ def _read(setting: Setting, text: str, origin: str) -> object:
         return _read_address(setting, text, origin)
     if setting.kind == "seconds":
         return _read_seconds(setting, text, origin)
-    if setting.kind == "switch":
+    if setting.choices:
         text = text.lower()
     if setting.choices and text not in setting.choices:
         choices = ", ".join(setting.choices)
         raise ConfigError(origin, text, "is not an allowed value", f"use one of {choices}")
     if setting.form is not None and (text or not setting.may_be_empty):
-        forms.check(setting.form, origin, text)
+        text = forms.read(setting.form, origin, text)
     return text == "on" if setting.kind == "switch" else text
 
 
 def _read_list(setting: Setting, text: str, origin: str) -> tuple[str, ...]:
-    items = tuple(item.strip() for item in text.split(",") if item.strip())
+    items = tuple(text.replace(",", " ").split())
     if setting.form is not None:
         for item in items if items or setting.may_be_empty else ("",):
             forms.check(setting.form, origin, item)
@@ -172,7 +174,7 @@ def _read_address(setting: Setting, text: str, origin: str) -> str:
 
 
 def _read_seconds(setting: Setting, text: str, origin: str) -> int:
-    if not (seconds := parse_number(text, 300)):
+    if not (seconds := parse_number(text.removesuffix("s"), 300)):
         problem = "is not a number of seconds from 1 to 300"
         raise ConfigError(origin, text, problem, f"write it as {setting.metavar}")
     return seconds

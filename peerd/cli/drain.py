@@ -13,6 +13,7 @@ from peerd.cli.contexts import (
     system_namespace_option,
     worst,
 )
+from peerd.cli.parameters import Percent
 from peerd.cli.terminal import say
 from peerd.operate.clusters import has_context
 from peerd.operate.drain import gateways_of, set_weight
@@ -31,7 +32,7 @@ Examples:
 @click.option(
     "--weight",
     required=True,
-    type=click.IntRange(0, 100),
+    type=Percent(),
     help="The percentage by which to reduce the traffic to CLUSTER; 0 ends the drain. Open connections stay.",
 )
 @click.option("--from", "source", metavar="PEER", help="Drain only connections from the cluster PEER.")

@@ -15,20 +15,23 @@ from peerd.cli.contexts import (
     run,
     system_namespace_option,
 )
-from peerd.cli.parameters import Text
+from peerd.cli.parameters import Text, choice
 from peerd.cli.terminal import fail, say, say_json
 from peerd.explain import report
 from peerd.explain.facts import Call
-from peerd.kube.resources import POD
+from peerd.kube.resources import POD, SERVICE
 from peerd.model import forms
 from peerd.model.address import parse_ip
-from peerd.operate.clusters import default_namespace
+from peerd.model.printable import some
+from peerd.operate.clusters import Cluster, default_namespace
 from peerd.operate.explain import explain_call
+from peerd.operate.references import KINDS, Reference, find_pods, is_only_a_service, meanings
 
 _EXAMPLES = """\b
 Examples:
   peerd explain reviews.shop.mesh.internal:9080 --from web-0 -n shop
   peerd explain reviews.shop.mesh.internal --from shop/web-0 --contexts east,west
+  peerd explain svc/reviews --from deploy/web -n shop
 
 \b
 Exit code: 0 nothing that is known stops the call; 1 calls fail; 2 wrong usage;
@@ -41,7 +44,13 @@ _SCHEME_PORTS = {"http": 80, "https": 443}
 
 @click.command(epilog=_EXAMPLES)
 @click.argument("name", metavar="NAME[:PORT]")
-@click.option("--from", "source", required=True, metavar="[NAMESPACE/]POD", help="The Pod that calls.")
+@click.option(
+    "--from",
+    "source",
+    required=True,
+    metavar="[NAMESPACE/]POD",
+    help="The Pod that calls, or its workload, such as deploy/web.",
+)
 @click.option(
     "-n",
     "--namespace",
@@ -65,7 +74,7 @@ _SCHEME_PORTS = {"http": 80, "https": 443}
     default=True,
     help="Test through a port-forward whether a program listens on the called Pods' port.",
 )
-@click.option("-o", "--output", default="table", type=click.Choice(["table", "json"]), help="The format.")
+@click.option("-o", "--output", default="table", type=choice("table", "json"), help="The format.")
 def explain(
     *,
     name: str,
@@ -78,28 +87,23 @@ def explain(
     output: str,
 ) -> None:
     """Follow a call from a Pod to NAME, and say where it fails and how to fix that."""
-    target = _host_and_port(name)
+    name = name.strip()
+    target = _service_and_port(name) or _host_and_port(name)
     if target is None:
         fail(f"{name}: is not NAME[:PORT]; write, for example, reviews.shop.mesh.internal:80")
-    written, _, pod = source.removeprefix("pod/").rpartition("/")
-    if not forms.fits(forms.OBJECT, pod) or (written and not forms.fits(forms.NAMESPACE, written)):
-        fail(f"--from {source}: is not a Pod; write POD or NAMESPACE/POD")
-    if written and namespace and written != namespace:
+    if not (callers := meanings(source)):
+        fail(f"--from {source}: is not a Pod; write POD, NAMESPACE/POD, or a workload such as deploy/web")
+    if namespace and not (callers := [each for each in callers if each.namespace in {"", namespace}]):
         fail(f"--from {source}: names another namespace than --namespace {namespace}; leave one out")
 
     async def command() -> int:
         async with open_contexts(kubeconfig, (context, *contexts) if context else contexts) as clusters:
             places = {
-                cluster: written or namespace or default_namespace(kubeconfig, cluster.context)
+                cluster: namespace or default_namespace(kubeconfig, cluster.context)
                 for cluster in (clusters[:1] if context else clusters)
             }
-            for home, space in places.items():
-                if await home.client.list(POD, space, fields=f"metadata.name={pod}"):
-                    break
-            else:
-                where = " or ".join(f"namespace {space} of {each.context}" for each, space in places.items())
-                fail(f"--from {pod}: there is no such Pod in {where}; check --namespace and --context")
-            call = Call(*target, space, pod)
+            home, space, pod = await _find_caller(source, callers, places)
+            call = Call(*await _settle_slash(name, target, home, space), space, pod)
             explanation, complete = await explain_call(call, home, clusters, connect=connect)
         if output == "json":
             say_json(report.tree(explanation))
@@ -111,6 +115,51 @@ def explain(
         return 0 if complete else NOT_ASKED
 
     run(command)
+
+
+async def _find_caller(
+    source: str, callers: list[Reference], places: dict[Cluster, str]
+) -> tuple[Cluster, str, str]:
+    """Return the cluster, namespace and name of the Pod. *places* has each cluster's default namespace."""
+    for cluster, namespace in places.items():
+        if pods := await find_pods(cluster.client, callers, namespace):
+            return cluster, pods[0]["metadata"]["namespace"], pods[0]["metadata"]["name"]
+    meant = callers[-1]
+    places = {cluster: meant.namespace or namespace for cluster, namespace in places.items()}
+    similar = [
+        pod["metadata"]["name"]
+        for cluster, namespace in places.items()
+        for pod in await cluster.client.list(POD, namespace)
+        if pod["metadata"]["name"].startswith(meant.name)
+    ]
+    what = "such Pod" if meant.kind == POD else f"Pod of a {meant.kind.kind} {meant.name}"
+    where = " or ".join(f"namespace {space} of {each.context}" for each, space in places.items())
+    fix = f"did you mean {some(similar)}?" if similar else "check --namespace and --context"
+    return fail(f"--from {source}: there is no {what} in {where}; {fix}")
+
+
+async def _settle_slash(name: str, target: tuple[str, int], home: Cluster, namespace: str) -> tuple[str, int]:
+    """`shop/reviews` is a Service, but `reviews/health` is a host and a path. Only the cluster can tell."""
+    word, _, rest = name.lower().partition("/")
+    if not rest or not (word in KINDS or forms.fits(forms.NAMESPACE, word)):
+        return target
+    if KINDS.get(word) != SERVICE and await is_only_a_service(home.client, word, namespace):
+        return word, 0
+    if KINDS.get(word, SERVICE) != SERVICE or target[0] == word:
+        fail(f"{name}: is not a Service; write svc/NAME, a host name, an IP address or a URL with http://")
+    return target
+
+
+def _service_and_port(name: str) -> tuple[str, int] | None:
+    """Read `svc/reviews:80` or `shop/reviews`, and return the name that Pods call."""
+    text, colon, port = name.partition(":")
+    service = next((each for each in meanings(text, SERVICE) if each.kind == SERVICE), None)
+    if service is None or "/" not in text:
+        return None
+    is_short = service.namespace and "." not in service.name
+    return _host_and_port(
+        (f"{service.name}.{service.namespace}.svc" if is_short else service.name) + colon + port
+    )
 
 
 def _host_and_port(name: str) -> tuple[str, int] | None:

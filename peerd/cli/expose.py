@@ -6,7 +6,7 @@ import click
 
 from peerd.cli.contexts import contexts_option, kubeconfig_option, run_each, system_namespace_option
 from peerd.cli.manifests import directory_option, show_file, wait_option
-from peerd.cli.parameters import Text
+from peerd.cli.parameters import Text, choice
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
 from peerd.operate import expose as work
@@ -19,6 +19,7 @@ from peerd.operate.files import to_apply
 @system_namespace_option
 @contexts_option
 @click.option(
+    "-n",
     "--namespace",
     default="",
     type=Text(forms.NAMESPACE, optional=True),
@@ -28,7 +29,7 @@ from peerd.operate.files import to_apply
 )
 @click.option(
     "--service-type",
-    type=click.Choice(["loadbalancer", "nodeport", "clusterip"]),
+    type=choice("loadbalancer", "nodeport", "clusterip"),
     show_default="as it is, or loadbalancer",
     help="How other clusters reach the gateway.",
 )

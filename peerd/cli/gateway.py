@@ -11,7 +11,7 @@ import msgspec
 from peerd.app.listeners import check_address
 from peerd.app.parts import SystemClock
 from peerd.cli import logging
-from peerd.cli.parameters import Address, IpAddresses, NonEmptyPath, Seconds, Text
+from peerd.cli.parameters import Address, IpAddresses, NonEmptyPath, Seconds, Text, choice
 from peerd.cli.terminal import fail, say
 from peerd.gateway.companion import Companion, find_envoy
 from peerd.gateway.companion_settings import GatewaySettings
@@ -196,7 +196,7 @@ _EXAMPLE = """
 @click.option(
     "--log-format",
     default="auto",
-    type=click.Choice(["auto", "json", "console"]),
+    type=choice("auto", "json", "console"),
     help="The format of the log. auto: console on a terminal, else json.",
 )
 def gateway(

@@ -8,7 +8,7 @@ from typing import IO, NoReturn
 import click
 
 from peerd.cli.contexts import FINDINGS, context_option, kubeconfig_option
-from peerd.cli.parameters import Duration
+from peerd.cli.parameters import Duration, InputFile, choice
 from peerd.cli.terminal import fail, say
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import readiness, script, versions
@@ -26,12 +26,12 @@ Examples:
 
 
 @click.command(epilog=_EXAMPLES)
-@click.argument("description", type=click.File("rb"))
+@click.argument("description", type=InputFile("rb"))
 @kubeconfig_option
 @context_option
 @click.option(
     "--mode",
-    type=click.Choice(["standalone", "split", "beside"]),
+    type=choice("standalone", "split", "beside"),
     show_default="the mode in the description, or standalone",
     help="Whether peerd runs alone or with an istiod. In modes split and beside, istiod is installed too.",
 )
@@ -46,7 +46,7 @@ Examples:
 @click.option(
     "-o",
     "--output",
-    type=click.Choice(["flux", "argocd"]),
+    type=choice("flux", "argocd"),
     help="With --generate: print the objects of Flux or Argo CD instead of commands.",
 )
 def install(

@@ -16,7 +16,7 @@ from peerd.cli.contexts import (
     system_namespace_option,
 )
 from peerd.cli.manifests import directory_option, show_file, wait_option
-from peerd.cli.parameters import Text
+from peerd.cli.parameters import InputFile, Text, choice
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
 from peerd.model.audience import IMPORTERS
@@ -49,10 +49,11 @@ Examples:
     "--peer",
     "peers",
     multiple=True,
-    type=click.File("rb"),
+    type=InputFile("rb"),
     help="The card of a cluster that you have no access to. Use - for standard input. May be repeated.",
 )
 @click.option(
+    "-n",
     "--namespace",
     default="",
     type=Text(forms.NAMESPACE, optional=True),
@@ -86,7 +87,7 @@ Examples:
 @click.option(
     "-o",
     "--output",
-    type=click.Choice(["yaml", "values"]),
+    type=choice("yaml", "values"),
     help="Print instead of changing the clusters. `yaml` prints manifests. `values` prints all links of each"
     " cluster as Helm values for the `peering` chart.",
 )
@@ -115,7 +116,7 @@ def link(
     after a gateway got another address.
     """
     contexts, pairs = choose_pairs(contexts, source, target, other=peers, option="--peer")
-    output = "yaml" if generate else output
+    output = output or ("yaml" if generate else None)
     if directory and not output:
         fail("--dir: can be used only with -o yaml or -o values")
     if one_way and not source:

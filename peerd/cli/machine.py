@@ -9,7 +9,7 @@ import click
 
 from peerd.cli.contexts import contexts_option, kubeconfig_option, run_each, system_namespace_option
 from peerd.cli.manifests import yaml_text
-from peerd.cli.parameters import Address, CommaList, IpAddresses, Text
+from peerd.cli.parameters import Address, CommaList, IpAddresses, Text, UserPath
 from peerd.cli.terminal import fail, say, say_table
 from peerd.model import forms
 from peerd.operate.clusters import Cluster
@@ -33,7 +33,7 @@ class Ports(CommaList, click.ParamType[tuple[tuple[str, int, int], ...]]):
         if isinstance(value, tuple):
             return value
         ports: dict[str, tuple[str, int, int]] = {}
-        for text in filter(None, str(value).split(",")):
+        for text in str(value).lower().replace("/tcp", "").replace(",", " ").split():
             match = re.fullmatch(r"(?:([a-z][-a-z0-9]{0,14}):)?(\d{1,5})(?::(\d{1,5}))?", text, re.ASCII)
             numbers = [int(each) for each in match.groups()[1:] if each] if match else [0]
             if not match or not all(0 < number < 65536 for number in numbers):
@@ -53,7 +53,7 @@ machine_argument = click.argument("machine", metavar="NAMESPACE/NAME", type=Text
 folder_option = click.option(
     "--dir",
     "folder",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=UserPath(path_type=Path, file_okay=False),
     show_default="./NAME",
     help="The folder for the machine.",
 )

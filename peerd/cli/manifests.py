@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from peerd.cli.parameters import Duration
+from peerd.cli.parameters import Duration, UserPath
 from peerd.cli.terminal import say
 from peerd.model.documents import write_yaml
 from peerd.operate.files import File
@@ -16,7 +16,7 @@ _PRINTED = "peerd.printed_clusters"
 directory_option = click.option(
     "--dir",
     "directory",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=UserPath(path_type=Path, file_okay=False),
     help="Write one file for each cluster into this directory instead of printing.",
 )
 

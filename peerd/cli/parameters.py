@@ -38,7 +38,7 @@ class Text(click.ParamType[str]):
         if not text and self._optional:
             return text
         try:
-            return forms.check(self._form, _name_of(param), text)
+            return forms.read(self._form, _name_of(param), text)
         except forms.ConfigError as error:
             fail(str(error))
 
@@ -101,19 +101,48 @@ class Seconds(click.FloatRange):
 
 
 class Duration(click.ParamType[float]):
-    """A duration of at most a day, such as `90`, `90s`, `2m` or `1h`. It is converted to seconds."""
+    """A duration of at most a day, such as `90`, `90s`, `2m` or `1h30m`. It is converted to seconds."""
 
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:  # noqa: ARG002
-        match = re.fullmatch(r"(\d{1,5})([smh]?)", str(value), re.ASCII)
-        seconds = int(match[1]) * _UNITS[match[2]] if match else math.inf
-        if seconds > _DAY:
+        parts = re.findall(r"([0-9]{1,5})([smh]?)", str(value))
+        seconds = sum(int(number) * _UNITS[unit] for number, unit in parts)
+        if seconds > _DAY or not re.fullmatch(r"[0-9]{1,5}|([0-9]{1,5}[smh])+", str(value)):
             fail(f"{_name_of(param)} {value}: is not a duration of at most a day; write 90s, 2m or 1h")
         return float(seconds)
 
 
-class NonEmptyPath(click.Path):
+class Percent(click.IntRange):
+    """A whole number up to 100, with or without `%`."""
+
+    def __init__(self) -> None:
+        super().__init__(0, 100)
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        value = str(value).removesuffix("%")
+        return super().convert(value, param, ctx)
+
+
+def choice(*words: str) -> click.Choice[str]:
+    return click.Choice(words, case_sensitive=False)
+
+
+class InputFile(click.File):
+    """A file to read. Its path may begin with `~`."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        return super().convert(forms.with_home(value), param, ctx)
+
+
+class UserPath(click.Path):
+    """A path that may begin with `~`."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        return super().convert(forms.with_home(str(value)), param, ctx)
+
+
+class NonEmptyPath(UserPath):
     """Refuses an empty path. Otherwise an unset shell variable would mean the current directory."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
@@ -125,4 +154,6 @@ class NonEmptyPath(click.Path):
 def _name_of(param: click.Parameter | None) -> str:
     if param is None:
         return "the value"
-    return param.opts[0] if isinstance(param, click.Option) else param.human_readable_name.rstrip(".")
+    if isinstance(param, click.Option):
+        return next(name for name in param.opts if name.startswith("--"))
+    return param.human_readable_name.rstrip(".")

@@ -12,6 +12,7 @@ from peerd.cli.contexts import (
     run_all,
     system_namespace_option,
 )
+from peerd.cli.parameters import choice
 from peerd.cli.terminal import say, say_json, say_table
 from peerd.operate import proxy_status as read
 from peerd.operate.clusters import Cluster
@@ -22,6 +23,7 @@ Examples:
   peerd proxy-status --contexts east,west --stale
   peerd proxy-status --all
   peerd proxy-status ztunnel-5f8rb.istio-system
+  peerd proxy-status ds/ztunnel
 
 \b
 SYNCED          the client has accepted everything
@@ -40,7 +42,7 @@ FSDS,SGDS,WDS   the client is the control plane of another cluster
 @system_namespace_option
 @contexts_option
 @click.option("-v", "--verbosity", type=click.IntRange(0, 1), default=0, help="1: a column for each type.")
-@click.option("-o", "--output", type=click.Choice(["table", "json"]), default="table", help="The format.")
+@click.option("-o", "--output", type=choice("table", "json"), default="table", help="The format.")
 @click.option(
     "--all",
     "mesh",
@@ -50,7 +52,7 @@ FSDS,SGDS,WDS   the client is the control plane of another cluster
 @click.option("--stale", is_flag=True, help="Show only clients that are stale, failed or not connected.")
 @click.option(
     "--fail-on",
-    type=click.Choice(["stale", "error"]),
+    type=choice("stale", "error"),
     help="With `error`, exit with code 1 if a client has failed or is not connected."
     " With `stale`, also do so if a client has not answered yet.",
 )
@@ -81,7 +83,7 @@ def proxy_status(
             members = await read.read_mesh(clusters[0]) if mesh else []
             traffic = await read.read_traffic(clusters[0]) if mesh else traffic
         if name:
-            clients = [client for client in clients if name in {client.name, client.name.partition(".")[0]}]
+            clients = await read.named(name, clients, clusters)
             if not clients and not codes:
                 say(f"peerd: error: no control plane serves {name}", error=True)
                 codes.append(FINDINGS)

@@ -16,7 +16,7 @@ from peerd.cli.contexts import (
     run,
     system_namespace_option,
 )
-from peerd.cli.parameters import Duration, Text
+from peerd.cli.parameters import Duration, Text, choice
 from peerd.cli.terminal import fail, say, say_json, say_table
 from peerd.model import forms
 from peerd.operate.connectivity import report
@@ -47,6 +47,7 @@ _INTERRUPTED = 130
     help="The contexts of two or more clusters, separated by commas.",
 )
 @click.option(
+    "-n",
     "--namespace",
     type=Text(forms.NAMESPACE),
     show_default="peerd-test- and six random characters",
@@ -67,7 +68,7 @@ _INTERRUPTED = 130
     type=Duration(),
     help="How long to wait for the Pods, for the first answers, and for calls to move.",
 )
-@click.option("-o", "--output", default="table", type=click.Choice(["table", "json"]), help="The format.")
+@click.option("-o", "--output", default="table", type=choice("table", "json"), help="The format.")
 def test(
     *,
     kubeconfig: str,

@@ -17,6 +17,7 @@ from peerd.cli.contexts import (
 from peerd.cli.manifests import directory_option, show_file
 from peerd.cli.parameters import Duration
 from peerd.cli.terminal import fail, say
+from peerd.model.printable import some
 from peerd.operate.clusters import Cluster
 from peerd.operate.files import deletions
 from peerd.operate.links import read_sides
@@ -85,6 +86,8 @@ def unlink(
         if not count:
             if not codes:
                 say("There is nothing to unlink.")
+                if gone and (peers := sorted({link.peer for side in sides for link in side.links})):
+                    say(f'No link leads to "{gone}". There are links to {some(peers)}.')
         elif yes or click.confirm("Delete 1 link?" if count == 1 else f"Delete {count} links?"):
             await delete_all(links, drain_seconds, say, attempt)
         else:

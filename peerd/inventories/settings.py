@@ -1,5 +1,6 @@
 """The file that `--inventories` names: what each inventory reads, and where it may write."""
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated
@@ -12,9 +13,22 @@ from peerd.model.forms import ConfigError, Form
 from peerd.model.record import Record
 
 _FLAG = "--inventories"
+_CHART_KEY = "inventories"
 _EXAMPLE = "see the example in docs/inventories.md"
 _NAME = Form(forms.NAMESPACE.pattern, "is not a name", "use lower-case letters, digits and hyphens", 63)
-_REGION = Form(r"[a-z]+(-[a-z0-9]+)+", "is not a region of AWS", "write it like eu-west-1", 63)
+_REGION = Form(
+    r"[a-z]+(-[a-z0-9]+)+(?<!\d[a-z])",
+    "is not a region of AWS",
+    "write it like eu-west-1, without a zone's letter",
+    63,
+)
+_FIXES = {  # by a pattern for msgspec's error; the first match counts
+    r"^Expected `str`, got `(int|float|bool)`": 'write it in quotes: "…"',
+    r"namespaces\b": "write namespaces: {shop: [web, billing]}, with a list of service accounts for each",
+    r"\.tags\b": "write tags: {mesh: east}",
+    r"\.seconds`": "write a number from 1 to 300, without a unit",
+    r"^Expected `bool`": "write true or false, without quotes",
+}
 
 Namespaces = dict[str, tuple[str, ...]]
 """The namespaces of an inventory, each with the service accounts that its workloads may have there."""
@@ -47,6 +61,11 @@ class InventorySettings(Record, frozen=True, forbid_unknown_fields=True):
     ecs: Ecs | None = None
 
 
+_FIELDS = "an inventory has the fields {}; ec2 has {}; ecs has {}".format(
+    *(", ".join(each.__struct_encode_fields__) for each in (InventorySettings, Aws, Ecs))
+)
+
+
 def place_of(name: str) -> str:
     """Return the beginning of a ConfigError about the inventory *name*."""
     return f"{_FLAG}: {name}"
@@ -67,6 +86,12 @@ def read_inventories(path: Path, system_namespace: str) -> dict[str, InventorySe
     if twice := next(_duplicates(tree), None):
         problem = f"has {twice.name} twice (line {twice.line})"
         raise ConfigError(_FLAG, str(path), problem, "remove one of the two")
+    below = tree.get(_CHART_KEY)
+    if isinstance(below, dict) and "namespaces" not in below:  # otherwise an inventory has that name
+        if others := [str(key) for key in tree if key != _CHART_KEY]:
+            fix = f"remove it, or indent it below `{_CHART_KEY}:` if it is an inventory"
+            raise ConfigError(_FLAG, str(path), f"has {others[0]} next to {_CHART_KEY}", fix)
+        tree = below
     return {
         forms.check(_NAME, f"{_FLAG}:", str(name)): _read(place_of(name), value, system_namespace)
         for name, value in tree.items()
@@ -82,7 +107,7 @@ def _read(place: str, tree: object, system_namespace: str) -> InventorySettings:
     try:
         settings = msgspec.convert(tree, InventorySettings)
     except msgspec.ValidationError as error:
-        fix = 'write it in quotes: "…"' if str(error).startswith("Expected `str`, got") else _EXAMPLE
+        fix = next((fix for pattern, fix in _FIXES.items() if re.search(pattern, str(error))), _FIELDS)
         raise ConfigError(place, "", str(error).replace("`$.", "`"), fix) from error
     if sum(map(bool, (settings.source, settings.ec2, settings.ecs))) != 1:
         raise ConfigError(place, "", "needs exactly one of ec2, ecs and source", _EXAMPLE)

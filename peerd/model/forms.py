@@ -1,5 +1,6 @@
 """The forms that a setting's value may have, and the error for an invalid value."""
 
+import os.path
 import re
 
 from peerd.model.record import Record
@@ -26,10 +27,18 @@ class Form(Record, frozen=True):
     fix: str
     longest: int = 253
     """In characters."""
+    extra: str = ""
+    """A regular expression for what people often add, and `read` removes."""
+    words: tuple[str, ...] = ()
+    """The values that `read` takes in any case."""
 
 
 NAMESPACE = Form(
-    _LABEL, "is not the name of a namespace", "write the name of a Namespace, such as istio-system", 63
+    _LABEL,
+    "is not the name of a namespace",
+    "write the name of a Namespace, such as istio-system",
+    63,
+    extra="^(ns|namespaces?)/",
 )
 OBJECT = Form(
     rf"{_LABEL}(\.{_LABEL})*", "is not the name of a Kubernetes object", "write it as kubectl shows it"
@@ -68,6 +77,7 @@ SHA256 = Form(
     "is not a SHA-256",
     "write the 64 hex digits that `peerd certs show` prints",
     96,
+    extra="(?i)^sha256:",
 )
 CLUSTER_ID = Form(
     rf"{_PART}(/{_PART})*",
@@ -90,7 +100,11 @@ NETWORK = Form(
 )
 REVISION = Form(_LABEL, "is not a revision", "write the value of the label istio.io/rev, such as 1-28", 63)
 IMAGE = Form(
-    r"[A-Za-z0-9][-A-Za-z0-9_.:/@]*", "is not an image", "write it as in a Pod, like registry/name:tag", 512
+    r"[A-Za-z0-9][-A-Za-z0-9_.]*([:/@][-A-Za-z0-9_.]+)*",
+    "is not an image",
+    "write it as in a Pod, like registry/name:tag",
+    512,
+    extra="^(https?|oci|docker)://|/+$",
 )
 WORD = Form(r"[!-+\--~]+", "is not one word", "write it without spaces and commas", 2048)
 URL = Form(
@@ -109,6 +123,18 @@ PATH = Form(r"[^\0\r\n]+", "is not a path", "name a file or directory", 4096)
 
 def fits(form: Form, text: str) -> bool:
     return len(text) <= form.longest and re.fullmatch(form.pattern, text) is not None
+
+
+def read(form: Form, setting: str, text: str) -> str:
+    """Like `check`, but for a value as people type it. Return it in its usual spelling."""
+    text = re.sub(form.extra, "", text) or text
+    text = next((word for word in form.words if word.lower() == text.lower()), text)
+    return check(form, setting, with_home(text) if form is PATH else text)
+
+
+def with_home(path: str) -> str:
+    """Expand `~` and `$HOME`. No shell does that in a file, and bash leaves `--dir=~/certs` alone."""
+    return os.path.expanduser(re.sub(r"^\$(HOME|\{HOME\})(?=/|$)", "~", path))  # noqa: PTH111 (keeps URLs whole)
 
 
 def check(form: Form, setting: str, text: str) -> str:

@@ -102,7 +102,8 @@ def read_card(name: str, raw: bytes) -> tuple[Card, tuple[str, ...]]:
         raise NotDoneError(f"{name}: {error}; {how}") from error
     if not card.gateway.addresses:
         raise NotDoneError(f"{name}: gateway.addresses is empty; write the address of the cluster's gateway")
-    return card, warnings
+    gateway = msgspec.structs.replace(card.gateway, service_type=card.gateway.service_type.lower())
+    return msgspec.structs.replace(card, gateway=gateway), warnings
 
 
 def _unknown_fields(name: str, tree: dict[Any, Any], kind: Any) -> Iterator[str]:
@@ -111,7 +112,7 @@ def _unknown_fields(name: str, tree: dict[Any, Any], kind: Any) -> Iterator[str]
     for key, value in tree.items():
         if isinstance(key, DuplicateField):
             raise NotDoneError(f"{name}: line {key.line}: {key.name} is written twice; remove one of the two")
-        if isinstance(value, dict) and key in fields:
+        if isinstance(value, dict) and hasattr(fields.get(key), "__struct_fields__"):
             yield from _unknown_fields(name, value, fields[key])
         elif key not in {*fields, "apiVersion", "kind"}:
             close = difflib.get_close_matches(str(key), fields, 1)

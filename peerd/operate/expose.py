@@ -15,6 +15,7 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview, read_overview
 from peerd.operate.trees import NAMESPACE, Tree, conditions, key_of
+from peerd.publish.link_manifests import TRUST_DOMAIN
 
 NODE = resource_of(kinds.NODE)
 DEFAULT_NAMESPACE = "istio-eastwest"
@@ -55,6 +56,8 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
         zone=zone,
         service_type=service_type or (manifests.service_type(present) if present else "") or "loadbalancer",
     )
+    if present is not None:
+        manifests.correct(gateway, present, {TRUST_DOMAIN: overview.trust_domain})
     exists = present is not None or await cluster.client.get(NAMESPACE, "", namespace) is not None
     return overview, [gateway] if exists else [manifests.namespace(namespace), gateway]
 

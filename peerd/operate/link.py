@@ -102,6 +102,9 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
         namespace, name = choose_namespace(side, card, wanted.namespace), link_name(card.cluster)
         pinned = False
     gateway = manifests.remote_gateway(name, namespace, card, side.overview, pin=wanted.pin or pinned)
+    for each in side.links:  # a link that has never worked may not know its cluster
+        if each.key == key_of(gateway):
+            manifests.correct(gateway, each.tree, manifests.link_annotations(card))
     exists = present is not None or await side.cluster.client.get(NAMESPACE, "", namespace) is not None
     return PlannedLink(
         side, card, (gateway,) if exists else (manifests.namespace(namespace), gateway), additions

@@ -1,6 +1,7 @@
 """The Gateways that link clusters, as the chart `peering` writes them."""
 
 import re
+from collections.abc import Mapping
 from typing import Any
 
 from peerd.derive import labels
@@ -12,7 +13,16 @@ from peerd.operate.card import Card
 from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview
 from peerd.operate.trees import Tree, annotation
-from peerd.publish.link_manifests import gateway, link, listeners, valid_labels
+from peerd.publish.link_manifests import (
+    ACCOUNT,
+    CONTROL_ACCOUNT,
+    CONTROL_NAMESPACE,
+    TRUST_DOMAIN,
+    gateway,
+    link,
+    listeners,
+    valid_labels,
+)
 
 SERVICE_TYPE = "peering.solo.io/data-plane-service-type"
 PREFERRED_TYPE = "peering.solo.io/preferred-data-plane-service-type"
@@ -74,3 +84,22 @@ def remote_gateway(name: str, where: str, card: Card, here: Overview, *, pin: bo
     marks = {labels.REGION: card.region, labels.ZONE: card.zone}
     notes = {PREFERRED_TYPE: "nodeport" if entrance.service_type == "nodeport" else ""}
     return link(name, where, peer, parse_spiffe_id(here.identity), marks=marks, notes=notes)
+
+
+def link_annotations(card: Card) -> dict[str, str]:
+    """Return the right values of the annotations that `remote_gateway` may leave out."""
+    return {
+        TRUST_DOMAIN: card.trust_domain,
+        CONTROL_NAMESPACE: card.control_plane.namespace,
+        CONTROL_ACCOUNT: card.control_plane.service_account,
+        ACCOUNT: "",
+        PREFERRED_TYPE: "loadbalancer",
+    }
+
+
+def correct(manifest: Tree, present: Tree, right: Mapping[str, str]) -> None:
+    """Let *manifest* overwrite what others wrote into *present*: an apply keeps all that it does not name."""
+    for name, value in right.items():
+        if written := annotation(present, name):
+            is_same = name == PREFERRED_TYPE and written.lower() != "nodeport"
+            manifest["metadata"]["annotations"].setdefault(name, written if is_same else value)

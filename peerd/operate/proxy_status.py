@@ -14,6 +14,7 @@ from peerd.observe.ztunnels import SERVES_ZTUNNELS
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, Replica, read_page, running_replicas
 from peerd.operate.namespaces import component_namespaces
+from peerd.operate.references import find_pods, meanings
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, annotation
 
@@ -100,6 +101,16 @@ async def read_clients(cluster: Cluster) -> list[Client]:
     names = {each.name for each in clients}
     expected = await expected_ztunnels(cluster, await component_namespaces(cluster, [overview]))
     return clients + [Client(name, overview["cluster"]) for name in expected if name not in names]
+
+
+async def named(name: str, clients: Sequence[Client], clusters: Iterable[Cluster]) -> list[Client]:
+    """Return the clients that *name* stands for. Machines and peers are clients too, but have no Pod here."""
+    references = meanings(name)
+    names = {name, *(f"{each.name}.{each.namespace}".rstrip(".") for each in references if each.kind == POD)}
+    for cluster in clusters:
+        pods = await find_pods(cluster.client, [each for each in references if each.kind != POD], "")
+        names |= {"{name}.{namespace}".format_map(pod["metadata"]) for pod in pods}
+    return [each for each in clients if names & {each.name, each.name.partition(".")[0]}]
 
 
 async def _read_syncz(cluster: Cluster, replica: Replica) -> list[Tree]:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from peerd.model.forms import ConfigError
+from peerd.model.forms import ConfigError, with_home
 from peerd.model.urls import shown_url
 from peerd.sources.base import Source
 from peerd.sources.directory import DirectorySource
@@ -16,7 +16,7 @@ from peerd.sources.feed import FeedSource
 from peerd.sources.http_feed import read_http
 from peerd.sources.joined import JoinedSource
 
-_NEXT = re.compile(",(?=(?:dir|https?|plugin):)")
+_NEXT = re.compile(r",\s*(?=(?:dir|https?|plugin):)")
 
 PLUGINS = "peerd.sources"
 """The entry point group for plug-ins. A plug-in is a function that takes the text after `plugin:NAME:`."""
@@ -43,6 +43,7 @@ def _choose(text: str, setting: str) -> Source:
     scheme, _, rest = text.partition(":")
     match scheme:
         case "dir" if rest:
+            rest = with_home(rest)
             if not Path(rest).is_dir():
                 fix = "create it, or name a directory of manifests"
                 raise ConfigError(

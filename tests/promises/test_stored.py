@@ -3,6 +3,7 @@
 import asyncio
 import json
 import shutil
+import time
 
 import msgspec
 import pytest
@@ -46,7 +47,7 @@ from tests.support.rigs.peerds import PATIENCE
 STATES = {
     "2cf9844": (HERE / "state-1", {}),
     "e8cff3d2": (SECOND / "state", SETTINGS),
-    "31d59e47": (THIRD / "state", {"share_view": "on", "count_traffic": "off"}),
+    "31d59e47": (THIRD / "state", {"share_view": "on", "count_traffic": "off", "heartbeat_seconds": 300}),
 }
 GENERATED = json.loads((SECOND / "generated.json").read_text())
 EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
@@ -60,6 +61,10 @@ async def east(release, tmp_path, certificates):
     """Run the current peerd on the state directory of *release*."""
     sample, settings = STATES[release]
     cluster = Restored(sample, tmp_path / "east", certificates, **settings)
+    if release == "31d59e47":  # the policies of a stale peer are not compared
+        journal = ImportJournal(cluster.state / "imports")
+        journal.set_heartbeat(journal.load()[0].peer, time.time())
+        journal.close()
     await cluster.start()
     yield cluster
     await cluster.close()

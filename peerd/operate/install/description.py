@@ -1,6 +1,7 @@
 """Reads a user's description of a cluster: a ServiceMeshController, or just the fields of its `spec`."""
 
 import difflib
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -74,12 +75,23 @@ class Description(Record, frozen=True):
         return not self.ca_address or self.ca_is_istiod
 
 
-def _choice(what: str, *words: str) -> Form:
-    return Form("|".join(words), f"is not a {what}", f"write {', '.join(words[:-1])} or {words[-1]}")
+def _choice(what: str, *words: str, fix: str = "write {}") -> Form:
+    listed = " or ".join(filter(None, (", ".join(words[:-1]), words[-1])))
+    return Form("|".join(words), f"is not {what}", fix.format(listed), words=words)
 
 
 _CHARTS = Form(
-    forms.WORD.pattern, "is not a location of charts", "name a URL, oci://REGISTRY/PATH or a directory"
+    forms.WORD.pattern,
+    "is not a location of charts",
+    "name a URL, oci://REGISTRY/PATH or a directory",
+    extra="/+$",
+)
+_REGISTRY = Form(
+    r"[A-Za-z0-9][-A-Za-z0-9_.]*(:[0-9]+)?(/[-A-Za-z0-9_.]+)*",
+    "is not a registry",
+    "write it without an image's name and tag, such as registry.example.com/istio",
+    512,
+    forms.IMAGE.extra,
 )
 _TEXTS = {  # For each text field: its attribute in Description (empty if it has none), and its format.
     "cluster": (
@@ -97,10 +109,11 @@ _TEXTS = {  # For each text field: its attribute in Description (empty if it has
         Form(
             r"1\.\d{1,3}\.\d{1,3}(-(alpha|beta|rc)\.\d{1,3})?",
             "is not a release of upstream's Istio",
-            "write all three numbers, such as 1.30.2",
+            "write all three numbers, without a suffix, such as 1.30.2",
+            extra="^[vV]",
         ),
     ),
-    "mode": ("mode", _choice("mode", "standalone", "split", "beside")),
+    "mode": ("mode", _choice("a mode", "standalone", "split", "beside")),
     "trustDomain": ("trust_domain", forms.TRUST_DOMAIN),
     "caAddress": (
         "ca_address",
@@ -113,26 +126,38 @@ _TEXTS = {  # For each text field: its attribute in Description (empty if it has
     "installNamespace": ("namespace", forms.NAMESPACE),
     "ztunnelNamespace": ("ztunnel_namespace", forms.NAMESPACE),
     "revision": ("revision", forms.REVISION),
-    "platform": ("platform", _choice("platform", "gke", "k3d", "k3s", "microk8s", "minikube", "openshift")),
-    "scalingProfile": ("scaling", _choice("profile", "Default", "Demo", "Large")),
-    "image.repository": ("hub", forms.IMAGE),
+    "platform": (
+        "platform",
+        _choice(
+            "a platform that needs settings",
+            "gke",
+            "k3d",
+            "k3s",
+            "microk8s",
+            "minikube",
+            "openshift",
+            fix="leave the field out, except on {}",
+        ),
+    ),
+    "scalingProfile": ("scaling", _choice("a profile", "Default", "Demo", "Large")),
+    "image.repository": ("hub", _REGISTRY),
     "repository.url": ("istio_charts", _CHARTS),
     "gatewayApi.url": ("gateway_api", forms.PATH),
     "peerd.image": ("image", forms.IMAGE),
     "peerd.charts": ("charts", _CHARTS),
     "peerd.certificates": ("certificates", forms.PATH),
-    "onConflict": ("", _choice("way to handle conflicts", "Abort", "Force")),
-    "trafficCaptureMode": ("", _choice("way to capture traffic", "Auto", "InitContainer")),
+    "onConflict": ("", _choice("a way to handle conflicts", "Abort", "Force")),
+    "trafficCaptureMode": ("", _choice("a way to capture traffic", "Auto", "InitContainer")),
     "dataplaneMode": (
         "",
-        Form("Ambient", "is not what peerd installs", "write Ambient; in mode split, sidecars work, too"),
+        _choice("what peerd installs", "Ambient", fix="write {}; in mode split, sidecars work, too"),
     ),
     "distribution": (
         "",
-        Form(
+        _choice(
+            "published by upstream",
             "Standard",
-            "is not published by upstream",
-            "remove the field, and name a registry with such images in image.repository",
+            fix="remove the field, and name a registry with such images in image.repository",
         ),
     ),
 }
@@ -140,6 +165,7 @@ _THEIR_IMAGES = "us-docker.pkg.dev/gloo-mesh/"
 _SWITCH = "repository.insecureSkipVerify"
 _NAMES = (*_TEXTS, "trustedDomains", "image.secrets", "repository.secrets", _SWITCH, "values")
 _GROUPS = {name.partition(".")[0] for name in _NAMES if "." in name}
+_ENVELOPE = {"apiVersion", "kind", "metadata", "spec", "status", "items"}
 _NEEDED = {
     "cluster": "write the name by which other clusters know this one, such as east",
     "network": "name the cluster's network, such as east-net; Pods in one network reach each other",
@@ -170,37 +196,61 @@ class _Reader:
         self._is_theirs = False
 
     def choose(self, documents: list[Any]) -> dict[Any, Any]:
+        documents = [item for each in documents for item in self._items(each)]
         trees = [each for each in documents if isinstance(each, dict)]
-        theirs = [each for each in trees if each.get("kind") == KIND]
+        theirs = [each for each in trees if str(each.get("kind")).lower() == KIND.lower()]
         plain = [each for each in trees if "kind" not in each]
         if len(theirs) + len(plain) != 1 or len(trees) != len(documents):
             problem = f"has {len(theirs) + len(plain)} descriptions" if trees else "describes no cluster"
+            if trees and not theirs + plain:
+                problem = f"has the kind {trees[0]['kind']}, and is not a description"
             raise InvalidDescriptionError(
                 f"{problem}; write one, with the fields cluster, network and version"
             )
         for other in (each for each in trees if each not in theirs + plain):
-            name = (other.get("metadata") or {}).get("name", "")
+            name = _mapping(other.get("metadata")).get("name", "")
             self.warnings.append(
                 f"{other['kind']} {name}: is not read; write Helm values of a release under `values`"
             )
-        if plain:
-            return plain[0]
-        self._is_theirs = True
-        spec = theirs[0].get("spec")
-        return spec if isinstance(spec, dict) else {}
+        (tree,) = theirs + plain
+        if plain and "spec" not in tree:
+            return tree
+        self._is_theirs = bool(theirs)
+        self._check_envelope(tree)
+        return _mapping(tree.get("spec"))
+
+    def _items(self, document: Any) -> list[Any]:
+        """Unpack the List that `kubectl get -o yaml` prints."""
+        items = _mapping(document).get("items")
+        if not isinstance(items, list):
+            return [document]
+        self._check_envelope(document)
+        return items
+
+    def _check_envelope(self, tree: dict[Any, Any]) -> None:
+        """Name the fields outside `spec`. To take them would change clusters that were installed without."""
+        inner = [key for part in ("metadata", "status") for key in _mapping(tree.get(part))]
+        for key in (*tree, *(key for key in inner if key in {*_NAMES, *_GROUPS})):
+            if isinstance(key, DuplicateField):
+                self.problems.append(f"{key.name}: is written twice; join the two")
+            elif key in _GROUPS or (key not in _ENVELOPE and _likely(str(key))):
+                self.problems.append(f"{key}: is outside spec; move it below `spec:`, indented, or remove it")
+            elif key not in _ENVELOPE:
+                self.warnings.append(f"{key}: has no meaning for peerd")
 
     def read(self, spec: dict[Any, Any]) -> Description:
         """The result is invalid if `problems` is not empty."""
-        given = dict(self._fields(spec))
+        given: dict[str, Any] = {}
+        for name, value in self._fields(spec):
+            if given.setdefault(name, value) != value:  # once nested, and once with a dot
+                self.problems.append(f"{name}: is written twice; remove one of the two")
         fields: dict[str, Any] = dict.fromkeys(_NEEDED, "")
         for name, value in given.items():
             if name in _TEXTS:
                 attribute, form = _TEXTS[name]
-                text = self._text(name, form, value)
+                text = given[name] = self._text(name, form, value)
                 fields |= {attribute: text} if attribute else {}
-        for name, fix in _NEEDED.items():
-            if name not in given:
-                self.problems.append(f"{name}: is missing; {fix}")
+        self.problems += (f"{name}: is missing; {fix}" for name, fix in _NEEDED.items() if name not in given)
         if "image.secrets" in given:
             fields["pull_secrets"] = tuple(self._names("image.secrets", given["image.secrets"]))
         if "trustedDomains" in given:
@@ -241,9 +291,9 @@ class _Reader:
                 yield name, value
 
     def _tell_unknown(self, name: str) -> None:
-        likely = difflib.get_close_matches(name, _NAMES, 1, 0.8)
+        likely = _likely(name)
         if likely or not self._is_theirs:
-            fix = f"write {likely[0]}" if likely else f"the fields are {', '.join(_NAMES)}"
+            fix = f"write {likely}" if likely else f"the fields are {', '.join(_NAMES)}"
             self.problems.append(f"{name}: is unknown; {fix}")
         else:
             self.warnings.append(f"{name}: has no meaning for peerd")
@@ -254,7 +304,7 @@ class _Reader:
             self.problems.append(f"{name}: is not text; {form.fix}{quotes}")
             return ""
         try:
-            return forms.check(form, name, value)
+            return forms.read(form, name, forms.with_home(value.strip()))
         except ConfigError as error:
             self.problems.append(str(error))
             return ""
@@ -301,6 +351,18 @@ class _Reader:
             yield "trafficCaptureMode InitContainer: has no meaning for peerd; istio-cni captures the traffic"
         if not wanted.image:
             yield "peerd.image: is not set; name the image that you built, like registry.example.com/peerd"
+
+
+def _mapping(value: Any) -> dict[Any, Any]:
+    return value if isinstance(value, dict) else {}
+
+
+def _likely(name: str) -> str:
+    """Return the field that *name* may be: in another spelling, or indented below the wrong line."""
+    known = {each.lower(): each for each in _NAMES}
+    plain = re.sub("[-_ ]", "", name).lower()
+    close = difflib.get_close_matches(plain, known, 1, 0.8) or [plain.rpartition(".")[2]]
+    return known.get(close[0], "")
 
 
 def _ca_conflicts(wanted: Description) -> Iterator[str]:

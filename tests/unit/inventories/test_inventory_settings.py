@@ -20,6 +20,10 @@ def read(path):
     [
         ("", "is not a mapping"),
         ("- vms", "is not a mapping"),
+        ("inventories: {}\nvms: {}", "has vms next to inventories; remove it, or indent"),
+        (f"vms: {{{EC2}, namespaces: [shop]}}", "with a list of service accounts for each"),
+        (f"vms: {{ec2: {{region: eu-west-1a, tags: {{a: b}}}}, {SHOP}}}", "without a zone's letter"),
+        (f"vms: {{ec2: {{seconds: 30s}}, {SHOP}}}", "without a unit"),
         ("vms: {", "correct the file"),
         (f"My VMs: {{{EC2}, {SHOP}}}", "My VMs: is not a name"),
         (f"vms: {{{EC2}}}", "vms: .*missing required field `namespaces`"),
@@ -47,8 +51,9 @@ def test_a_mistake_is_named(tmp_path, text, message):
         read(tmp_path / "file")
 
 
-def test_a_file_from_windows_is_read(tmp_path):
-    (tmp_path / "file").write_text(f"vms:\r\n  source: 'dir:{tmp_path}'\r\n  {SHOP}\r\n", "utf-16")
+@pytest.mark.parametrize("first_line", ["", "inventories:"])
+def test_a_file_is_read_as_people_save_it(tmp_path, first_line):
+    (tmp_path / "file").write_text(f"{first_line}\r\n vms:\r\n  source: dir:~\r\n  {SHOP}\r\n", "utf-16")
     (inventory,) = read(tmp_path / "file")
     assert (inventory.name, inventory.namespaces) == ("vms", {"shop": ("legacy",)})
 

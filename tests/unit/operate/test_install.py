@@ -36,6 +36,7 @@ spec:
   installNamespace: istio-system
   version: 1.27.8
 """
+SAVED = yaml.safe_dump({"kind": "List", "metadata": {}, "items": [yaml.safe_load(THEIRS)]})
 
 
 def described(mode="", **fields):
@@ -48,8 +49,27 @@ def problems(**fields):
     return refused.value.problems
 
 
-def test_a_service_mesh_controller_is_read_as_it_is():
-    wanted, warnings = read_description(THEIRS.encode())
+@pytest.mark.parametrize(
+    ("field", "typed", "meant"),
+    [
+        ("version", "v1.30.3", "1.30.3"),
+        ("platform", "OpenShift", "openshift"),
+        ("scalingProfile", "demo", "Demo"),
+        ("onConflict", "force", "Force"),
+        ("image.repository", "https://example.com:5000/istio/", "example.com:5000/istio"),
+        ("repository.url", "oci://example.com/charts/", "oci://example.com/charts"),
+        ("peerd.certificates", "~/certs", "/home/me/certs"),
+        ("peerd.charts", "$HOME/charts", "/home/me/charts"),
+    ],
+)
+def test_a_value_is_read_as_people_type_it(field, typed, meant, monkeypatch):
+    monkeypatch.setenv("HOME", "/home/me")
+    assert described(**{field: typed}) == described(**{field: meant}) != described()
+
+
+@pytest.mark.parametrize("text", [THEIRS, SAVED])
+def test_a_service_mesh_controller_is_read_as_it_is(text):
+    wanted, warnings = read_description(text.encode())
     assert wanted == Description("cluster1", "cluster1", "1.27.8")
     assert [each.partition(":")[0] for each in warnings] == ["version 1.27.8", "trustDomain", "peerd.image"]
 
@@ -98,7 +118,11 @@ metadata: {name: gloo-extensions-config}
         ),
         ({"netwrok": "a"}, "netwrok: is unknown; write network"),
         ({"colour": "red"}, "colour: is unknown; the fields are cluster, network, version,"),
-        ({"version": 1.3}, "version: is not text; write all three numbers, such as 1.30.2"),
+        ({"version": 1.3}, "version: is not text; write all three numbers, without a suffix"),
+        ({"platform": "eks"}, "platform eks: is not a platform that needs settings; leave the field out"),
+        ({"Mode": "split"}, "Mode: is unknown; write mode"),
+        ({"peerd.image": "other"}, "peerd.image: is written twice"),
+        ({"image": {"repository": "a.io/ztunnel:1"}}, "image.repository a.io/ztunnel:1: is not a registry"),
         ({"version": "1.30.2-solo"}, "version 1.30.2-solo: is not a release of upstream's Istio"),
         ({"mode": "both"}, "mode both: is not a mode; write standalone, split or beside"),
         ({"dataplaneMode": "Sidecar"}, "dataplaneMode Sidecar: is not what peerd installs; write Ambient"),
@@ -130,6 +154,12 @@ def test_a_bad_field_is_refused_with_the_fix(fields, problem):
         ("", "describes no cluster; write one, with the fields cluster, network and version"),
         ("- cluster: east", "describes no cluster; write one"),
         ("cluster: east\n---\ncluster: west", "has 2 descriptions; write one"),
+        ("kind: IstioOperator", "has the kind IstioOperator"),
+        (THEIRS + "mode: split", "mode: is outside spec"),
+        (THEIRS + "status:\n  phase: Done\n  peerd: {image: a}", "peerd: is outside spec"),
+        (THEIRS + "spec: {mode: split}", "spec: is written twice"),
+        (SAVED + "trustDomain: a", "trustDomain: is outside spec"),
+        (THEIRS + "  peerd: {mode: split}", "peerd.mode: is unknown; write mode"),
         ("cluster: [", "is not valid YAML: line 2"),
         ("cluster: east\ncluster: west", "cluster: is written twice; remove one of the two"),
     ],

@@ -5,8 +5,8 @@ import pytest
 from peerd.model.federation import GatewayNamespaces
 from peerd.operate.card import CertificatesCard
 from peerd.operate.errors import NotDoneError
-from peerd.operate.link import check, choose_namespace, problem_of
-from peerd.operate.links import Side
+from peerd.operate.link import Wanted, check, choose_namespace, plan, problem_of
+from peerd.operate.links import Link, Side
 from peerd.operate.manifests import remote_gateway
 from peerd.publish.link_manifests import link_name
 from tests.support.builders.cards import ISSUER, ROOT, card, gateway, overview
@@ -56,6 +56,23 @@ def test_link_says_only_what_differs_here():
         "peering.peerd.io/system-namespace": "istio-system",
         "peering.peerd.io/service-account": "peerd",
     }
+
+
+@pytest.mark.parametrize(
+    ("key", "written", "right"),
+    [
+        ("gateway.istio.io/trust-domain", "west", "cluster.local"),
+        ("gateway.istio.io/service-account", "istio-eastwest", ""),
+        ("peering.peerd.io/system-namespace", "mesh", "istio-system"),
+        ("peering.peerd.io/service-account", "istiod", "peerd"),
+        ("peering.solo.io/preferred-data-plane-service-type", "NodePort", "loadbalancer"),
+        ("peering.solo.io/preferred-data-plane-service-type", "LoadBalancer", "LoadBalancer"),
+    ],
+)
+async def test_link_corrects_what_others_wrote(key, written, right):
+    tree = {"metadata": {"namespace": "istio-eastwest", "name": "west", "annotations": {key: written}}}
+    planned = await plan(Side(None, overview(), (Link(tree, "west"),)), card(), Wanted())
+    assert planned.gateway["metadata"]["annotations"] == {key: right}
 
 
 def test_each_cluster_id_gives_a_name_that_kubernetes_accepts():
