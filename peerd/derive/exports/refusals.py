@@ -10,7 +10,7 @@ from peerd.derive.exports.summaries import waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.policy.callers import Callers, reads_addresses, refusing
+from peerd.derive.policy.admission import Callers, reads_addresses, refusing
 from peerd.derive.problems import keyed
 from peerd.model.authorization import Action, Authorization, PolicyScope
 from peerd.model.diagnostic import Diagnostic

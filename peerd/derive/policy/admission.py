@@ -4,6 +4,7 @@ An answer is True, False, or None if it depends on something that is not known.
 """
 
 import ipaddress
+import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
@@ -39,6 +40,54 @@ class Connection(Record, frozen=True):
             return ""
         return f"{who.trust_domain}/ns/{who.namespace}/sa/{who.service_account}"
 
+    def has_principal(self, pattern: StringMatch) -> bool | None:
+        if _is_like(pattern, self.principal):
+            return True
+        if self.identity is None or self.identity.trust_domain:
+            return False
+        # The unknown trust domain may be the one that the pattern names.
+        return None if _is_like(pattern, pattern.value.partition("/")[0] + self.principal) else False
+
+    def has_namespace(self, pattern: StringMatch) -> bool | None:
+        return _is_like(pattern, "" if self.identity is None else self.identity.namespace)
+
+    def has_account(self, namespace: str, account: str) -> bool | None:
+        who = self.identity
+        return who is not None and (who.namespace, who.service_account) == (namespace, account)
+
+    def comes_from(self, block: AddressBlock) -> bool | None:
+        return _contains(block, self.source)
+
+
+class Callers(Record, frozen=True):
+    """All callers of one trust domain. An answer is None if it holds for only some of them."""
+
+    domain: str
+    port: int = 0  # of the called Pod; 0: unknown
+    in_blocks: bool = True  # their address may be in the `ipBlocks` of a policy
+    destination: bytes | None = None
+
+    def has_principal(self, pattern: StringMatch) -> bool | None:
+        begins, value = f"{self.domain}/ns/", pattern.value
+        if pattern.kind is MatchKind.EXACT:
+            fits_some = bool(re.fullmatch(rf"{re.escape(begins)}[^/]+/sa/[^/]+", value))
+        elif pattern.kind is MatchKind.SUFFIX:
+            fits_some = self.domain.endswith(value.partition("/ns/")[0]) or "/ns/" not in value
+        elif _is_like(pattern, begins):
+            return True
+        else:
+            fits_some = value.startswith(begins)
+        return None if fits_some else False
+
+    def has_namespace(self, pattern: StringMatch) -> bool | None:
+        return pattern.kind is MatchKind.PRESENCE or None
+
+    def has_account(self, _namespace: str, _account: str) -> bool | None:
+        return None
+
+    def comes_from(self, _block: AddressBlock) -> bool | None:
+        return None if self.in_blocks else False
+
 
 class Admission(Record, frozen=True):
     """The answer, and the policies that give it. If no ALLOW policy matches, these are all of them."""
@@ -51,7 +100,7 @@ def admission(workload: Workload, policies: Iterable[Authorization], connection:
     return verdict((policy for policy in policies if _applies(policy, workload)), connection)
 
 
-def verdict(policies: Iterable[Authorization], connection: Connection) -> Admission:
+def verdict(policies: Iterable[Authorization], connection: Connection | Callers) -> Admission:
     """*policies* are those that apply to the called workload."""
     matches = {
         policy: _any(
@@ -78,6 +127,18 @@ def verdict(policies: Iterable[Authorization], connection: Connection) -> Admiss
     return Admission(None, undecided) if undecided else Admission(True, allowing)
 
 
+def refusing(policies: Iterable[Authorization], callers: Callers) -> list[Authorization]:
+    """Return those *policies* of a workload because of which it admits none of the *callers*."""
+    answer = verdict(policies, callers)
+    return list(answer.policies) if answer.admitted is False else []
+
+
+def reads_addresses(policy: Authorization) -> bool:
+    """Whether *policy* looks at the address of a caller."""
+    matches = (match for rule in policy.rules for clause in rule.clauses for match in clause.matches)
+    return not policy.dry_run and any(match.source_ips or match.not_source_ips for match in matches)
+
+
 def _applies(policy: Authorization, workload: Workload) -> bool:
     if policy.scope is PolicyScope.NAMESPACE and policy.namespace == workload.namespace:
         return True
@@ -99,36 +160,27 @@ def _field(wanted: Sequence[T], unwanted: Sequence[T], test: Callable[[T], bool 
     return _all((not wanted or _any(map(test, wanted)), None if excluded is None else not excluded))
 
 
-def _meets(match: Match, connection: Connection) -> bool | None:
-    who = connection.identity
-    namespace, account = ("", "") if who is None else (who.namespace, who.service_account)
+def _meets(match: Match, connection: Connection | Callers) -> bool | None:
+    port = connection.port
     fields = (
-        _field(match.namespaces, match.not_namespaces, lambda each: _is_like(each, namespace)),
-        _field(match.principals, match.not_principals, lambda each: _names(each, connection)),
+        _field(match.namespaces, match.not_namespaces, connection.has_namespace),
+        _field(match.principals, match.not_principals, connection.has_principal),
         _field(
             match.service_accounts,
             match.not_service_accounts,
-            lambda each: (each.namespace, each.service_account) == (namespace, account),
+            lambda each: connection.has_account(each.namespace, each.service_account),
         ),
-        _field(match.source_ips, match.not_source_ips, lambda each: _contains(each, connection.source)),
+        _field(match.source_ips, match.not_source_ips, connection.comes_from),
         _field(
             match.destination_ips,
             match.not_destination_ips,
             lambda each: _contains(each, connection.destination),
         ),
-        _field(match.destination_ports, match.not_destination_ports, lambda each: each == connection.port),
+        _field(
+            match.destination_ports, match.not_destination_ports, lambda each: each == port if port else None
+        ),
     )
     return match != Match() and _all(fields)
-
-
-def _names(pattern: StringMatch, connection: Connection) -> bool | None:
-    principal = connection.principal
-    if _is_like(pattern, principal):
-        return True
-    if connection.identity is None or connection.identity.trust_domain:
-        return False
-    # The unknown trust domain may be the one that the pattern names.
-    return None if _is_like(pattern, pattern.value.partition("/")[0] + principal) else False
 
 
 def _is_like(pattern: StringMatch, text: str) -> bool:

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import msgspec
 
+from peerd.derive.policy.admission import Callers, refusing
 from peerd.derive.policy.authorization import convert_policy
-from peerd.derive.policy.callers import Callers, refusing
 from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.model.authorization import Action
 from peerd.model.kube.istio import AuthorizationPolicy, PolicyRule, PolicySource
