@@ -11,9 +11,8 @@ from collections.abc import Iterable, Sequence
 from peerd.limits import TOLD_NODES
 from peerd.model.federation import DataPlaneAddress, GatewayHistory, HostPort, PeerInfo
 from peerd.model.gateway_history import announced_places, host_port, host_port_text
+from peerd.model.printable import some
 from peerd.model.record import Record
-
-_NAMED = 3  # the maximum number of addresses in a message
 
 
 class Link(Record, frozen=True):
@@ -101,9 +100,7 @@ def _names(old: Sequence[HostPort], new: Sequence[DataPlaneAddress], *, control:
 
 
 def _text(names: Iterable[str]) -> str:
-    unique = list(dict.fromkeys(names))
-    more = [f"{len(unique) - _NAMED} more"] if len(unique) > _NAMED else []
-    return ", ".join((*unique[:_NAMED], *more))
+    return some(list(dict.fromkeys(names)))
 
 
 def _fix(link: Link, old: str, new: str, first: DataPlaneAddress) -> str:
