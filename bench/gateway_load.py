@@ -9,6 +9,7 @@ import resource
 import tempfile
 import time
 from pathlib import Path
+from typing import Any
 
 from bench.figures import Figures
 from peerd.model.gateway_config import MEMORY_BYTES
@@ -20,7 +21,7 @@ from tests.support.rigs.ports import address_block
 
 WEB, STORE, GONE = (f"{name}.shop.mesh.internal:80" for name in ("web", "store", "gone"))
 # Each load is a list of steps, with the arguments of `Crowd.add`.
-LOADS = {
+LOADS: dict[str, list[tuple[Any, ...]]] = {
     "1000_downloads_of_10_callers": [(10, STORE, 100)],
     "1000_downloads_of_1000_callers": [(500, STORE, 1)] * 2,
     "1000_downloads_on_a_full_link": [(500, STORE, 1, WINDOW)] * 2,

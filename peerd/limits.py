@@ -513,6 +513,9 @@ GATEWAY_REVOKED = Limit("gateway_revoked", 10_000, "certificates",
     "Gateways refuse only the most recently revoked certificates. The log says so.",
     "Counts the serial numbers in revocation lists. A gateway compares all of them with each caller's"
     " certificate, which takes 5 ms.")
+GATEWAY_WITHDRAWN = Limit("gateway_withdrawn", 2_000, "names",
+    "The oldest names are forgotten. A tunnel to such a name continues, if it has not ended yet.",
+    "Counts the names and ports whose export has ended. Gateways need them for 30 s, to end open tunnels.")
 GATEWAY_ISSUERS = Limit("gateway_issuers", 20_000, "certificates",
     "A thread of the gateway forgets which CAs signed its callers' certificates, and checks them again.",
     "The issuer of a certificate is verified once, not for each tunnel. No metric counts this limit.")

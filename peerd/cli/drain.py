@@ -13,17 +13,18 @@ from peerd.cli.contexts import (
     system_namespace_option,
     worst,
 )
-from peerd.cli.parameters import Percent
-from peerd.cli.terminal import say
+from peerd.cli.parameters import Duration, Percent
+from peerd.cli.terminal import fail, say
 from peerd.operate.clusters import has_context
-from peerd.operate.drain import gateways_of, set_weight
+from peerd.operate.drain import gateways_of, report_connections, set_weight
 from peerd.operate.links import read_sides
 
 _EXAMPLES = """\b
 Examples:
-  peerd multicluster drain west --weight 100               # no new connections from any cluster
-  peerd multicluster drain west --weight 100 --from east   # only none from east
-  peerd multicluster drain west --weight 0                 # as before
+  peerd multicluster drain west                # no new connections from any cluster
+  peerd multicluster drain west --grace 30s    # and open ones end after 30 s
+  peerd multicluster drain west --from east    # no new connections from east
+  peerd multicluster drain west --weight 0     # as before
 """
 
 
@@ -31,22 +32,36 @@ Examples:
 @click.argument("cluster")
 @click.option(
     "--weight",
-    required=True,
+    default=100,
     type=Percent(),
-    help="The percentage by which to reduce the traffic to CLUSTER; 0 ends the drain. Open connections stay.",
+    help="The percentage by which to reduce the traffic to CLUSTER; 0 ends the drain.",
+)
+@click.option(
+    "--grace",
+    type=Duration(),
+    help="End the open connections through CLUSTER's gateway after this time, and wait for that.",
 )
 @click.option("--from", "source", metavar="PEER", help="Drain only connections from the cluster PEER.")
 @kubeconfig_option
 @system_namespace_option
 @contexts_option
 def drain(
-    *, cluster: str, weight: int, source: str | None, kubeconfig: str, contexts: tuple[str, ...]
+    *,
+    cluster: str,
+    weight: int,
+    grace: float | None,
+    source: str | None,
+    kubeconfig: str,
+    contexts: tuple[str, ...],
 ) -> None:
     """Send new connections to other clusters, before maintenance of CLUSTER.
 
     CLUSTER and PEER are ids of clusters. Use --context if the name of the kubeconfig context differs from the
     cluster id.
     """
+    if grace is not None and (source or weight < 100):
+        fail("--grace: ends the connections of all callers; leave out --from and --weight")
+    seconds = 0 if grace is None else max(1, int(grace))  # in the annotation, 0 means never
 
     async def command() -> int:
         codes = [0]
@@ -58,7 +73,9 @@ def drain(
                 side, gateways = await gateways_of(sides, cluster, source)
                 for gateway in gateways:
                     with reported(codes):
-                        say(await set_weight(side, gateway, weight))
+                        say(await set_weight(side, gateway, weight, seconds))
+                if weight == 100 and not source and not worst(codes):
+                    await report_connections(side, gateways, seconds, say)
         return worst(codes)
 
     run(command)

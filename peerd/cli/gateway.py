@@ -19,7 +19,13 @@ from peerd.identity.certificate_client import CertificateError, ask_over_grpc
 from peerd.model import forms
 from peerd.model.address import parse_locality
 from peerd.model.forms import ConfigError
-from peerd.model.gateway_config import HEALTH_PORT, STATS_PORT
+from peerd.model.gateway_config import (
+    DRAIN_NOTICE_SECONDS,
+    DRAIN_SECONDS,
+    HEALTH_PORT,
+    MEMORY_BYTES,
+    STATS_PORT,
+)
 from peerd.model.identity import SpiffeId
 
 _EXAMPLE = """
@@ -167,13 +173,23 @@ _EXAMPLE = """
 )
 @click.option(
     "--drain-notice-seconds",
-    default=5.0,
+    default=float(DRAIN_NOTICE_SECONDS),
     type=Seconds(),
-    help="How long the gateway still accepts connections after SIGTERM."
+    help="After SIGTERM, how long the gateway waits for one more connection."
     " This gives load balancers time to notice that it is stopping.",
 )
 @click.option(
-    "--drain-seconds", default=30.0, type=Seconds(), help="How long open tunnels may go on after that."
+    "--drain-seconds",
+    default=float(DRAIN_SECONDS),
+    type=Seconds(),
+    help="After SIGTERM, how long the gateway runs at most.",
+)
+@click.option(
+    "--memory-bytes",
+    default=MEMORY_BYTES,
+    metavar="NUMBER",
+    type=click.IntRange(1, 1 << 60),
+    help="Envoy's memory limit. Envoy sheds load before it reaches this.",
 )
 @click.option(
     "--concurrency",

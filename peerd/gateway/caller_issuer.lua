@@ -1,8 +1,7 @@
--- Runs in the gateway's Envoy, for names that only chosen clusters may call (envoy_routes.py).
+-- Runs in the gateway's Envoy, and finds the SHA-256 of the public key that signed the caller's certificate.
 --
--- It finds the public key that signed the caller's certificate, and looks the key's SHA-256 up in the route's
--- metadata. TLS has already verified the chain. But Envoy reports only names and attached certificates, and
--- any CA can copy those. The request starts on a route that refuses it, so an error here admits nobody.
+-- TLS has already verified the chain. But Envoy reports only names and attached certificates, and any CA can
+-- copy those.
 --
 -- envoy_routes.py defines the names in capitals.
 
@@ -143,17 +142,4 @@ local function issuer_of(handle)
     remembered = remembered + 1
   end
   return issuers[digest]
-end
-
-function envoy_on_request(handle)
-  local authority, lists = handle:headers():get(":authority"), handle:metadata()
-  local issuer = issuer_of(handle)
-  local allowed = lists:get(lists:get(authority) or OTHER_NAMES) or ""
-  local result = handle:streamInfo():dynamicMetadata()
-  result:set(NAMESPACE, "issuer", issuer)
-  if allowed:find(issuer, 1, true) then
-    result:set(NAMESPACE, "allowed", true)
-    -- A changed header also makes Envoy choose the route again.
-    handle:headers():replace(CLUSTER_HEADER, CHOSEN_CLUSTERS .. authority)
-  end
 end

@@ -11,6 +11,7 @@ from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_listeners import PEERS_CLUSTER
 from peerd.gateway.envoy_overload import overload_manager
 from peerd.gateway.envoy_tls import IDENTITY_FILE, IDENTITY_SECRET, ROOTS_FILE, ROOTS_SECRET
+from peerd.gateway.open_tunnels import RULES
 from peerd.limits import GATEWAY_BUFFER_BYTES, GATEWAY_CONNECTIONS, GATEWAY_RESETS
 from peerd.model.gateway_config import (
     ANY_IPV6,
@@ -19,12 +20,12 @@ from peerd.model.gateway_config import (
     HEALTH_PORT,
     PLACE,
     READY_PATH,
+    STATS_PATH,
     STATS_PORT,
 )
 from peerd.transport.address import split_address
 
 ADMIN_SOCKET = "admin.sock"
-STATS_PATH = "/stats/prometheus"
 
 _TYPES = "type.googleapis.com/envoy."
 _USELESS = [
@@ -76,7 +77,7 @@ def bootstrap(settings: GatewaySettings) -> str:
                 _peers_cluster(settings),
                 _cluster("admin", "STATIC", "1s", {"pipe": {"path": f"./{ADMIN_SOCKET}"}}),
             ],
-            "listeners": [_health_listener(settings), _stats_listener(settings)],
+            "listeners": [_health_listener(settings), _stats_listener(settings), _rules_listener()],
         },
         "bootstrap_extensions": [_INTERNAL_LISTENERS],
         "layered_runtime": {"layers": [{"name": "limits", "static_layer": _limits()}]},
@@ -185,6 +186,17 @@ def _stats_listener(settings: GatewaySettings) -> dict[str, Any]:
     return _http_listener("stats", settings.listening(settings.stats, STATS_PORT), [route])
 
 
+def _rules_listener() -> dict[str, Any]:
+    """Nothing connects to it. It asks for the rules for open tunnels, which an older peerd does not have."""
+    routes = {"route_config_name": RULES, "config_source": {**_ADS, "initial_fetch_timeout": "1s"}}
+    manager = {"@type": _HTTP_MANAGER, "stat_prefix": RULES, "rds": routes}
+    return {"name": RULES, "internal_listener": {}, "filter_chains": _chains(manager)}
+
+
+def _chains(manager: dict[str, Any]) -> list[dict[str, Any]]:
+    return [{"filters": [{"name": "envoy.filters.network.http_connection_manager", "typed_config": manager}]}]
+
+
 def _http_listener(
     name: str, address: str, routes: list[dict[str, Any]], *filters: dict[str, Any]
 ) -> dict[str, Any]:
@@ -207,9 +219,7 @@ def _http_listener(
         "name": name,
         "per_connection_buffer_limit_bytes": GATEWAY_BUFFER_BYTES.value,
         "address": _address(address),
-        "filter_chains": [
-            {"filters": [{"name": "envoy.filters.network.http_connection_manager", "typed_config": manager}]}
-        ],
+        "filter_chains": _chains(manager),
         # Operators must be able to reach this listener even when the gateway is at its limits.
         "ignore_global_conn_limit": True,
         "bypass_overload_manager": True,

@@ -18,6 +18,7 @@ from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_clusters import ADS, CONNECTION_WINDOW
 from peerd.gateway.envoy_packing import number, packed, resource, seconds
 from peerd.gateway.envoy_routes import LUA_FILTER, METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER
+from peerd.gateway.open_tunnels import watch_sidecars, watch_tunnels
 from peerd.model.gateway_config import (
     ANY_IPV6,
     BRIDGED_CLUSTERS,
@@ -56,6 +57,7 @@ TUNNEL_LOG = {
     "flags": "%RESPONSE_FLAGS%",
     "route": "%ROUTE_NAME%",
     "reason": "%RESPONSE_CODE_DETAILS%",
+    "ended": f"%DYNAMIC_METADATA({METADATA}:ended)%",
 }
 TLS_LOG = {
     "time": "%START_TIME%",
@@ -89,6 +91,7 @@ _SIDECARS_LOG = {
     "direction": "eastwest",
     "dst.service": "%REQUESTED_SERVER_NAME%",
     "route": "sidecar",
+    "ended": "%CONNECTION_TERMINATION_DETAILS%",
 }
 _ISTIO_MTLS = ("istio", "istio-peer-exchange", "istio-http/1.0", "istio-http/1.1", "istio-h2")
 """In Istio's mutual TLS, a caller offers at least one of these protocols (ALPN)."""
@@ -102,7 +105,13 @@ _KEEPALIVE = pb.TcpKeepalive(
 
 def encode_listener(listener: GatewayListener) -> Resource:
     """Return the listener for one port of one gateway. Replicas with the same bind address share it."""
-    chains = [_CHAINS[listener.kind](), *([_sidecar_chain(BRIDGED_CLUSTERS)] if listener.bridges else [])]
+    if listener.kind is ListenerKind.PEERS:
+        chains = [_peers_chain()]
+    elif listener.kind is ListenerKind.SIDECARS:
+        chains = [_sidecar_chain(SIDECAR_CLUSTERS, listener.max_age)]
+    else:
+        chains = [hbone_chain(hbone_manager(TUNNEL_LOG), ROUTE_NAME)]
+        chains += [_sidecar_chain(BRIDGED_CLUSTERS, listener.max_age)] if listener.bridges else []
     return encode_chains(listener, chains)
 
 
@@ -175,11 +184,8 @@ def hbone_manager(log: Mapping[str, str]) -> pb.HttpConnectionManager:
     )
 
 
-def _hbone_chain() -> pb.FilterChain:
-    return hbone_chain(hbone_manager(TUNNEL_LOG), ROUTE_NAME)
-
-
 def hbone_chain(manager: pb.HttpConnectionManager, routes: str) -> pb.FilterChain:
+    watch_tunnels(manager, inbound=routes == ROUTE_NAME)
     manager.rds.CopyFrom(pb.Rds(config_source=ADS, route_config_name=routes))
     return pb.FilterChain(
         filters=[network_filter("http_connection_manager.v3.HttpConnectionManager", manager)],
@@ -212,7 +218,7 @@ def _peers_chain() -> pb.FilterChain:
     return pb.FilterChain(filters=[network_filter("tcp_proxy.v3.TcpProxy", proxy)])
 
 
-def _sidecar_chain(prefix: str = SIDECAR_CLUSTERS) -> pb.FilterChain:
+def _sidecar_chain(prefix: str, max_age: int) -> pb.FilterChain:
     """Return the chain that forwards Istio's mutual TLS to the Envoy cluster `<prefix><SNI>`.
 
     Other TLS connections are refused, because a sidecar might pass them on to its application.
@@ -229,20 +235,18 @@ def _sidecar_chain(prefix: str = SIDECAR_CLUSTERS) -> pb.FilterChain:
         max_connect_attempts=UInt32Value(value=4),
         idle_timeout=seconds(limits.GATEWAY_IDLE_TUNNEL_S),
     )
+    if max_age:  # as for tunnels: between 80 and 100 per cent of it
+        proxy.max_downstream_connection_duration.FromMilliseconds(800 * max_age)
+        proxy.max_downstream_connection_duration_jitter_percentage.value = 25
+    note, judge = watch_sidecars()
     return pb.FilterChain(
         filter_chain_match=pb.FilterChainMatch(application_protocols=_ISTIO_MTLS),
         filters=[
-            network_filter("set_filter_state.v3.Config", pb.SetFilterState(on_new_connection=[choose])),
+            network_filter("set_filter_state.v3.Config", pb.SetFilterState(on_new_connection=[choose, note])),
+            network_filter("rbac.v3.RBAC", judge),
             network_filter("tcp_proxy.v3.TcpProxy", proxy),
         ],
     )
-
-
-_CHAINS = {
-    ListenerKind.HBONE: _hbone_chain,
-    ListenerKind.PEERS: _peers_chain,
-    ListenerKind.SIDECARS: _sidecar_chain,
-}
 
 
 def refused_handshakes(fields: Mapping[str, str]) -> pb.AccessLog:

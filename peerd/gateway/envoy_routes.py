@@ -1,7 +1,7 @@
 """The routes of an east-west gateway: which requests it forwards, and for whom (docs/gateway.md).
 
 A CONNECT request with a valid authority goes to the Envoy cluster that the authority names. So the routes
-list only the names that not every cluster may call. For those, caller_issuer.lua checks the caller's CA.
+list only the names that not every cluster may call. For those, admit_caller.lua checks the caller's CA.
 """
 
 from collections.abc import Iterable, Mapping
@@ -28,7 +28,7 @@ EXPORTED, MALFORMED, NOT_CONNECT, REVOKED = "exported", "malformed-authority", "
 NOT_CHOSEN = "cluster-not-chosen"
 
 SERIALS_HEADER = "x-peerd-serials"
-"""This header has the serial numbers of the caller's certificate and its issuers. Only the route reads it."""
+"""This header has the serial numbers of the caller's certificate and its issuers. Pods do not get it."""
 
 SERIALS = ",%DOWNSTREAM_PEER_CHAIN_SERIALS%,"
 
@@ -75,7 +75,7 @@ def encode_route(
         others = _checked(":authority", {OTHER_NAMES: ",".join(importers.issuers)})
     hosts = [pb.VirtualHost(name=ROUTE_NAME, domains=["*"], routes=[*first, *others, *last])]
     if audiences:
-        chosen = _checked(CLUSTER_HEADER, _lists(audiences))
+        chosen = _checked(CLUSTER_HEADER, audience_lists(audiences))
         hosts.append(
             pb.VirtualHost(name="chosen", domains=sorted(audiences), routes=[*first, *chosen, *last])
         )
@@ -98,11 +98,11 @@ def refusals(revoked: Iterable[str]) -> tuple[list[pb.Route], list[pb.Route]]:
     return first, last
 
 
-def _lists(audiences: Mapping[str, Audience]) -> dict[str, str]:
+def audience_lists(audiences: Mapping[str, Audience]) -> dict[str, str]:
     """Map each authority to the name of a list, and that name to the issuers. Authorities share the lists."""
     names: dict[Audience, str] = {}
     lists = {
-        authority: names.setdefault(audience, f"list {len(names)}")
+        authority: names.setdefault(audience, f"list-{len(names)}")
         for authority, audience in sorted(audiences.items())
     }
     return lists | {name: ",".join(audience.issuers) for audience, name in names.items()}
@@ -117,26 +117,35 @@ def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
     metadata = Struct()
     metadata.update(lists)
     refused.metadata.filter_metadata[LUA_FILTER].CopyFrom(metadata)
-    script = pb.LuaPerRoute(source_code=issuer_script())
-    refused.typed_per_filter_config[LUA_FILTER].CopyFrom(
-        packed("extensions.filters.http.lua.v3.LuaPerRoute", script)
-    )
+    add_script(refused, issuer_script())
     return [allowed, refused]
 
 
+def add_script(route: pb.Route, source: pb.InlineString) -> None:
+    config = packed("extensions.filters.http.lua.v3.LuaPerRoute", pb.LuaPerRoute(source_code=source))
+    route.typed_per_filter_config[LUA_FILTER].CopyFrom(config)
+
+
 def issuer_script() -> pb.InlineString:
+    return script("caller_issuer", "admit_caller")
+
+
+def script(*files: str, **more: str) -> pb.InlineString:
+    """Join Lua files of this package, and define their constants. *more* has further ones, in ASCII."""
     constants = {
         "CHOSEN_CLUSTERS": CHOSEN_CLUSTERS,
         "CLUSTER_HEADER": CLUSTER_HEADER,
         "NAMESPACE": METADATA,
         "OTHER_NAMES": OTHER_NAMES,
         "REMEMBERED": GATEWAY_ISSUERS.value,
+        "SERIALS_HEADER": SERIALS_HEADER,
         "TRUST_FILE": TRUST_FILE,
+        **more,
     }
-    # They share the first line, so that the line numbers in Envoy's messages are those of the file.
+    # They share the first line, so that the line numbers in Envoy's messages are those of the first file.
     head = "".join(f"local {name} = {value!r} " for name, value in constants.items())
-    script = resources.files("peerd.gateway").joinpath("caller_issuer.lua").read_text("utf-8")
-    return pb.InlineString(inline_string=head + script)
+    texts = (resources.files("peerd.gateway").joinpath(f"{name}.lua").read_text("utf-8") for name in files)
+    return pb.InlineString(inline_string=head + "".join(texts))
 
 
 def _forward(cluster_header: str) -> pb.Route:

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Mapping
 from peerd.derive.commit import Commit
 from peerd.gateway import envoy_bridges, envoy_clusters, envoy_listeners, envoy_routes
 from peerd.gateway.endpoint_views import GatewayPlaces, GatewayViews
+from peerd.gateway.open_tunnels import WithdrawnNames, encode_rules
 from peerd.gateway.revocations import Revocations
 from peerd.identity.authentication import Authenticate, by_certificate, chain
 from peerd.model.audience import Audience
@@ -94,6 +95,7 @@ class Gateways:
         self._refused: tuple[str, ...] | None = None  # the serial numbers that the current route refuses
         self._importers: Audience | None = None
         self._audiences: dict[str, Audience] = {}  # by authority
+        self._withdrawn = WithdrawnNames()
         self._bridges: dict[str, GatewayBridge] = {}
         self.revocations = revocations
         self.places = GatewayPlaces()
@@ -112,10 +114,17 @@ class Gateways:
         if not self._active:
             return
         revocations_changed = self._refused != self.revocations.serials
-        if self._note_audiences(commit) or revocations_changed:
+        callers_changed = self._note_audiences(commit) or revocations_changed
+        if callers_changed:
             self._refused = self.revocations.serials
             route = envoy_routes.encode_route(self._refused, self._importers, self._audiences)
             yield ResourceChange(ROUTE, route.name, route)
+        if self._withdrawn.note(commit.gateway_clusters) or callers_changed or commit.gateways:
+            own = filter(None, (self._own | dict(commit.gateways)).values())
+            rules = encode_rules(
+                self.revocations.serials, self._importers, self._audiences, self._withdrawn.names, own
+            )
+            yield ResourceChange(ROUTE, rules.name, rules)
         for name, cluster in commit.gateway_clusters:
             yield ResourceChange(
                 CLUSTER, name, None if cluster is None else envoy_clusters.encode_cluster(cluster)

@@ -12,7 +12,7 @@ ANY_IPV6 = "::"  # includes IPv4
 
 HEALTH_PORT, STATS_PORT = 15021, 15020
 
-READY_PATH = "/healthz/ready"
+READY_PATH, STATS_PATH = "/healthz/ready", "/stats/prometheus"
 
 # The defaults of a replica.
 DRAIN_NOTICE_SECONDS, DRAIN_SECONDS = 5, 30
@@ -46,6 +46,7 @@ class GatewayListener(Record, frozen=True):
     bind: str  # in a Pod, all interfaces; on a machine with several gateways, an address of the Gateway
     port: int
     bridges: bool = False  # an HBONE port that also takes the calls of sidecars to Services with a bridge
+    max_age: int = 0  # of the connections of sidecars, in seconds; 0: none
 
     @property
     def name(self) -> str:
@@ -159,6 +160,9 @@ class OwnGateway(Record, frozen=True):
     namespace: str
     name: str
     service_account: str
+    # Open tunnels end this many seconds after a drain has begun, or after they were opened; 0: never.
+    drain_grace: int = 0  # 0 unless the Gateway is fully drained
+    max_age: int = 0
 
 
 def envoy_command(concurrency: int = 0, drain_seconds: float = DRAIN_SECONDS) -> list[str]:

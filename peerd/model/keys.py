@@ -140,6 +140,14 @@ DRAINING_WEIGHT = Key(
     "solo.io/draining-weight", (LINK, EAST_WEST), values.percentage, 0,
     "The percentage of new connections to [take away from the cluster](peering.md#drain-a-cluster)",
     example="100", if_invalid="nothing is drained")
+DRAIN_GRACE = Key(
+    "peering.peerd.io/drain-grace", (EAST_WEST,), values.seconds, 0,
+    "With the draining weight 100, [open connections end](gateway.md#when-open-connections-end) after this"
+    " time; `0` means never", example="30s", if_invalid="open connections continue")
+MAX_CONNECTION_AGE = Key(
+    "peering.peerd.io/max-connection-age", (EAST_WEST,), values.seconds, 0,
+    "[Connections into this cluster end](gateway.md#when-open-connections-end) at this age; `0` means never",
+    example="1h", if_invalid="open connections continue")
 PREFERRED_SERVICE_TYPE = Key(
     "peering.solo.io/preferred-data-plane-service-type", (LINK,), _SERVICE_TYPE, "",
     "`NodePort`: call the nodes that the peer announces, not the link's addresses", example="NodePort")

@@ -49,6 +49,16 @@ def owner_of(tree: Tree) -> Owner | None:
     return Owner("Helm") if marks.get("app.kubernetes.io/managed-by") == "Helm" else None
 
 
+def owner_of_annotation(tree: Tree, name: str) -> Owner | None:
+    """Return the tool that writes an annotation. Tools keep the annotations that they do not write."""
+    tools = tuple(manager for _, manager, _ in _OWNERS)
+    for entry in tree["metadata"].get("managedFields") or ():
+        written = (entry.get("fieldsV1") or {}).get("f:metadata", {}).get("f:annotations", {})
+        if f"f:{name}" in written and str(entry.get("manager", "")).startswith(tools):
+            return owner_of(tree)
+    return None
+
+
 class Applied(Record, frozen=True):
     """The result of `apply`. If `owner` is set, nothing was written, and `changes` are still needed."""
 

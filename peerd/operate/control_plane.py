@@ -76,22 +76,34 @@ def _replica(tree: Tree) -> Replica:
 
 async def read_page(cluster: Cluster, replica: Replica, page: str, **query: str) -> Any:
     """Return the JSON of `/debug/<page>` through a port-forward; raises PageError."""
+    body = await read_from_pod(
+        cluster, replica.namespace, replica.name, replica.port, f"/debug/{page}", **query
+    )
+    try:
+        return msgspec.json.decode(body)
+    except msgspec.DecodeError as error:
+        raise PageError(
+            f"Pod/{replica.namespace}/{replica.name} /debug/{page}: is not JSON: {error}"
+        ) from error
+
+
+async def read_from_pod(
+    cluster: Cluster, namespace: str, pod: str, port: int, path: str, /, **query: str
+) -> bytes:
+    """Return the answer to an HTTP GET through a port-forward; raises PageError."""
     async with (
-        PortForward(cluster.credentials, replica.namespace, replica.name, replica.port) as forward,
+        PortForward(cluster.credentials, namespace, pod, port) as forward,
         aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=_SECONDS)) as session,
     ):
-        where = f"Pod/{replica.namespace}/{replica.name} /debug/{page}"
+        where = f"Pod/{namespace}/{pod} {path}"
         try:
-            async with session.get(f"http://127.0.0.1:{forward.port}/debug/{page}", params=query) as response:
+            async with session.get(f"http://127.0.0.1:{forward.port}{path}", params=query) as response:
                 body = await _read_all(response, where)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             raise PageError(f"{where}: {forward.error or str(error) or type(error).__name__}") from error
         if response.status != 200:
             raise PageError(f"{where}: {response.status} {body[:500].decode(errors='replace').strip()}")
-        try:
-            return msgspec.json.decode(body)
-        except msgspec.DecodeError as error:
-            raise PageError(f"{where}: is not JSON: {error}") from error
+        return body
 
 
 async def read_names(

@@ -1,14 +1,26 @@
-"""Drain a cluster with the annotation `solo.io/draining-weight`, so that new connections go elsewhere."""
+"""Drain a cluster with annotations of its Gateway, and count the connections that are left."""
 
-from collections.abc import Sequence
+import asyncio
+import re
+from collections.abc import Callable, Sequence
 
 from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES
-from peerd.kube.resources import GATEWAY
-from peerd.model.keys import DRAINING_WEIGHT
-from peerd.operate.apply import MANAGER, owner_of
+from peerd.derive.labels import GATEWAY_NAME
+from peerd.kube.resources import GATEWAY, POD
+from peerd.model.gateway_config import BRIDGED_CLUSTERS, SIDECAR_CLUSTERS, STATS_PATH, STATS_PORT
+from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT
+from peerd.operate.apply import MANAGER, owner_of_annotation
+from peerd.operate.control_plane import PageError, read_from_pod
 from peerd.operate.errors import NotDoneError, refusals_of
 from peerd.operate.links import Side
 from peerd.operate.trees import Tree, annotation, key_of
+
+_TUNNELS = re.compile(r'^envoy_http_downstream_rq_active\{.*"hbone".*\} (\d+)$', re.MULTILINE)
+_OF_SIDECARS = re.compile(
+    rf'^envoy_cluster_upstream_cx_active\{{.*"(?:{SIDECAR_CLUSTERS}|{BRIDGED_CLUSTERS}).*\}} (\d+)$',
+    re.MULTILINE,
+)
+_ENDING_SECONDS = 15  # a quiet tunnel ends at its next ping, and ztunnel sends one every 10 s
 
 
 async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -> tuple[Side, list[Tree]]:
@@ -39,27 +51,79 @@ async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -
     return side, own
 
 
-async def set_weight(side: Side, tree: Tree, weight: int) -> str:
-    """Set the draining weight of a Gateway, and return a message for the operator.
+async def set_weight(side: Side, tree: Tree, weight: int, grace: int = 0) -> str:
+    """Set the draining weight and the *grace* period of a Gateway, and return a message for the operator.
 
     This uses a merge patch. A server-side apply would remove all other fields that earlier peerd commands
     wrote.
 
-    Raises NotDoneError if a deployment tool owns the Gateway, or if the API server refuses the change.
+    Raises NotDoneError if a deployment tool would undo the change, or if the API server refuses it.
     """
-    metadata, key = tree["metadata"], key_of(tree)
-    before = annotation(tree, DRAINING_WEIGHT.name) or "0"
-    if before == str(weight):
-        return f'Gateway {key} of cluster "{side.name}" has draining weight {weight} already'
-    owner = owner_of(tree)
-    if owner is not None:
-        raise NotDoneError(
-            f'Gateway {key} of cluster "{side.name}" belongs to {owner}; set its annotation there'
-            f" (`annotations` in the values of the chart peering): {DRAINING_WEIGHT}: '{weight}'"
-        )
-    patch = {"metadata": {"annotations": {DRAINING_WEIGHT.name: str(weight) if weight else None}}}
+    metadata, name = tree["metadata"], f'Gateway {key_of(tree)} of cluster "{side.name}"'
+    wanted = {DRAINING_WEIGHT.name: str(weight)}
+    if grace:
+        wanted[DRAIN_GRACE.name] = f"{grace}s"
+    elif weight < 100 and owner_of_annotation(tree, DRAIN_GRACE.name) is None:
+        wanted[DRAIN_GRACE.name] = "0"  # the next drain must not end connections by surprise
+    changed = {key: value for key, value in wanted.items() if value != (annotation(tree, key) or "0")}
+    if not changed:
+        return f"{name} has draining weight {weight} already"
+    for key in changed:
+        if owner := owner_of_annotation(tree, key):
+            raise NotDoneError(
+                f"{name} gets its annotation {key} from {owner}, which would undo this; change or remove it"
+                " there (`annotations` in the values of the chart peering)"
+            )
+    patch = {
+        "metadata": {"annotations": {key: None if each == "0" else each for key, each in changed.items()}}
+    }
     with refusals_of(f'cluster "{side.name}"'):
         await side.cluster.client.merge(
             GATEWAY, metadata["namespace"], metadata["name"], patch, manager=MANAGER
         )
-    return f'Gateway {key} of cluster "{side.name}": draining weight {before} -> {weight}'
+    ending = f"; open connections end after {grace} s" if grace else ""
+    return f"{name}: draining weight {annotation(tree, DRAINING_WEIGHT.name) or 0} -> {weight}{ending}"
+
+
+async def report_connections(
+    side: Side, gateways: Sequence[Tree], grace: int, say: Callable[[str], None]
+) -> None:
+    """Say how many connections enter a cluster by *gateways*. With a *grace* period, wait for their end."""
+    now, before = asyncio.get_running_loop().time, None
+    deadline = now() + (grace + _ENDING_SECONDS if grace else 0)
+    while True:
+        try:
+            with refusals_of(f'cluster "{side.name}"'):
+                left = sum([await _connections(side, each) for each in gateways])
+        except (PageError, NotDoneError) as error:
+            say(f"Open connections cannot be counted: {error}")
+            return
+        if left != before:
+            say(f'Open connections through the gateway of "{side.name}": {left}')
+        if not left or now() >= deadline:
+            break
+        before = left
+        await asyncio.sleep(1)
+    if left and grace:
+        say("These may be calls to names that no other cluster serves, or quiet connections of sidecars.")
+
+
+async def _connections(side: Side, gateway: Tree) -> int:
+    """Raises PageError, and the errors of the API server."""
+    namespace, name = gateway["metadata"]["namespace"], gateway["metadata"]["name"]
+    pods = await side.cluster.client.list(POD, namespace=namespace, labels=f"{GATEWAY_NAME}={name}")
+    running = [pod["metadata"]["name"] for pod in pods if pod.get("status", {}).get("phase") == "Running"]
+    if not running:
+        raise PageError(f"Gateway {key_of(gateway)} has no running Pod")
+    total = 0
+    for pod in running:
+        page = await read_from_pod(side.cluster, namespace, pod, STATS_PORT, STATS_PATH, filter="_active")
+        total += count_connections(page.decode(errors="replace"))
+    return total
+
+
+def count_connections(metrics: str) -> int:
+    """Return how many connections of workloads enter by a replica. Raises PageError if it is not ours."""
+    if not (tunnels := _TUNNELS.findall(metrics)):
+        raise PageError("a Pod of the gateway does not have peerd's configuration")
+    return sum(map(int, (*tunnels, *_OF_SIDECARS.findall(metrics))))

@@ -208,6 +208,37 @@ async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
     await peerd(*link, config=config)
 
 
+@pytest.mark.parametrize("server_side", ["true", "false"])
+async def test_a_drain_of_helms_gateway_survives_an_upgrade(pair, tmp_path, server_side):
+    _, west = pair
+    config = write_kubeconfig(tmp_path / "config", {"west": west.api})
+    weight, grace = "solo.io/draining-weight", "peering.peerd.io/drain-grace"
+
+    async def upgrade(annotations):
+        values = {"create": True, "cluster": "west", "network": "west-net", "annotations": annotations}
+        words = ("upgrade", "--install", "peering", str(ROOT / "manifests/charts/peering"), "--values=-")
+        flags = ("--namespace=istio-system", f"--kubeconfig={config}", f"--server-side={server_side}")
+        await asyncio.to_thread(
+            helm, *words, *flags, stdin=yaml.safe_dump({"eastwest": values}), home=tmp_path
+        )
+
+    def drained():
+        (tree,) = gateways(west)
+        return [tree["metadata"]["annotations"].get(each) for each in (weight, grace)]
+
+    await upgrade({})
+    await peerd("multicluster", "drain", "west", "--grace=2m", config=config)
+    await upgrade({"example.com/team": "network"})
+    assert drained() == ["100", "120s"]
+    await peerd("multicluster", "drain", "west", "--weight=0", config=config)
+    assert drained() == [None, None]
+
+    await upgrade({weight: "10"})
+    done = await peerd("multicluster", "drain", "west", config=config, code=1)
+    assert "Helm (peering), which would undo this" in done.stderr
+    assert drained() == ["10", None]
+
+
 async def test_gateway_behind_node_ports_is_linked_by_nodes_and_ports(pair, tmp_path):
     """The link uses the Node addresses and node ports that peerd reports in the cluster's card."""
     east, west = pair

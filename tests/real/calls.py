@@ -74,11 +74,11 @@ class Caller:
 
 
 @contextmanager
-def calling(cluster, service, answered_by, **spec):
-    """Call a global service from a new Pod in *cluster*, with ten new connections a second."""
-    with running(cluster, pod_spec("caller") | spec) as program:
-        program.order(_DEADLINE, host=sample.host(service))
-        program.first_line()
-        caller = Caller(program)
+def calling(cluster, service, answered_by, program="caller", **spec):
+    """Call a global service from a new Pod in *cluster*, by default with ten new connections a second."""
+    with running(cluster, pod_spec(program) | spec) as started:
+        started.order(_DEADLINE, host=sample.host(service))
+        started.first_line()
+        caller = Caller(started)
         caller.warm_up(answered_by)
         yield caller

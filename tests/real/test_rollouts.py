@@ -34,3 +34,20 @@ def test_no_call_fails_during_a_rollout(mesh, part):
     print(f"\n{calls}")
     assert not calls.failed()
     assert all(map(calls.between(done).answered_by, [west, north]))
+
+
+def test_twenty_rollouts_of_a_gateway_lose_no_new_connection(mesh):
+    """No other cluster serves the name. The caller's ztunnel pools its connections to the gateway."""
+    east, west, _ = mesh
+    (gateway,) = west.gateways()
+    name, namespace = f"deployment/{gateway['metadata']['name']}", gateway["metadata"]["namespace"]
+
+    with calling(east, sample.ONLY_WEST, [west]) as caller:
+        for _ in range(20):  # like an operator's pipeline, this does not wait for the old Pods to end
+            west.kubectl("rollout", "restart", name, namespace=namespace)
+            west.kubectl("rollout", "status", name, "--timeout=5m", namespace=namespace)
+        west.settle(gateway)
+
+    calls = caller.calls()
+    print(f"\n{calls}")
+    assert not calls.failed()

@@ -9,6 +9,7 @@ from collections import Counter
 from ipaddress import ip_address
 
 from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway.envoy_routes import ROUTE_NAME
 from peerd.model.gateway_config import ANY_IPV4, BIND_ADDRESS, GATEWAY_NAME, gateway_group
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, DELTA_METHOD, ENDPOINT, LISTENER, ROUTE
 from peerd.transport.base import StreamClosed
@@ -156,9 +157,10 @@ class SimGateway(Client):
 
     def first_requests(self):
         requests = [
-            delta_request(each, versions=self.held[each], node=self._node)
-            for each in (CLUSTER, LISTENER, ROUTE)
+            delta_request(each, versions=self.held[each], node=self._node) for each in (CLUSTER, LISTENER)
         ]
+        # The rules for open tunnels are left out, because they depend on what a replica has seen before.
+        requests.append(delta_request(ROUTE, subscribe=[ROUTE_NAME], versions=self.held[ROUTE]))
         names = sorted(set(self.clusters.values()))
         if names:
             requests.append(delta_request(ENDPOINT, subscribe=names, versions=self.held[ENDPOINT]))

@@ -399,7 +399,13 @@ class Principal(_message.Message):
     def __init__(self, and_ids: _Optional[_Union[Principal.Set, _Mapping]] = ..., not_id: _Optional[_Union[Principal, _Mapping]] = ..., filter_state: _Optional[_Union[FilterStateMatcher, _Mapping]] = ...) -> None: ...
 
 class Rbac(_message.Message):
-    __slots__ = ("rules", "stat_prefix")
+    __slots__ = ("rules", "stat_prefix", "enforcement_type")
+    class EnforcementType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        ONE_TIME_ON_FIRST_BYTE: _ClassVar[Rbac.EnforcementType]
+        CONTINUOUS: _ClassVar[Rbac.EnforcementType]
+    ONE_TIME_ON_FIRST_BYTE: Rbac.EnforcementType
+    CONTINUOUS: Rbac.EnforcementType
     class Permission(_message.Message):
         __slots__ = ("any",)
         ANY_FIELD_NUMBER: _ClassVar[int]
@@ -426,12 +432,14 @@ class Rbac(_message.Message):
         def __init__(self, policies: _Optional[_Mapping[str, Rbac.Policy]] = ...) -> None: ...
     RULES_FIELD_NUMBER: _ClassVar[int]
     STAT_PREFIX_FIELD_NUMBER: _ClassVar[int]
+    ENFORCEMENT_TYPE_FIELD_NUMBER: _ClassVar[int]
     rules: Rbac.Rules
     stat_prefix: str
-    def __init__(self, rules: _Optional[_Union[Rbac.Rules, _Mapping]] = ..., stat_prefix: _Optional[str] = ...) -> None: ...
+    enforcement_type: Rbac.EnforcementType
+    def __init__(self, rules: _Optional[_Union[Rbac.Rules, _Mapping]] = ..., stat_prefix: _Optional[str] = ..., enforcement_type: _Optional[_Union[Rbac.EnforcementType, str]] = ...) -> None: ...
 
 class TcpProxy(_message.Message):
-    __slots__ = ("stat_prefix", "cluster", "access_log", "max_connect_attempts", "idle_timeout", "tunneling_config", "upstream_connect_mode", "max_early_data_bytes")
+    __slots__ = ("stat_prefix", "cluster", "access_log", "max_connect_attempts", "idle_timeout", "tunneling_config", "max_downstream_connection_duration", "max_downstream_connection_duration_jitter_percentage", "upstream_connect_mode", "max_early_data_bytes")
     class UpstreamConnectMode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         IMMEDIATE: _ClassVar[TcpProxy.UpstreamConnectMode]
@@ -449,6 +457,8 @@ class TcpProxy(_message.Message):
     MAX_CONNECT_ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
     IDLE_TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     TUNNELING_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    MAX_DOWNSTREAM_CONNECTION_DURATION_FIELD_NUMBER: _ClassVar[int]
+    MAX_DOWNSTREAM_CONNECTION_DURATION_JITTER_PERCENTAGE_FIELD_NUMBER: _ClassVar[int]
     UPSTREAM_CONNECT_MODE_FIELD_NUMBER: _ClassVar[int]
     MAX_EARLY_DATA_BYTES_FIELD_NUMBER: _ClassVar[int]
     stat_prefix: str
@@ -457,9 +467,11 @@ class TcpProxy(_message.Message):
     max_connect_attempts: _wrappers_pb2.UInt32Value
     idle_timeout: _duration_pb2.Duration
     tunneling_config: TcpProxy.TunnelingConfig
+    max_downstream_connection_duration: _duration_pb2.Duration
+    max_downstream_connection_duration_jitter_percentage: _wrappers_pb2.DoubleValue
     upstream_connect_mode: TcpProxy.UpstreamConnectMode
     max_early_data_bytes: _wrappers_pb2.UInt32Value
-    def __init__(self, stat_prefix: _Optional[str] = ..., cluster: _Optional[str] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ..., max_connect_attempts: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., idle_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., tunneling_config: _Optional[_Union[TcpProxy.TunnelingConfig, _Mapping]] = ..., upstream_connect_mode: _Optional[_Union[TcpProxy.UpstreamConnectMode, str]] = ..., max_early_data_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
+    def __init__(self, stat_prefix: _Optional[str] = ..., cluster: _Optional[str] = ..., access_log: _Optional[_Iterable[_Union[AccessLog, _Mapping]]] = ..., max_connect_attempts: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., idle_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., tunneling_config: _Optional[_Union[TcpProxy.TunnelingConfig, _Mapping]] = ..., max_downstream_connection_duration: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., max_downstream_connection_duration_jitter_percentage: _Optional[_Union[_wrappers_pb2.DoubleValue, _Mapping]] = ..., upstream_connect_mode: _Optional[_Union[TcpProxy.UpstreamConnectMode, str]] = ..., max_early_data_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
 
 class Rds(_message.Message):
     __slots__ = ("config_source", "route_config_name")
@@ -582,16 +594,24 @@ class RegexMatcher(_message.Message):
     def __init__(self, regex: _Optional[str] = ...) -> None: ...
 
 class StringMatcher(_message.Message):
-    __slots__ = ("exact", "prefix", "safe_regex", "contains")
+    __slots__ = ("exact", "prefix", "safe_regex", "contains", "custom")
     EXACT_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
     SAFE_REGEX_FIELD_NUMBER: _ClassVar[int]
     CONTAINS_FIELD_NUMBER: _ClassVar[int]
+    CUSTOM_FIELD_NUMBER: _ClassVar[int]
     exact: str
     prefix: str
     safe_regex: RegexMatcher
     contains: str
-    def __init__(self, exact: _Optional[str] = ..., prefix: _Optional[str] = ..., safe_regex: _Optional[_Union[RegexMatcher, _Mapping]] = ..., contains: _Optional[str] = ...) -> None: ...
+    custom: TypedExtensionConfig
+    def __init__(self, exact: _Optional[str] = ..., prefix: _Optional[str] = ..., safe_regex: _Optional[_Union[RegexMatcher, _Mapping]] = ..., contains: _Optional[str] = ..., custom: _Optional[_Union[TypedExtensionConfig, _Mapping]] = ...) -> None: ...
+
+class LuaStringMatcher(_message.Message):
+    __slots__ = ("source_code",)
+    SOURCE_CODE_FIELD_NUMBER: _ClassVar[int]
+    source_code: InlineString
+    def __init__(self, source_code: _Optional[_Union[InlineString, _Mapping]] = ...) -> None: ...
 
 class HeaderMatcher(_message.Message):
     __slots__ = ("name", "invert_match", "string_match")

@@ -47,6 +47,8 @@ from peerd.model.gateway_config import (
     OwnGateway,
     bridge_name,
 )
+from peerd.model.key import Key
+from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, MAX_CONNECTION_AGE
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
@@ -79,8 +81,11 @@ def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
         ListenerKind.SIDECARS: sidecar_port(gateway),
     }
     has_sidecars = bool(ports[ListenerKind.SIDECARS])
+    age = _seconds(MAX_CONNECTION_AGE, gateway)
     configured = (
-        GatewayListener(str(gateway.key), kind, address, port, has_sidecars and kind is ListenerKind.HBONE)
+        GatewayListener(
+            str(gateway.key), kind, address, port, has_sidecars and kind is ListenerKind.HBONE, age
+        )
         for kind, port in ports.items()
         if port
         for address in dict.fromkeys(addresses)
@@ -364,7 +369,14 @@ def _group_ports(
 
 def _account(gateway: Gateway) -> OwnGateway:
     meta = gateway.metadata
-    return OwnGateway(meta.namespace, meta.name, gateway_service_account(gateway))
+    grace = _seconds(DRAIN_GRACE, gateway) if DRAINING_WEIGHT.read(meta) == 100 else 0
+    age = _seconds(MAX_CONNECTION_AGE, gateway)
+    return OwnGateway(meta.namespace, meta.name, gateway_service_account(gateway), grace, age)
+
+
+def _seconds(key: Key[int], gateway: Gateway) -> int:
+    """Envoy refuses a duration of centuries, and no gateway runs for ten years."""
+    return min(key.read(gateway.metadata), 3_650 * 86_400)
 
 
 def _check_ports(_ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:

@@ -8,6 +8,8 @@ import threading
 
 
 class Answer(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"  # callers may keep their connection
+
     def do_GET(self):
         body = sys.argv[1].encode()
         self.send_response(200)

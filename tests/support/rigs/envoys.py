@@ -155,6 +155,7 @@ class StaticEnvoy:
         path = self._directory / BOOTSTRAP_FILE
         tree = json.loads(path.read_text())
         tree["dynamic_resources"] = {"lds_config": {"path_config_source": {"path": "./listeners.pb"}}}
+        tree["static_resources"]["listeners"].pop()  # it asks peerd for the rules for open tunnels
         (self._directory / "listeners.pb").write_bytes(self._listeners())
         for authority_, addresses in self._clusters.items():
             places = self._places or (

@@ -48,6 +48,7 @@ metadata:
   name: istio-eastwest
   namespace: istio-system
   labels: {{topology.istio.io/network: {cluster}-net, istio.io/expose-istiod: "{peers}"}}
+  annotations: {annotations}
 spec:
   gatewayClassName: istio-eastwest
   addresses: [{addresses}]
@@ -95,10 +96,16 @@ class GatewayCluster(Cluster):
 
     # -- objects -----------------------------------------------------------------------------------------
 
-    def own_gateway(self, *numbers: int) -> None:
+    def own_gateway(self, *numbers: int, annotations: dict[str, str] | None = None) -> None:
         """Write the cluster's own Gateway, with the addresses of the gateway's replicas."""
         addresses = manifests.address_list(f"{self.block}.{number}" for number in numbers)
-        text = _GATEWAY.format(cluster=self.name, addresses=addresses, peers=PEERS_PORT, hbone=HBONE_PORT)
+        text = _GATEWAY.format(
+            cluster=self.name,
+            addresses=addresses,
+            peers=PEERS_PORT,
+            hbone=HBONE_PORT,
+            annotations=json.dumps(annotations or {}),
+        )
         self.write("gateway", text)
 
     def link_through(self, other: "GatewayCluster", *numbers: int) -> None:
@@ -266,7 +273,7 @@ class GatewayReplica:
                 (count,) = re.findall(
                     r"^envoy_listener_manager_total_listeners_active\S* (\d+)", stats, re.MULTILINE
                 )
-                if int(count) > 2:  # the listeners for health and statistics are always there
+                if int(count) > 3:  # the bootstrap's listeners are always there
                     return
                 await asyncio.sleep(0.05)
 

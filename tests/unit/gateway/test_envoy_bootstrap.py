@@ -26,7 +26,7 @@ def bootstrap_of(**given):
 )
 def test_ports_are_bound_in_every_family_that_the_replica_has(ip, bind, compat):
     tree = bootstrap_of(ip=ip, bind="", health="", stats="")
-    sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"]]
+    sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"][:2]]
     assert [(each["address"], each["port_value"]) for each in sockets] == [(bind, 15021), (bind, 15020)]
     assert all(each.get("ipv4_compat", False) == compat for each in sockets)
     assert tree["node"]["metadata"]["BIND_ADDRESS"] == bind
@@ -36,7 +36,7 @@ def test_ports_are_bound_in_every_family_that_the_replica_has(ip, bind, compat):
 
 def test_given_addresses_are_used():
     tree = bootstrap_of(ip="127.0.1.1,::1", bind="127.0.1.1", health="127.0.1.1:15021", stats="[::1]:15020")
-    sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"]]
+    sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"][:2]]
     assert sockets == [
         {"address": "127.0.1.1", "port_value": 15021},
         {"address": "::1", "port_value": 15020},
@@ -48,7 +48,7 @@ def test_given_addresses_are_used():
 def test_an_empty_host_means_every_interface(ip, bind):
     """The addresses of `peerd serve` follow the same rule."""
     tree = bootstrap_of(ip=ip, health=":16021", stats=":16020")
-    sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"]]
+    sockets = [each["address"]["socket_address"] for each in tree["static_resources"]["listeners"][:2]]
     assert [(each["address"], each["port_value"]) for each in sockets] == [(bind, 16021), (bind, 16020)]
 
 

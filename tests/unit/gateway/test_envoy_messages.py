@@ -106,7 +106,10 @@ def test_the_hbone_port_takes_connect_and_routes_by_the_one_route():
     (chain,) = listener(ListenerKind.HBONE).filter_chains
     manager = http_connection_manager_pb2.HttpConnectionManager()
     assert chain.filters[0].typed_config.Unpack(manager)
-    assert [each.name for each in manager.http_filters if not each.disabled] == ["envoy.filters.http.router"]
+    assert [each.name for each in manager.http_filters if not each.disabled] == [
+        "open-tunnels",
+        "envoy.filters.http.router",
+    ]
     assert [each.upgrade_type for each in manager.upgrade_configs] == ["CONNECT"]
     assert manager.rds.route_config_name == encode_route().name
 

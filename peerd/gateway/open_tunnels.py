@@ -1,0 +1,100 @@
+"""Ends open tunnels that have lost their right, and no others (docs/gateway.md).
+
+Envoy checks a tunnel only when it opens, and can end tunnels only by whole listeners. So a script judges each
+open tunnel again when its caller sends data, at most once a second. No caller can stay silent, because a
+Pod's ztunnel closes a tunnel whose pings are not answered.
+
+A running script cannot see newer configuration, but it can read a file. So the rules come as a route table
+that serves no request. Envoy runs the table's script when it loads the table, and that writes the file.
+"""
+
+from collections.abc import Iterable, Mapping
+from urllib.parse import quote
+
+from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway.envoy_packing import packed, resource
+from peerd.gateway.envoy_routes import add_script, audience_lists, refusal, script
+from peerd.limits import GATEWAY_WITHDRAWN, hit
+from peerd.model.audience import Audience
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, GatewayCluster, OwnGateway
+from peerd.model.resource import ROUTE, Resource
+from peerd.xds.core.protobuf import version_of
+
+RULES = "open-tunnels"
+"""The name of the route table, of the listener that asks for it, and of the file."""
+
+_CONNECTION = "peerd.connection"
+
+
+class WithdrawnNames:
+    """The authorities that were exported and are not any more. A list of all exports would be far longer."""
+
+    def __init__(self) -> None:
+        self.names: dict[str, None] = {}  # the oldest first
+
+    def note(self, clusters: Iterable[tuple[str, GatewayCluster | None]]) -> bool:
+        """Receive changed Envoy clusters, and return whether `names` has changed."""
+        exported: dict[str, bool] = {}
+        for name, cluster in clusters:
+            authority = name.removeprefix(CHOSEN_CLUSTERS)
+            if "/" not in authority:  # the clusters for sidecars and bridges come and go with Pods
+                exported[authority] = exported.get(authority, False) or cluster is not None
+        if all(is_exported != (name in self.names) for name, is_exported in exported.items()):
+            return False
+        names = [name for name in self.names | exported if not exported.get(name)]
+        if len(names) > GATEWAY_WITHDRAWN.value:
+            hit(GATEWAY_WITHDRAWN)
+        self.names = dict.fromkeys(names[-GATEWAY_WITHDRAWN.value :])
+        return True
+
+
+def encode_rules(
+    revoked: Iterable[str],
+    importers: Audience | None,
+    audiences: Mapping[str, Audience],
+    withdrawn: Iterable[str],
+    gateways: Iterable[OwnGateway],
+) -> Resource:
+    """The first three arguments are those of `encode_route`. The shortest times of *gateways* count."""
+    own = tuple(gateways)
+    times = {"grace": [each.drain_grace for each in own], "age": [each.max_age for each in own]}
+    rules = {key: str(min(filter(None, values))) for key, values in times.items() if any(values)}
+    if importers is not None:
+        rules["importers"] = ",".join(importers.issuers)
+    rules |= audience_lists({f"chosen/{name}": each for name, each in audiences.items()})
+    rules |= {f"revoked/{serial}": "" for serial in revoked}
+    rules |= {f"withdrawn/{name}": "" for name in withdrawn}
+    text = "".join(f"{quote(key, '/:')} {quote(value, ',')}\n" for key, value in rules.items())
+    source = script("write_rules", RULES_FILE=RULES, RULES=text, VERSION=version_of(text.encode()))
+    route = refusal(RULES, 404, pb.RouteMatch(prefix="/"))
+    add_script(route, source)
+    host = pb.VirtualHost(name=RULES, domains=["*"], routes=[route])
+    return resource(RULES, ROUTE, pb.RouteConfiguration(name=RULES, virtual_hosts=[host]))
+
+
+def watch_tunnels(manager: pb.HttpConnectionManager, *, inbound: bool) -> None:
+    """Add the filter that judges open tunnels. Those that leave the cluster end only by revocation."""
+    direction = "inbound" if inbound else "outbound"
+    source = script("caller_issuer", "read_rules", "watch_tunnel", RULES_FILE=RULES, DIRECTION=direction)
+    config = packed("extensions.filters.http.lua.v3.Lua", pb.Lua(default_source_code=source))
+    manager.http_filters.insert(0, pb.Filter(name=RULES, typed_config=config))
+
+
+def watch_sidecars() -> tuple[pb.SetFilterState.FilterStateValue, pb.Rbac]:
+    """Return what Envoy must note about a new connection, and the filter that judges it from then on."""
+    facts = pb.InlineString(inline_string="%START_TIME(%s)% %REQUESTED_SERVER_NAME%")
+    note = pb.SetFilterState.FilterStateValue(
+        object_key=_CONNECTION,
+        factory_key="envoy.string",
+        format_string=pb.SubstitutionFormatString(text_format_source=facts),
+    )
+    lua = pb.LuaStringMatcher(source_code=script("read_rules", "watch_sidecar", RULES_FILE=RULES))
+    custom = pb.TypedExtensionConfig(
+        name="envoy.string_matcher.lua", typed_config=packed("extensions.string_matcher.lua.v3.Lua", lua)
+    )
+    matcher = pb.FilterStateMatcher(key=_CONNECTION, string_match=pb.StringMatcher(custom=custom))
+    policy = pb.Rbac.Policy(
+        permissions=[pb.Rbac.Permission(any=True)], principals=[pb.Principal(filter_state=matcher)]
+    )
+    rules = pb.Rbac.Rules(policies={RULES: policy})
+    return note, pb.Rbac(stat_prefix="sidecars", rules=rules, enforcement_type=pb.Rbac.CONTINUOUS)
