@@ -250,6 +250,8 @@ A gateway admits workloads of accepted:
   - tests/unit/gateway/test_envoy_secrets.py::test_each_trust_domain_is_admitted_under_its_own_roots_alone
 Callers reach only the Pods and waypoints:
   - tests/integration/test_gateway_refusals.py::test_a_service_that_is_not_exported_is_unknown
+An open tunnel:
+  - tests/e2e/test_gateway_open_tunnels.py::test_a_withdrawn_right_ends_exactly_the_connections_that_had_it
 A gateway sees the caller's identity:
   - tests/integration/test_gateway_refusals.py::test_the_caller_verifies_the_inner_identity
 The Pod's ztunnel checks the caller's:
