@@ -153,6 +153,18 @@ PROBES = Limit("probes", 10, "probes/s",
 PROBED_ADDRESSES = Limit("probed_addresses", 80, "addresses/s",
     "Each address is probed less often, so calls leave a dead cluster later.",
     "Up to 80 addresses are probed every second, and 2,000 every 25 s.")
+PROBED_PEERS = Limit("probed_peers", 5, "peers/s",
+    "Calls leave a cluster later if its gateway answers and its workloads do not.",
+    "Up to 20 peers are asked every 4 s whether any workload answers.")
+PROBED_SERVICES = Limit("probed_services", 20, "services/s",
+    "Services take turns, so calls leave a single broken one later.",
+    "Up to 80 pairs of a service and a peer are probed every 4 s.")
+PROBE_CONNECTIONS = Limit("probe_connections", 4, "connections/s",
+    "Probes of single services wait, and a check ends after three attempts.",
+    "Counts retries and new connections of the probes of workloads, after a burst of 1,000.")
+PROBE_FRAMES = Limit("probe_frames", 100, "frames",
+    "The probe ends without a result.",
+    "A handshake through a gateway needs about five HTTP/2 frames.")
 
 # -- certificates and tokens ------------------------------------------------------------------------------
 

@@ -21,7 +21,14 @@ from peerd.identity.long_lived import InCluster, OnDisk
 from peerd.identity.machines import Machines, MachineTokens
 from peerd.identity.misdirected import Misdirected
 from peerd.identity.other_roots import OtherRoots
-from peerd.identity.own_certificate import CaIdentity, OwnTls, server_certificate, server_names
+from peerd.identity.own_certificate import (
+    CaIdentity,
+    OwnTls,
+    WithPlaceholders,
+    identity_certificate,
+    server_certificate,
+    server_names,
+)
 from peerd.identity.placeholders import Placeholders, ProxyAges
 from peerd.identity.token_review import TokenReviewVerifier
 from peerd.identity.tokens import JwksVerifier, TokenRefusedError, TokenVerifier, VerifiedToken
@@ -199,6 +206,18 @@ class Identity:
     async def peer_tls(self) -> TlsSource:
         """Return our certificate with the roots of all trust domains that peers may have."""
         return ListedTls(await self.proof.tls(self.own, self.other_roots.current), self.domains)
+
+    def probe_tls(self, peer_tls: TlsSource) -> TlsSource:
+        """Without placeholders, a ztunnel of another trust domain would log each probe as refused."""
+        if self.ca is None:
+            return peer_tls
+        return WithPlaceholders(
+            peer_tls,
+            lambda: self.placeholders.update(self.bundle()),
+            lambda more: identity_certificate(
+                self.bundle(), str(self.own()), self._clock.time(), additions=more
+            ),
+        )
 
     def outdated(self) -> tuple[Outdated, ...]:
         """Return the programs whose certificates were issued before the roots or the issuer last changed."""

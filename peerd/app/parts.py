@@ -10,7 +10,8 @@ from time import monotonic, time
 from typing import TYPE_CHECKING, Protocol
 
 from peerd.model.clock import Clock
-from peerd.probes.handshakes import Probe, TlsProbe
+from peerd.probes.base import Probe
+from peerd.probes.handshakes import TlsProbe
 from peerd.sources.base import Source
 from peerd.state.journal import Disk
 from peerd.transport.base import Channel, Handler, Server

@@ -22,7 +22,7 @@ class PeerPaths:
 
     Args:
         owner: returns the local object that owns a given address, or an empty text if there is none.
-        probe_failover: whether the results decide where calls go. If not, no Pod is probed.
+        probe_failover: whether the results decide where calls go. If not, no workload is probed.
         emit: gives changes to derivation.
         learned: receives the addresses at which a peer's gateway answers.
         changed: receives the key of an istio-remote Gateway whenever `facts(key)` may have a new result.
@@ -60,8 +60,9 @@ class PeerPaths:
     def committed(self, commit: Commit) -> None:
         self._network = commit.network
         self._prober.gateways(commit.paths)
+        self._prober.links(commit.probed_links)
         if self._probe_failover:
-            self._prober.pods((ObjectKey.parse(link), uid, pod) for (link, uid), pod in commit.peer_pods)
+            self._prober.workloads(commit.probed_services, commit.probed_endpoints)
         for link, refusal in commit.refusals:
             if refusal is None:
                 del self._refusals[ObjectKey.parse(link)]
@@ -84,7 +85,7 @@ class PeerPaths:
         row, results = self._table.row(key), self._prober.results(key)
         info = None if row is None else row.counts.info
         is_flat = info is not None and info.network == self._network != ""
-        facts = results.pod_facts(self._network) if is_flat else results.gateway_facts()
+        facts = results.flat_facts(self._network) if is_flat else results.gateway_facts()
         refusal = self._refusals.get(key)
         if refusal is not None and facts.path is not Path.UNREACHABLE:  # a new peerd starts from that reason
             facts = PathFacts(

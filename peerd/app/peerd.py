@@ -497,7 +497,7 @@ class Peerd:
         )
         resolve = self._parts.resolve or resolve_host
         self._dials.start(tls, resolve, resolver_of_announced(resolve, self._world.own_addresses.owner))
-        self._run(self.paths.run(tls))
+        self._run(self.paths.run(self.identity.probe_tls(tls)))
         bound = await self._listeners.peers(handlers, tls)
         log.info(
             "serving_peers",

@@ -21,7 +21,7 @@ from peerd.model.gateway_config import (
 )
 from peerd.model.generated import Generated
 from peerd.model.record import Record
-from peerd.model.routing import Affected, ClusterRoute
+from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService
 from peerd.model.trust_domains import Refusal
 
 
@@ -65,8 +65,10 @@ class Commit(Record, frozen=True):
     # The gateway addresses of peers, both those in use and the spare ones. The key is (namespace of the
     # Gateway, name of the Gateway, `address:port`).
     paths: tuple[tuple[tuple[str, str, str], NetworkGateway | None], ...] = ()
-    # The endpoints of peers on our own network, by the link's key and the endpoint's uid at the peer.
-    peer_pods: tuple[tuple[tuple[str, str], Workload | None], ...] = ()
+    # What else is probed: by the link's key, and the service's name or the endpoint's uid at the peer.
+    probed_links: tuple[tuple[str, ProbedLink | None], ...] = ()
+    probed_services: tuple[tuple[tuple[str, str], ProbedService | None], ...] = ()
+    probed_endpoints: tuple[tuple[tuple[str, str], Workload | None], ...] = ()
     # The routes that need an explanation, by the name's resource name and the link's key.
     routes: tuple[tuple[tuple[str, str], ClusterRoute | None], ...] = ()
     # What keeps other clusters from our services, by `<namespace>/<name>`.

@@ -58,6 +58,7 @@ from peerd.derive.routing.annotations import Wishes
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.name_status import NameStatus
+from peerd.derive.routing.probe_targets import ProbeTargets
 from peerd.derive.routing.served_names import ServedNames
 from peerd.derive.routing.weights import Weights
 from peerd.derive.workloads.endpoints import Endpoints
@@ -94,6 +95,7 @@ class World:
         self._derive_workloads()
         self._export()
         self._route()
+        self._choose_probes()
         self._find_obstacles()
         self._compare_policies()
         self._configure_gateways()
@@ -400,11 +402,23 @@ class World:
         )
         services = engine.union("services as ztunnels get them", weights.services, services)
         self._commit_as("addresses", services, gateways, *workloads, weights.copies)
-        self._commit_as("peer_pods", flat.owned)
         self._commit_as("routes", calls.unusual.table)
         self._commit_as("affected", calls.unusual.affected)
         self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
         self._report(*wishes.diagnostics, calls.routing.diagnostics)
+
+    def _choose_probes(self) -> None:
+        targets = ProbeTargets(
+            self.engine,
+            names=self.global_services,
+            health=self.gateways.health,
+            received=self.inputs.imported_workloads,
+            accepted=self.flat.owned,
+            has_sidecars=self._settings.mode.has_istiod,
+        )
+        self._commit_as("probed_links", targets.links)
+        self._commit_as("probed_services", targets.services)
+        self._commit_as("probed_endpoints", targets.endpoints)
 
     def _find_obstacles(self) -> None:
         engine = self.engine

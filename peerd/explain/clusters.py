@@ -8,7 +8,7 @@ from peerd.explain.records import Chosen, key_of, own_port, target_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
 from peerd.model.keys import IMPORTERS
-from peerd.model.routing import Reason
+from peerd.model.routing import WORKLOADS_FIX, Reason
 
 CHECK = "run `peerd multicluster check`"
 _FARTHER = "farther"
@@ -58,6 +58,22 @@ def gateway_hop(service: Service | None, port: int, chosen: Chosen, home: View) 
     return Hop(Step.GATEWAY, result, text, fix, cluster, sum(chosen.values(), Fraction()))
 
 
+def _failed_probes(cluster: str, silent: str, home: View) -> Finding | None:
+    link = home.served.link(cluster)
+    reasons = {each.reason for each in home.served.shares if each.cluster == cluster}
+    if Reason.WORKLOADS_UNREACHABLE in reasons:
+        return (
+            Result.FAILED,
+            f"{cluster} {Reason.WORKLOADS_UNREACHABLE.text}",
+            WORKLOADS_FIX.format(cluster=cluster),
+        )
+    if link is not None and (
+        link.unreachable or (Reason.UNREACHABLE in reasons and IMPORTERS.name not in link.error)
+    ):
+        return Result.FAILED, f"{silent} peerd's probes", f"check the Pods and firewalls there, or {CHECK}"
+    return None
+
+
 def _way(service: Service | None, port: int, endpoints: list[Workload], home: View) -> Finding:
     first = endpoints[0]
     cluster, link = first.cluster_id, home.served.link(first.cluster_id)
@@ -70,10 +86,10 @@ def _way(service: Service | None, port: int, endpoints: list[Workload], home: Vi
         return Result.FAILED, f"no gateway into network {first.network} is known", "link to one"
     elif cluster in {"", home.cluster}:
         return Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known", ""
-    if link is not None and link.unreachable:
-        return Result.FAILED, f"{silent} peerd's probes", f"check the Pods and firewalls there, or {CHECK}"
     if link is not None and IMPORTERS.name in link.error and first.network != home.served.network:
         return Result.FAILED, link.error, ""
+    if (fault := _failed_probes(cluster, silent, home)) is not None:
+        return fault
     is_member = service is not None and any(to.service == service.resource_name for to in first.services)
     if service is not None and is_member and own_port(service, first, port) is None and not first.addresses:
         return Result.FAILED, *no_port(cluster, port)

@@ -44,6 +44,12 @@ class Additions(Record, frozen=True):
     placeholders: tuple[str, ...] = ()
     roots: str = ""
 
+    def names(self, identity: str) -> list[x509.GeneralName]:
+        # A waypoint matches policies against all URIs as one text. With the identity at both ends, rules for
+        # a prefix, a suffix or an account see the identity, and never a placeholder.
+        uris = (identity, *self.placeholders, identity) if self.placeholders else (identity,)
+        return [x509_builder.uri_san(each) for each in uris]
+
 
 NO_ADDITIONS = Additions()
 
@@ -63,10 +69,7 @@ def sign_request(
     Raises SigningError: the request, the lifetime or the CA is not acceptable.
     """
     public_key = _proven_key(csr)
-    # A waypoint matches policies against all URIs as one text. With the identity at both ends, rules for a
-    # prefix, a suffix or an account see the identity, and never a placeholder.
-    uris = (identity, *additions.placeholders, identity) if additions.placeholders else (identity,)
-    certificate = issue(bundle, public_key, [x509_builder.uri_san(each) for each in uris], lifetime(ttl), now)
+    certificate = issue(bundle, public_key, additions.names(identity), lifetime(ttl), now)
     *chain, roots = response_chain(bundle, certificate)
     return *chain, roots + additions.roots
 

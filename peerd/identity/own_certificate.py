@@ -4,7 +4,8 @@ Each certificate is renewed after half of its lifetime, and at once when the CA 
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 
 import structlog
 from cryptography import x509
@@ -13,7 +14,7 @@ from cryptography.x509 import GeneralName
 from peerd.identity import ca_checks, pem, x509_builder
 from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.ca_watch import WatchedCa
-from peerd.identity.certificate_signer import SigningError, issue
+from peerd.identity.certificate_signer import NO_ADDITIONS, Additions, SigningError, issue
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import SpiffeId
@@ -57,12 +58,14 @@ def server_certificate(
     return _issue_own(bundle, [x509_builder.host_san(name) for name in names], now, ttl)
 
 
-def identity_certificate(bundle: CaBundle, identity: str, now: float, ttl: int = OWN_TTL) -> OwnCertificate:
+def identity_certificate(
+    bundle: CaBundle, identity: str, now: float, ttl: int = OWN_TTL, *, additions: Additions = NO_ADDITIONS
+) -> OwnCertificate:
     """Issue the certificate that peerd uses on peer streams, both as client and as server.
 
     Raises SigningError: the CA has expired.
     """
-    return _issue_own(bundle, [x509_builder.uri_san(identity)], now, ttl)
+    return _issue_own(bundle, additions.names(identity), now, ttl)
 
 
 def name_faults(
@@ -146,6 +149,34 @@ class OwnTls:
                 log.warning("own_certificate_not_renewed", reason=str(error))
             self._own_bundle, self._own_domain = bundle, domain
         return self._own, bundle
+
+
+class WithPlaceholders:
+    """*source* with a certificate that ztunnels of listed trust domains admit. Both are renewed together."""
+
+    def __init__(
+        self,
+        source: TlsSource,
+        additions: Callable[[], Additions],
+        issue: Callable[[Additions], OwnCertificate],
+    ) -> None:
+        self._source = source
+        self._additions = additions
+        self._issue = issue
+        self._last: tuple[TlsMaterial, Additions, TlsMaterial] | None = None
+
+    def current(self) -> TlsMaterial:
+        plain, additions = self._source.current(), self._additions()
+        if self._last is None or self._last[:2] != (plain, additions):
+            material = plain
+            if additions.placeholders:
+                with suppress(SigningError):  # the CA has expired, which the source reports
+                    own = self._issue(additions)
+                    material = replace(
+                        plain, certificate_chain=own.certificate_chain, private_key=own.private_key
+                    )
+            self._last = plain, additions, material
+        return self._last[2]
 
 
 class CaIdentity:

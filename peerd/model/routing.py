@@ -1,6 +1,6 @@
 """What probes find out about the paths to a peer, and where the calls of a global name go (decision D60)."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from enum import IntEnum, StrEnum
 
 from peerd.model.record import Record
@@ -11,6 +11,9 @@ WHOLE = 10_000
 DATA_PLANE = "gloo.solo.io/PeerDataPlaneProgrammed"
 """The condition of a link that shows the probes' result. A new peerd starts from that result."""
 
+WORKLOADS_UNREACHABLE = "WorkloadsUnreachable"
+"""Its reason if the gateway answers, and nothing behind it does."""
+
 
 class Health(IntEnum):
     """The state of a path to a peer. Lower is better."""
@@ -20,6 +23,29 @@ class Health(IntEnum):
     STALE = 2  # --probe-failover is off, and the peer's control plane is silent
     FAILING = 3
     NO_ADDRESS = 4
+
+
+class ProbedLink(Record, frozen=True):
+    """What probes must know about a link, beside its addresses."""
+
+    was_silent: bool = False  # its status says that no workload behind the gateway answers
+    # Only for a peer on our own network:
+    needs_gateway: bool = False  # some of its endpoints are reached through its gateway
+    lacks_gateway: bool = False  # and our callers have no gateway that they can use
+
+
+class ProbedService(Record, frozen=True):
+    """A service of a peer, as probes need it. Without a `host`, its endpoints are called directly."""
+
+    is_shared: bool  # another cluster has it too, and could take its calls
+    host: str = ""  # as the peer's gateway knows it
+    ports: tuple[int, ...] = ()
+    identities: tuple[str, ...] = ()
+    has_waypoint: bool = False
+
+    @property
+    def is_direct(self) -> bool:
+        return not self.host
 
 
 class ProbedAddress(Record, frozen=True):
@@ -36,6 +62,7 @@ class Probed(Record, frozen=True):
 
     addresses: tuple[ProbedAddress, ...] = ()
     pods: Health | None = None  # of a peer on our own network
+    services: Mapping[str, Health] = {}  # those that are not good, by `<namespace>/<name>`
 
 
 class Reason(StrEnum):
@@ -47,6 +74,7 @@ class Reason(StrEnum):
     RECOVERING = "recovering"
     STALE = "stale"
     UNREACHABLE = "unreachable"
+    WORKLOADS_UNREACHABLE = "workloads-unreachable"
     NO_GATEWAY = "no-gateway"
     WAYPOINT_DOWN = "waypoint-down"
     NO_WAYPOINT = "no-waypoint"
@@ -76,6 +104,7 @@ _TEXTS = {
     Reason.RECOVERING: "answers again, but is not stable yet",
     Reason.STALE: "sends no heartbeats",
     Reason.UNREACHABLE: "does not answer probes",
+    Reason.WORKLOADS_UNREACHABLE: "has no Pod behind its gateway that answers for this service",
     Reason.NO_GATEWAY: "has no known east-west gateway",
     Reason.WAYPOINT_DOWN: "has a waypoint without a ready Pod",
     Reason.NO_WAYPOINT: "has no waypoint that could replace ours",
@@ -86,9 +115,15 @@ _TEXTS = {
     Reason.NO_WEIGHT: "has no weight",
     Reason.FEW_READY: "has fewer ready Pods than min-ready",
 }
+WORKLOADS_FIX = "check the Pods and ztunnels of {cluster}, and that its gateway may reach their port 15008"
 REFUSALS = frozenset({Reason.UNTRUSTED, Reason.RENEWING, Reason.OTHER_CA})
 """The reasons why a cluster would refuse our certificates (trust_domains.py)."""
-_BROKEN = REFUSALS | {Reason.UNREACHABLE, Reason.NO_GATEWAY, Reason.WAYPOINT_DOWN}
+_BROKEN = REFUSALS | {
+    Reason.UNREACHABLE,
+    Reason.WORKLOADS_UNREACHABLE,
+    Reason.NO_GATEWAY,
+    Reason.WAYPOINT_DOWN,
+}
 _AVOIDED = _BROKEN | {Reason.RECOVERING, Reason.STALE}
 
 

@@ -172,6 +172,8 @@ _DATA_PLANE = {
     Path.REACHED: "reachable",
     Path.RECOVERING: "reachable",
     Path.UNREACHABLE: "unreachable",
+    Path.WORKLOADS_UNREACHABLE: "unreachable",
+    Path.GATEWAY_NEEDED: "unreachable",
     Path.SAME_NETWORK: "not needed",
     Path.UNTRUSTED: "untrusted",
     Path.RENEWING: "renewing",

@@ -96,7 +96,7 @@ def _peers(snapshot: Snapshot) -> Iterator[Metric]:
         gateway = str(peer.key)
         drift.add_metric([gateway], int(bool(peer.remote.outdated)))
         path = snapshot.paths.get(peer.key)
-        if path in {Path.REACHED, Path.RECOVERING, Path.UNREACHABLE, Path.UNTRUSTED}:
+        if path not in {None, Path.UNKNOWN, Path.PROBING, Path.SAME_NETWORK, Path.RENEWING}:
             data_plane.add_metric([gateway], int(path in {Path.REACHED, Path.RECOVERING}))
         affected = snapshot.affected.get(peer.key, Affected())
         moved.add_metric([gateway], affected.moved)

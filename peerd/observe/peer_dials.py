@@ -42,6 +42,7 @@ class PeerDials:
         self._resolve_announced: Resolve
         self._network = ""
         self._gateways: dict[ObjectKey, dict[str, NetworkGateway]] = {}
+        self._need_gateway: set[str] = set()  # links to peers on our own network
         self._running: dict[ObjectKey, asyncio.Task[dict[str, Any]]] = {}
         self._last: dict[ObjectKey, float] = {}  # when each peer was last dialled
         self._turns = asyncio.Semaphore(PEER_PROBES.value)
@@ -57,6 +58,8 @@ class PeerDials:
 
     def committed(self, commit: Commit) -> None:
         self._network = commit.network
+        self._need_gateway -= {key for key, _ in commit.probed_links}
+        self._need_gateway |= {key for key, link in commit.probed_links if link and link.needs_gateway}
         for (namespace, name, place), gateway in commit.paths:
             key = ObjectKey(namespace, name)
             if gateway is not None and not gateway.spare:
@@ -122,7 +125,8 @@ class PeerDials:
     async def _data(self, row: PeerSnapshot, tls: TlsSource) -> list[dict[str, str]] | None:
         """Dial the peer's gateways. Return None if the peer's endpoints are reached without a gateway."""
         info = row.counts.info
-        if info is not None and self._network and info.network == self._network:
+        is_flat = info is not None and info.network == self._network != ""
+        if is_flat and str(row.key) not in self._need_gateway:
             return None
         gateways = [gateway for _, gateway in sorted(self._gateways.get(row.key, {}).items())]
         return await self._dial(

@@ -1,6 +1,6 @@
-"""One check of an address at a peer: does it answer a TLS handshake with the expected identity? (D60).
+"""Does an address at a peer answer a TLS handshake with the expected identity? (D60).
 
-Each probe opens a new connection, as a ztunnel does. An open connection would not notice a firewall that
+Each handshake has a new connection, as a ztunnel does. An open connection would not notice a firewall that
 refuses only new ones. A TCP connection alone would not notice a load balancer with nothing behind it.
 """
 
@@ -8,36 +8,14 @@ import asyncio
 import os
 import socket
 import ssl
-from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any, Protocol
 
+from peerd.probes.base import GatewayConnection, Probe, ProbeError, identity_problem
+from peerd.probes.tunnels import Pool
 from peerd.transport.dial import DialError, connected
 from peerd.transport.tls import TlsError, TlsSource, peer_certificate, shared_client_context
 
-SECONDS = 3.5
-"""A check fails if no attempt has succeeded after this time."""
-
-_WAITS = (1.0, 1.0, SECONDS - 2.0)  # how long each attempt may take before the next one starts beside it
-_AFTER_FAILURE = 0.2
 _HANDSHAKE_RECORD = b"\x16"  # RFC 8446 §5.1
-
-Attempt = Callable[[], Coroutine[Any, Any, str]]
-"""Returns why the attempt failed, or the empty string."""
-
-
-class ProbeError(Exception):
-    """There was no answer, or the server cannot be trusted. The error message gives the reason."""
-
-
-class Probe(Protocol):
-    """Two ways to ask an IP address and port. Both raise ProbeError."""
-
-    async def handshake(self, ip: str, port: int) -> tuple[str, ...]:
-        """Return the URI SANs of the server."""
-
-    async def partial_handshake(self, ip: str, port: int) -> None:
-        """Begin a handshake, and hang up at the first byte of the answer. That saves all cryptography."""
 
 
 class TlsProbe:
@@ -46,6 +24,13 @@ class TlsProbe:
     def __init__(self, source: TlsSource) -> None:
         self._source = source
         self._hello = _client_hello(source)
+        self._pool = Pool()
+
+    async def enter(self, ip: str, port: int, identity: str, *, new: bool) -> GatewayConnection:
+        return await self._pool.take((ip, port, identity), self._source.current(), new=new)
+
+    def close(self) -> None:
+        self._pool.close()
 
     async def handshake(self, ip: str, port: int) -> tuple[str, ...]:
         material = self._source.current()
@@ -87,35 +72,4 @@ async def find_failure(probe: Probe, ip: str, port: int, identity: str | None) -
         uris = await probe.handshake(ip, port)
     except Exception as error:  # noqa: BLE001 (whatever a far end sends, it must not stop peerd)
         return str(error) or type(error).__name__
-    if identity in uris:
-        return ""
-    return f"its certificate names {', '.join(uris) or 'no identity'}, not {identity}"
-
-
-async def check(attempt: Attempt, *, patiently: bool) -> str:
-    """Return why an address fails, or the empty string.
-
-    A patient check makes up to three attempts, so that lost packets do not count. They overlap, so that the
-    check takes no longer than one attempt. Each wait starts anew, so a pause of our own process cannot use up
-    the time of all three.
-    """
-    running: list[asyncio.Task[str]] = []
-    failure = ""
-    try:
-        for seconds in _WAITS if patiently else (SECONDS,):
-            if failure and not running:
-                await asyncio.sleep(_AFTER_FAILURE)
-            running.append(asyncio.ensure_future(attempt()))
-            end = asyncio.get_running_loop().time() + seconds
-            while running and (left := end - asyncio.get_running_loop().time()) > 0:
-                done, _ = await asyncio.wait(running, timeout=left, return_when=asyncio.FIRST_COMPLETED)
-                if not done:
-                    break
-                results = [task.result() for task in running if task in done]
-                if not all(results):
-                    return ""
-                failure, running = results[0], [task for task in running if task not in done]
-    finally:
-        for task in running:
-            task.cancel()
-    return failure or f"no answer within {SECONDS} s"
+    return identity_problem(uris, (identity,))

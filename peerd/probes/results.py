@@ -1,53 +1,17 @@
 """What the checks of one link add up to: for routing (D60), for outdated links (D46) and for status."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from peerd.derive.imports.health import address_text
+from peerd.model.address import Workload
 from peerd.model.federation import Answers, HostPort, NetworkGateway
 from peerd.model.gateway_history import host_port
-from peerd.model.routing import Health, Probed, ProbedAddress
+from peerd.model.routing import Health, Probed, ProbedAddress, ProbedLink
+from peerd.probes.checks import Checks
+from peerd.probes.services import Group, Kind, Target
 from peerd.publish.gateway_conditions import Path, PathFacts
 
-STABLE_SECONDS = (15.0, 30.0, 45.0)
-"""How long a failed address must answer before it gets calls again. Each relapse takes the next value."""
-FORGIVEN_SECONDS = 300.0
-"""A failure is no relapse if the address has been good for this long."""
-
 _NAMED = 5  # the maximum number of failures in a message
-
-
-class Checks:
-    """The checks of one IP address, or of a peer's Pods. `health` is None until a check has ended."""
-
-    def __init__(self) -> None:
-        self.health: Health | None = None
-        self.failure = ""
-        self.answered_at: float | None = None
-        self.since = 0.0  # when `health` last changed
-        self._relapses = 0
-
-    @property
-    def answers(self) -> bool:
-        return self.health in {Health.GOOD, Health.RECOVERING}
-
-    def note(self, failure: str, now: float) -> None:
-        """Checks the result of a check. *failure* is empty if the address answered."""
-        health = self.health
-        if failure:
-            if health is Health.GOOD:
-                self._relapses = self._relapses + 1 if now - self.since < FORGIVEN_SECONDS else 1
-            health = Health.FAILING
-        elif not self._relapses:
-            health = Health.GOOD  # it has never failed after it answered, so it need not wait
-        elif health is Health.FAILING:
-            health = Health.RECOVERING
-        elif now - self.since >= STABLE_SECONDS[min(self._relapses, len(STABLE_SECONDS)) - 1]:
-            health = Health.GOOD
-        if health is not self.health:
-            self.health, self.since = health, now
-        self.failure = failure
-        if not failure:
-            self.answered_at = now
 
 
 class Address:
@@ -63,9 +27,7 @@ class Address:
     def health(self) -> Health | None:
         if not self.records:
             return Health.FAILING if self.unresolved else None
-        known = [each.health for each in self.records.values() if each.health is not None]
-        best = min(known, default=None)
-        return None if best is Health.FAILING and len(known) < len(self.records) else best
+        return _best_of(self.records.values())
 
     @property
     def answers(self) -> bool:
@@ -90,14 +52,30 @@ class Address:
 
 
 class LinkResults:
-    """The results of one link. `pods` is None unless the peer has ready Pods on our own network."""
+    """What is probed at one peer, and the results."""
 
     def __init__(self) -> None:
+        self.known = ProbedLink()
         self.addresses: dict[str, Address] = {}
-        self.pods: Checks | None = None
+        self.targets: dict[str, Target] = {}
+        self.endpoints: dict[str, Workload] = {}
+        self.groups: dict[Kind, Group] = {}
+
+    @property
+    def is_empty(self) -> bool:
+        return not (self.addresses or self.targets or self.endpoints) and self.known == ProbedLink()
+
+    def entrances(self) -> list[tuple[str, int, str]]:
+        """Return the IP address, port and identity of each gateway address that is in use and answers."""
+        return [
+            (ip, address.gateway.address.hbone_mtls_port, str(address.gateway.identity))
+            for address in self._sorted()
+            for ip, checks in address.records.items()
+            if checks.answers and not address.gateway.spare
+        ]
 
     def note(self, address: Address, record: Checks, failure: str, *, began: float, now: float) -> None:
-        """Checks a check of one of the gateway's IP addresses."""
+        """Record a check of one of the gateway's IP addresses."""
         was_failing = address.health is Health.FAILING
         record.note(failure, now)
         if address.health is Health.GOOD:
@@ -114,8 +92,13 @@ class LinkResults:
 
     def probed(self) -> Probed | None:
         addresses = tuple(filter(None, (each.result() for each in self._sorted())))
-        pods = None if self.pods is None else self.pods.health
-        return Probed(addresses, pods) if addresses or pods is not None else None
+        direct = self._groups(direct=True)
+        pods = _best(direct)
+        if pods not in {None, Health.GOOD} and all(len(each.namespaces()) == 1 for each in direct):
+            pods = Health.GOOD  # one namespace does not speak for endpoints that cannot be probed
+        services = {name: health for group in self.groups.values() for name, health in group.faults()}
+        probed = Probed(addresses, pods, services)
+        return None if probed == Probed() else probed
 
     def answers(self) -> Answers | None:
         """Return which addresses ztunnels can use, or None if that is not known at the moment.
@@ -131,6 +114,33 @@ class LinkResults:
         return Answers(tuple(map(_place, answering)), tuple(map(_place, silent)))
 
     def gateway_facts(self) -> PathFacts:
+        facts, groups = self._address_facts(), self._groups(direct=False)
+        if facts.path not in {Path.REACHED, Path.RECOVERING}:
+            return facts
+        paths = {Health.FAILING: Path.WORKLOADS_UNREACHABLE, Health.RECOVERING: Path.RECOVERING}
+        path = paths.get(_best(groups) or Health.GOOD, facts.path)
+        return PathFacts(path, "; ".join([facts.message, *_failures(groups)]))
+
+    def flat_facts(self, network: str) -> PathFacts:
+        """Return the facts of a peer on our own *network*."""
+        groups = self._groups(direct=True)
+        health = _best(groups) if groups else Health.GOOD
+        message = "; ".join([f"Pod to Pod, on our own network {network}", *_failures(groups)])
+        if health is None:
+            return PathFacts(Path.PROBING, "not probed yet")
+        if health is not Health.GOOD:
+            return PathFacts(Path.UNREACHABLE if health is Health.FAILING else Path.RECOVERING, message)
+        if not self.known.needs_gateway:
+            return PathFacts(Path.SAME_NETWORK, message)
+        gateway = self.gateway_facts()
+        is_missing = self.known.lacks_gateway or gateway.path in {Path.UNKNOWN, Path.UNREACHABLE}
+        message += f"; waypoints and sidecars need its gateway: {gateway.message}"
+        return PathFacts(Path.GATEWAY_NEEDED if is_missing else gateway.path, message)
+
+    def _groups(self, *, direct: bool) -> list[Group]:
+        return [self.groups[kind] for kind in Kind if kind in self.groups and kind.is_direct is direct]
+
+    def _address_facts(self) -> PathFacts:
         addresses = [each for each in self._sorted() if not each.gateway.spare]
         if not addresses:
             fix = "add an HBONE listener (15008) and an address, or expose the peer's gateway"
@@ -148,19 +158,27 @@ class LinkResults:
             return PathFacts(Path.PROBING, "not probed yet")
         return PathFacts(Path.UNREACHABLE, "; ".join(failures))
 
-    def pod_facts(self, network: str) -> PathFacts:
-        """Return the facts of a peer on our own *network*."""
-        message = f"Pod to Pod, on our own network {network}"
-        if self.pods is None or self.pods.health is Health.GOOD:
-            return PathFacts(Path.SAME_NETWORK, message)
-        if self.pods.health is None:
-            return PathFacts(Path.PROBING, "not probed yet")
-        if self.pods.health is Health.RECOVERING:
-            return PathFacts(Path.RECOVERING, message)
-        return PathFacts(Path.UNREACHABLE, f"its Pods do not answer on port 15008: {self.pods.failure}")
-
     def _sorted(self) -> list[Address]:
         return [self.addresses[text] for text in sorted(self.addresses)]
+
+
+def _best_of(checks: Collection[Checks]) -> Health | None:
+    """Return the best health. It is FAILING only if all *checks* have a result."""
+    known = [each.health for each in checks if each.health is not None]
+    best = min(known, default=None)
+    return None if best is Health.FAILING and len(known) < len(checks) else best
+
+
+def _best(groups: Iterable[Group]) -> Health | None:
+    return _best_of([each.checks for each in groups])
+
+
+def _failures(groups: Iterable[Group]) -> list[str]:
+    return [
+        f"the {each.kind.value} do not answer on port 15008: {each.checks.failure}"
+        for each in groups
+        if each.checks.failure
+    ]
 
 
 def _place(address: Address) -> HostPort:

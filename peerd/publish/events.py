@@ -249,6 +249,7 @@ TRANSITION_REASONS: dict[tuple[str, str], EventReason] = {
     ("gloo.solo.io/PeeringSucceeded", "Synced"): EventReason(NORMAL, "PeerSynced"),
     ("gloo.solo.io/PeerDataPlaneProgrammed", "Reached"): EventReason(NORMAL, "PeerGatewayReached"),
     ("gloo.solo.io/PeerDataPlaneProgrammed", "Unreachable"): EventReason(WARNING, "PeerGatewayUnreachable"),
+    ("gloo.solo.io/PeerDataPlaneProgrammed", "GatewayNeeded"): EventReason(WARNING, "PeerGatewayUnreachable"),
     ("Accepted", "Self"): EventReason(NORMAL, "PeerIsSelf"),
     ("Accepted", "Invalid"): EventReason(WARNING, "GatewayInvalid"),
     ("Programmed", "AddressNotAssigned"): EventReason(WARNING, "GatewayWithoutAddress"),

@@ -14,7 +14,7 @@ from peerd.model.federation import GatewayRecord
 from peerd.model.gateway_record import write_record
 from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.record import Record
-from peerd.model.routing import Affected
+from peerd.model.routing import WORKLOADS_UNREACHABLE, Affected
 from peerd.peering.core.session import PeerState
 from peerd.publish.conditions import (
     ACCEPTED,
@@ -47,6 +47,8 @@ class Path(Enum):
     REACHED = ("Reached", "True")  # a gateway with the expected identity answers on port 15008
     RECOVERING = ("Recovering", "True")  # it answers again, but is not stable yet
     UNREACHABLE = ("Unreachable", "False")  # no gateway (on our network: no Pod) answers with its identity
+    WORKLOADS_UNREACHABLE = (WORKLOADS_UNREACHABLE, "False")  # the gateway answers, but nothing behind it
+    GATEWAY_NEEDED = ("GatewayNeeded", "False")  # on our network, some endpoints need a gateway that fails
     UNTRUSTED = ("Untrusted", "False")  # the peer would refuse our ztunnels' certificates
     RENEWING = ("Renewing", "False")  # the same, until all proxies have a new trust domain or root
 

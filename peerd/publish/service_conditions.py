@@ -33,7 +33,7 @@ SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, CONFLICT)
 
 _ROUTED_REASONS = (NO_WAY, "NoEndpoints", "Moved", "AsUsual")  # the worst is first
 _TAKEOVER_FIELD = "metadata.labels[solo.io/service-takeover]"
-_MARKED = REFUSALS | {Reason.UNREACHABLE, Reason.NO_GATEWAY}
+_MARKED = REFUSALS | {Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
     "spec.trafficDistribution": "TrafficDistributionConflict",

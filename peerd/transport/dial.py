@@ -72,14 +72,26 @@ async def connected(
     host: str, port: int, material: TlsMaterial
 ) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
     """Yield a connection with mutual TLS, and abort it when the block ends. Raises DialError."""
+    reader, writer = await connect(host, port, material)
+    try:
+        yield reader, writer
+    finally:
+        writer.transport.abort()
+
+
+async def connect(
+    host: str, port: int, material: TlsMaterial
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Return a connection with mutual TLS. Raises DialError."""
     with _step(Step.TCP):
         async with asyncio.timeout(SECONDS):
             reader, writer = await asyncio.open_connection(host, port)
     try:
         await _start_tls(writer, host, port, material)
-        yield reader, writer
-    finally:
+    except BaseException:
         writer.transport.abort()
+        raise
+    return reader, writer
 
 
 async def _start_tls(writer: asyncio.StreamWriter, ip: str, port: int, material: TlsMaterial) -> None:

@@ -19,6 +19,7 @@ class Call(NamedTuple):
     answer: str
     """The context of the cluster that answered, or "" if the call failed."""
     error: str
+    seconds: float
 
 
 class Calls(list[Call]):
@@ -55,7 +56,15 @@ class Caller:
     def calls(self):
         """Return the calls that have ended. Once the caller has stopped, these are all calls."""
         lines = sorted(self._program.lines, key=lambda line: line["began"])
-        calls = (Call(self._program.our_time(each["began"]), each["answer"], each["error"]) for each in lines)
+        calls = (
+            Call(
+                self._program.our_time(each["began"]),
+                each["answer"],
+                each["error"],
+                each["now"] - each["began"],
+            )
+            for each in lines
+        )
         return Calls(calls).between(self._since)
 
     def warm_up(self, clusters):

@@ -6,7 +6,7 @@ from collections import defaultdict
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
-from tests.real.clusters import NAMESPACE, SYSTEM, until
+from tests.real.clusters import FOR_TESTS, NAMESPACE, until
 from tests.real.pods import OUTSIDE_MESH, named, pod_spec, running
 
 VANISH = "--jump DROP"
@@ -49,6 +49,24 @@ def cut_off(cluster, verdict, others, callers=()):
     return _firewall(cluster, plan)
 
 
+def gateway_shut_out(cluster):
+    """Keep the gateway of *cluster* from its own Pods, as a wrong NetworkPolicy does."""
+    rule = f"OUTPUT --protocol tcp --dport {_HBONE} {VANISH}"
+    return _firewall(cluster, [(pod, [rule]) for pod in _gateway_pods(cluster)])
+
+
+def vanished(cluster, pods):
+    """Drop the tunnels of *pods*. The Pods stay ready."""
+    return _firewall(cluster, [(pod, _closed(_HBONE, VANISH)) for pod in pods])
+
+
+def far_away(cluster, *, delay, loss, seconds):
+    """Add *delay* to each round trip of calls into *cluster*, and lose a share of packets both ways."""
+    held = f"OUTPUT --protocol tcp --sport {_HBONE} --jump NFQUEUE --queue-bypass"
+    lost = _closed(_HBONE, f"--match statistic --mode random --probability {loss} {VANISH}")
+    return _firewall(cluster, [(pod, [held, *lost]) for pod in _gateway_pods(cluster)], seconds, delay)
+
+
 def _gateway_pods(cluster):
     pods = [pod for gateway in cluster.gateways() for pod in cluster.pods(gateway)]
     assert pods, f"{cluster} has no east-west gateway that peerd runs"
@@ -68,7 +86,7 @@ def _ports(services):
 
 
 @contextmanager
-def _firewall(cluster, plan, seconds=180):
+def _firewall(cluster, plan, seconds=180, delay=0):
     """Set rules inside Pods. *plan* has pairs of a Pod and its rules."""
     nodes = defaultdict(list)
     for pod, rules in plan:
@@ -83,7 +101,7 @@ def _firewall(cluster, plan, seconds=180):
             stack.enter_context(running(cluster, spec | {"nodeName": node}, OUTSIDE_MESH)) for node in nodes
         ]
         for program, pods in zip(programs, nodes.values(), strict=True):
-            program.order(seconds, pods=pods)
+            program.order(seconds, pods=pods, delay=delay)
         fault = Fault(
             began=min(each.our_time(each.first_line()["began"]) for each in programs),
             complete=max(each.our_time(each.first_line()["complete"]) for each in programs),
@@ -92,32 +110,45 @@ def _firewall(cluster, plan, seconds=180):
         fault.repaired = time.monotonic()
 
 
-@contextmanager
 def peerd_stopped(cluster, seconds=420):
-    """Scale peerd to zero. Enter when its last Pod is gone, and leave when its new Pods are ready."""
-    peerd = cluster.peerd()
-    name, replicas = peerd["metadata"]["name"], peerd["spec"]["replicas"]
-    spec = pod_spec("scale_down") | {"serviceAccountName": "scale-down"}
-    _let_scale(cluster, "scale-down", name)
-    with running(cluster, spec, OUTSIDE_MESH) as program:
-        program.order(
-            seconds, path=f"/apis/apps/v1/namespaces/{SYSTEM}/deployments/{name}", replicas=replicas
+    return stopped(cluster, cluster.peerd(), seconds)
+
+
+@contextmanager
+def stopped(cluster, workload, seconds=420):
+    """Stop a Deployment or DaemonSet. Enter when its last Pod is gone, and leave when new Pods are ready."""
+    name, namespace = workload["metadata"]["name"], workload["metadata"]["namespace"]
+    if workload["kind"] == "Deployment":
+        kind, part = "deployments", "/scale"
+        change, repair = ({"replicas": count} for count in (0, workload["spec"]["replicas"]))
+    else:
+        kind, part = "daemonsets", ""
+        change, repair = (
+            {"template": {"spec": {"nodeSelector": {FOR_TESTS: value}}}} for value in ("no-node", None)
         )
+    account, path = f"stop-{name}", f"/apis/apps/v1/namespaces/{namespace}/{kind}/{name}{part}"
+    _let_patch(cluster, account, kind + part, namespace, name)
+    with running(cluster, pod_spec("patch") | {"serviceAccountName": account}, OUTSIDE_MESH) as program:
+        program.order(seconds, path=path, change={"spec": change}, repair={"spec": repair})
         program.first_line()
-        until(lambda: not cluster.pods(peerd), f"peerd in {cluster} has stopped")
+        until(lambda: not cluster.pods(workload), f"{name} in {cluster} has stopped")
         yield
-    cluster.settle(peerd)
+    cluster.settle(workload)
 
 
-def _let_scale(cluster, account, deployment):
-    """Let an account of the tests scale one Deployment. The right is deleted with the tests' namespace."""
+def _let_patch(cluster, account, resource, namespace, name):
+    """Let an account of the tests patch one object. The right is deleted with the tests' namespace."""
+    role_name = f"{NAMESPACE}-{account}"
     uid = cluster.get("namespace", NAMESPACE)["metadata"]["uid"]
-    role, binding = (named(f"{_RBAC}/v1", kind, NAMESPACE, None, SYSTEM) for kind in ("Role", "RoleBinding"))
+    role, binding = (
+        named(f"{_RBAC}/v1", kind, role_name, None, namespace) for kind in ("Role", "RoleBinding")
+    )
     for each in (role, binding):
         owner = {"apiVersion": "v1", "kind": "Namespace", "name": NAMESPACE, "uid": uid}
         each["metadata"]["ownerReferences"] = [owner]
-    scale = {"apiGroups": ["apps"], "resources": ["deployments/scale"], "resourceNames": [deployment]}
-    role["rules"] = [scale | {"verbs": ["patch"]}]
-    binding["roleRef"] = {"apiGroup": _RBAC, "kind": "Role", "name": NAMESPACE}
+    role["rules"] = [
+        {"apiGroups": ["apps"], "resources": [resource], "resourceNames": [name], "verbs": ["patch"]}
+    ]
+    binding["roleRef"] = {"apiGroup": _RBAC, "kind": "Role", "name": role_name}
     binding["subjects"] = [{"kind": "ServiceAccount", "name": account, "namespace": NAMESPACE}]
     cluster.apply(named("v1", "ServiceAccount", account), role, binding)

@@ -67,8 +67,10 @@ class CallChecks(Checks):
         self.check(LAST_PATH, offered <= called, f"{client.name} has no path to {sorted(offered - called)}")
 
     def _fault(self, replica, path):
-        """Return what happens to a new connection: "" if it works, and None if that depends on the Pod."""
+        """Return what happens to a new connection: "" if it works, and None if that depends on the Pods."""
         _, peer, gateway = path
+        if any(cluster == peer for cluster, _ in self._fabric.unreached):
+            return None
         if gateway:
             return self._fabric.fault(replica.name, gateway)
         pods = [

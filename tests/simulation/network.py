@@ -7,7 +7,7 @@ TLS. Each host shows the certificate that the CA of its cluster would have issue
 
 import asyncio
 
-from peerd.probes.handshakes import ProbeError
+from peerd.probes.base import GatewayError, ProbeError
 from peerd.transport.base import StatusCode, StreamClosed
 from tests.simulation.loop import NEUTRAL, context_of
 from tests.simulation.streams import MAX_MESSAGE, Connection, Link, SimStream, answer
@@ -38,6 +38,7 @@ class Fabric:
         self.silent = set()  # addresses at which nothing answers
         self.pods = {}  # by address: the cluster and the identity of each running Pod
         self.blocked = {}  # by cluster: whether packets to its port 15008 "vanish", or it "refuse"s them
+        self.unreached = set()  # pairs of a cluster and a Service whose Pods its gateway cannot reach
         self.lossy = {}  # by cluster: the one-way delay and the share of lost packets, for port 15008
         self.connections = {}
         self.tampered = {}  # functions that change responses, by server and client (lies.py, upgrades.py)
@@ -132,6 +133,36 @@ class Host:
         return identities
 
     partial_handshake = handshake
+
+    async def enter(self, ip, port, _identity, *, new):
+        connection = GatewayConnection(self, ip, port, is_new=new)
+        if new:
+            await connection.reach_gateway()
+        return connection
+
+    def close(self):
+        """Connections to gateways have no state here."""
+
+
+class GatewayConnection:
+    """`peerd.probes.base.GatewayConnection`."""
+
+    def __init__(self, host, ip, port, *, is_new):
+        self._host, self._ip, self._port, self.is_new = host, ip, port, is_new
+
+    async def reach_gateway(self):
+        try:
+            await self._host.handshake(self._ip, self._port)
+        except ProbeError as error:
+            raise GatewayError(str(error)) from None
+
+    async def handshake(self, authority):
+        cluster, service = self._host.fabric.cluster_at(self._ip), authority.partition(".")[0]
+        await self.reach_gateway()
+        if (cluster, service) in self._host.fabric.unreached:
+            await asyncio.sleep(_PROBE_SECONDS)
+            raise ProbeError("no answer")
+        return (f"spiffe://cluster.local/ns/shop/sa/{service}-{cluster}",)
 
 
 class SimServer:

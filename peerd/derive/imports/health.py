@@ -1,6 +1,6 @@
 """Applies the results of probes to the addresses of a peer's gateway (decision D60)."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -9,7 +9,7 @@ from peerd.model.federation import NetworkGateway
 from peerd.model.gateway_history import host_port_text
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
-from peerd.model.routing import DATA_PLANE, Health, Probed, ProbedAddress
+from peerd.model.routing import DATA_PLANE, WORKLOADS_UNREACHABLE, Health, Probed, ProbedAddress
 
 
 class LinkHealth(Record, frozen=True):
@@ -19,6 +19,8 @@ class LinkHealth(Record, frozen=True):
     unprobed: Health = Health.GOOD  # of an address that has no result yet
     pods: Health = Health.GOOD
     answers: bool = False  # something at this peer has answered, so our probes are not blocked everywhere
+    services: Mapping[str, Health] = {}  # those that are not good
+    was_silent: bool = False  # the link's status says that no workload behind the gateway answers
 
 
 def link_health(gateway: Gateway, probed: Probed | None) -> LinkHealth:
@@ -28,11 +30,17 @@ def link_health(gateway: Gateway, probed: Probed | None) -> LinkHealth:
     """
     reason = next((each.reason for each in gateway.status.conditions if each.type == DATA_PLANE), "")
     unprobed = Health.FAILING if reason == "Unreachable" else Health.GOOD
-    if probed is None:
-        return LinkHealth((), unprobed, unprobed, answers=reason in {"Reached", "SameNetwork"})
+    answers = probed is None and reason in {"Reached", "SameNetwork"}
+    probed = probed or Probed()
     results = (probed.pods, *(each.health for each in probed.addresses))
-    answers = Health.GOOD in results or Health.RECOVERING in results
-    return LinkHealth(probed.addresses, unprobed, unprobed if probed.pods is None else probed.pods, answers)
+    return LinkHealth(
+        addresses=probed.addresses,
+        unprobed=unprobed,
+        pods=unprobed if probed.pods is None else probed.pods,
+        answers=answers or Health.GOOD in results or Health.RECOVERING in results,
+        services=probed.services,
+        was_silent=reason == WORKLOADS_UNREACHABLE,
+    )
 
 
 def address_text(gateway: NetworkGateway) -> str:

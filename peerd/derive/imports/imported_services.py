@@ -5,12 +5,13 @@ file applies our own cluster's rules, which depend on the peer's istio-remote Ga
 and our segment.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
 from peerd.derive import labels
 from peerd.derive.imports.draining import remaining_share
+from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
@@ -111,6 +112,7 @@ class Origin(Record, frozen=True):
     sidecar_port: int = 0  # the port on which the peer's gateways forward TLS to sidecars
     gateway_health: Health = Health.GOOD
     pod_health: Health = Health.GOOD  # only for a peer on our network
+    service_health: Health = Health.GOOD  # an import whose workloads fail has an origin of its own
     admission: Admission = Admission()
     allow_steering: str = ""  # the annotation of the Gateway
 
@@ -137,7 +139,8 @@ class Import(Record, frozen=True):
     @property
     def health(self) -> Health:
         """The health of the path that this import's calls take."""
-        return self.origin.pod_health if self.is_direct else self.origin.gateway_health
+        origin = self.origin
+        return max(origin.service_health, origin.pod_health if self.is_direct else origin.gateway_health)
 
     @property
     def refusal(self) -> Reason | None:
@@ -161,6 +164,7 @@ class Source(Record, frozen=True):
     namespaces: frozenset[str] | None  # the allowed ones; None: all
     origin: Origin
     bridges: bool = False  # whether our callers can use the peer's bridges
+    service_health: Mapping[str, Health] = {}  # of the services that are not good
 
 
 class Imports:
@@ -209,18 +213,20 @@ class Imports:
         least = Health.STALE if source.origin.stale and not self._settings.probe_failover else Health.GOOD
         if view.barred:  # its gateway still answers probes; without probes, FAILING would move no calls
             least = Health.FAILING if self._settings.probe_failover else Health.STALE
-        link = ctx.same(self._gateways.health)
+        link = ctx.same(self._gateways.health) or LinkHealth()
         origin = msgspec.structs.replace(
             source.origin,
             gateway_health=max(least, self._gateways.best_health(ctx, key, view.info.network)),
-            pod_health=max(least, link.pods) if link is not None and source.origin.flat else least,
+            pod_health=max(least, link.pods) if source.origin.flat else least,
             admission=ctx.same(self._admissions) or source.origin.admission,
         )
         # A bridge admits only its own trust domain and roots.
         is_admitted = (
             origin.trust_domain == self._mesh.of(ctx).identity_domain and not origin.admission.envoy_to_pod
         )
-        return msgspec.structs.replace(source, origin=origin, bridges=is_admitted)
+        return msgspec.structs.replace(
+            source, origin=origin, bridges=is_admitted, service_health=link.services
+        )
 
     def _cost(self, _source: Source, key: tuple[str, str]) -> int:
         """On our own network, each endpoint of an import is a Workload that changes with the import."""
@@ -237,6 +243,9 @@ class Imports:
             other = ctx.get(self._received, (gateway, key[1]))
             if other is not None and self._accept(ctx, ctx.get(self._sources, gateway), other) is not None:
                 return None
+        if (health := source.service_health.get(key[1])) is not None:
+            origin = shared(msgspec.structs.replace(source.origin, service_health=health))
+            imported = msgspec.structs.replace(imported, origin=origin)
         if not service.bridge or not source.bridges:
             return imported
         direct = ctx.get(self.endpoints, key)
@@ -335,7 +344,8 @@ def _with_bridge(imported: Import, *, has_direct_pods: bool) -> Import:
 
 def _same_permissions(old: Source, new: Source) -> bool:
     """If nothing changes except weight or locality, the imports may be updated over several batches."""
-    return new == msgspec.structs.replace(old, origin=_weighed_like(new.origin, old.origin))
+    origin = _weighed_like(new.origin, old.origin)
+    return new == msgspec.structs.replace(old, origin=origin, service_health=new.service_health)
 
 
 def _weighed_like(model: Origin, origin: Origin) -> Origin:
@@ -347,6 +357,7 @@ def _weighed_like(model: Origin, origin: Origin) -> Origin:
         locality=model.locality,
         gateway_health=model.gateway_health,
         pod_health=model.pod_health,
+        service_health=model.service_health,
         admission=model.admission,
     )
 

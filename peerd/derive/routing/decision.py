@@ -117,7 +117,7 @@ class Routing:
             return Route(refusal, 0, last=not self._serves(ctx, imported, key))
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
         if rank != DRAINED:
-            reason = _REASON_OF_HEALTH.get(imported.health, reason)
+            reason = _fault_of(imported) or reason
         if rank != BEST and self._has_better(ctx, imported, key, rank, ranks):
             return Route(reason, 0)
         share, scale = self._drained(ctx, imported, (key, rank), ranks)
@@ -251,6 +251,13 @@ class Routing:
         if scoped is None or scoped.definition is None:
             return None
         return scoped.info if key.partition("/")[2] in {scoped.definition.host, *scoped.aliases} else None
+
+
+def _fault_of(imported: Import) -> Reason | None:
+    origin = imported.origin
+    if not imported.is_direct and origin.gateway_health < origin.service_health == Health.FAILING:
+        return Reason.WORKLOADS_UNREACHABLE
+    return _REASON_OF_HEALTH.get(imported.health)
 
 
 def _imports_of(_ctx: Context, _key: str, steered: Plan) -> dict[tuple[str, str], bool]:

@@ -177,9 +177,12 @@ def peer(snapshot: PeerSnapshot, whole: Snapshot | Paths) -> tuple[Finding, ...]
     elif path is Path.RECOVERING:
         text = "it answers again, and gets its calls back when it has been stable"
         findings.append(Finding(Level.WARNING, "recovering", text))
-    elif path is Path.SAME_NETWORK and (affected.failing or affected.moved) and snapshot.connected:
+    elif path is Path.GATEWAY_NEEDED:
         text = f"its services with a waypoint need its east-west gateway{_affected(affected)}"
         findings.append(Finding(Level.ERROR, "gateway needed", text, "data"))
+    elif path is Path.WORKLOADS_UNREACHABLE:
+        text = f"its gateway answers, but the Pods behind it do not{_affected(affected)}"
+        findings.append(Finding(Level.ERROR, "Pods silent", text, "calls"))
     elif path is Path.UNKNOWN and snapshot.counts.services:
         text = "no address of its east-west gateway is known, so requests do not reach its services"
         findings.append(Finding(Level.WARNING, "no gateway", text, "data"))

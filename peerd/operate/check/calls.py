@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from peerd.model.routing import REFUSALS, Effect, Reason
+from peerd.model.routing import REFUSALS, WORKLOADS_FIX, Effect, Reason
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Level, Line, summary
 from peerd.operate.trees import Tree
@@ -10,7 +10,9 @@ from peerd.operate.trees import Tree
 _NAMED = 5  # the maximum number of names in a finding's text; its details have all
 
 _FIXES = {
-    Reason.UNREACHABLE: "the check `data` says which step of a connection fails",
+    Reason.UNREACHABLE: "the check `data` says which step of a connection fails. On a shared network, peerd"
+    " must reach port 15008 of the Pods in {cluster}",
+    Reason.WORKLOADS_UNREACHABLE: WORKLOADS_FIX,
     Reason.NO_GATEWAY: "run an east-west gateway in {cluster} (`peerd multicluster expose`), and link again",
     Reason.STALE: "the check `control` says which step of a connection fails",
     Reason.RECOVERING: "wait a minute",

@@ -2,7 +2,7 @@
 
 Each of the `pods` has a uid, its IP families, and rules as iptables writes them. In a Pod's network namespace
 packets have passed the load balancer and kube-proxy, so the rules need no addresses. The node's own rules
-are never touched.
+are never touched. With a `delay`, packets that the rules send to NFQUEUE wait for so many seconds.
 """
 
 import subprocess
@@ -24,18 +24,27 @@ def network_of(uid):
     raise SystemExit(f"no process of Pod {uid} has a network of its own on this node")
 
 
+def inside(network, *command):
+    return ["nsenter", f"--net=/proc/self/fd/{network.fileno()}", *command]
+
+
 def change(network, family, action, rules):
     """Insert or delete all rules at once. Return whether that worked."""
     lines = ["*filter", *(f"{action} {rule}" for rule in rules), "COMMIT", ""]
-    command = ["nsenter", f"--net=/proc/self/fd/{network.fileno()}", f"{family}-restore", "--noflush"]
+    command = inside(network, f"{family}-restore", "--noflush")
     done = subprocess.run(
         command, input="\n".join(lines), text=True, pass_fds=[network.fileno()], check=False
     )
     return done.returncode == 0
 
 
-pods = talk.orders()["pods"]
-changes = [(network_of(pod["uid"]), family, pod["rules"]) for pod in pods for family in pod["families"]]
+orders = talk.orders()
+pods = {network_of(pod["uid"]): pod for pod in orders["pods"]}
+changes = [(network, family, pod["rules"]) for network, pod in pods.items() for family in pod["families"]]
+delay = "python3", "/programs/delay.py", str(orders["delay"])
+delays = [
+    subprocess.Popen(inside(each, *delay), pass_fds=[each.fileno()]) for each in pods if orders["delay"]
+]
 try:
     began = time.monotonic()
     for network, family, rules in changes:
@@ -46,5 +55,7 @@ try:
 finally:
     talk.finish_undisturbed()
     removed = [change(network, family, "--delete", rules) for network, family, rules in changes]
+    for process in delays:
+        process.kill()
 if not all(removed):
     raise SystemExit("the rules could not be removed")

@@ -48,7 +48,18 @@ async def blocked_port(world):
         await until(world, lambda: called(world) == BOTH, BACK_WITHIN, "north gets calls again")
 
 
-@scenario("every gateway is dead", "the name keeps its ways, because the probes may be blocked", **THREE)
+@scenario("a gateway cannot reach its Pods", "calls leave in time, and are back within a minute", **THREE)
+async def unreached_pods(world):
+    await serve_elsewhere(world)
+    for _ in range(3):
+        world.fabric.unreached.add(("north", "cart"))
+        await world.pass_time(10)
+        await stays(world, {"west"}, 10.3, DEAD_PATHS)
+        world.fabric.unreached.clear()
+        await until(world, lambda: called(world) == BOTH, BACK_WITHIN, "north gets calls again")
+
+
+@scenario("every gateway is dead", "the name keeps its paths, because the probes may be blocked", **THREE)
 async def all_blocked(world):
     await serve_elsewhere(world)
     world.fabric.blocked |= {"west": "refuse", "north": "vanish"}

@@ -88,7 +88,8 @@ def _gone(change):
 PARTS = (
     "addresses", "policies", "exports", "flat_exports", "segment_flat_exports", "takeovers", "peers",
     "wanted_hosts", "diagnostics", "generated", "federation", "paths", "gateways", "gateway_listeners",
-    "gateway_bridges", "gateway_clusters", "gateway_endpoints", "peer_pods", "affected",
+    "gateway_bridges", "gateway_clusters", "gateway_endpoints", "affected",
+    "probed_links", "probed_services", "probed_endpoints",
     "routes", "obstacles", "chosen_flat_exports", "importers",
 )  # fmt: skip
 

@@ -8,7 +8,7 @@ from cryptography import x509
 
 from peerd.identity import ca_create, own_certificate, pem
 from peerd.identity.ca_bundle import load_bundle
-from peerd.identity.certificate_signer import SigningError
+from peerd.identity.certificate_signer import Additions, SigningError
 from peerd.identity.own_certificate import CaIdentity, OwnTls
 from peerd.model.identity import SpiffeId
 from tests.support.builders import cas
@@ -41,6 +41,24 @@ def _identity(bundle, now):
 
 def _leaf(material):
     return x509.load_pem_x509_certificates(material.certificate_chain)[0]
+
+
+def test_the_certificate_of_probes_follows_the_list_and_is_renewed(ca):
+    clock, listed = Turned(), [Additions()]
+    plain = _own(ca, clock)
+    probes = own_certificate.WithPlaceholders(
+        plain,
+        lambda: listed[-1],
+        lambda more: own_certificate.identity_certificate(ca.bundle, IDENTITY, clock.time(), additions=more),
+    )
+    assert probes.current() is plain.current()
+    listed.append(Additions(("spiffe://west/x",)))
+    first = probes.current()
+    names = _leaf(first).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    assert [each.value for each in names] == [IDENTITY, "spiffe://west/x", IDENTITY]
+    assert probes.current() is first
+    clock.now += DAY
+    assert _leaf(probes.current()).not_valid_after_utc.timestamp() > clock.now + DAY / 2
 
 
 def test_the_certificate_is_reused_for_half_its_lifetime(ca):

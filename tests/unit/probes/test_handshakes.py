@@ -4,7 +4,8 @@ import asyncio
 
 import pytest
 
-from peerd.probes.handshakes import ProbeError, TlsProbe, check, find_failure
+from peerd.probes.base import ProbeError
+from peerd.probes.handshakes import TlsProbe, find_failure
 from peerd.transport.tls import FixedTls, server_context
 from tests.support.builders.mesh_certs import Authority
 
@@ -80,4 +81,4 @@ async def test_a_load_balancer_that_accepts_connections_for_nobody_fails(mesh, i
     probe = TlsProbe(FixedTls(mesh.leaf()))
     async with await asyncio.start_server(hang_up, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
-        assert await check(lambda: find_failure(probe, "127.0.0.1", port, identity), patiently=True)
+        assert await find_failure(probe, "127.0.0.1", port, identity)

@@ -1,132 +1,14 @@
 """The prober in virtual time: what it asks, how often, and what it concludes."""
 
 import asyncio
-import functools
-from collections import defaultdict
 
 import pytest
 
 from peerd.limits import PROBED_ADDRESSES, PROBES, hits
-from peerd.model.address import GatewayAddress, NetworkAddress, Workload, WorkloadStatus, parse_ip
-from peerd.model.federation import Answers, NetworkGateway
-from peerd.model.kube.meta import ObjectKey
+from peerd.model.federation import Answers
 from peerd.model.routing import Health, ProbedAddress
-from peerd.peering.targets import resolver_of_announced
-from peerd.probes.handshakes import ProbeError
-from peerd.probes.prober import Prober
 from peerd.publish.gateway_conditions import Path
-from tests.simulation.loop import SimClock, run
-
-WEST = ObjectKey("istio-eastwest", "west")
-OWN = defaultdict(str, {b"\x0a\x00\x00\x01": "a Pod", parse_ip("::ffff:127.0.0.1"): "a Pod"})
-IDENTITY = "spiffe://cluster.local/ns/istio-eastwest/sa/eastwest"
-A, B = "192.0.2.1", "192.0.2.2"
-VANISH, REFUSE = "vanish", "connection refused"
-
-
-def path(value=A, *, account="eastwest", name="west", domain="", announced=False, spare=False):
-    gateway = NetworkGateway(
-        network="west-net",
-        address=GatewayAddress(NetworkAddress("west-net", b"\xc0\x00\x02\x01"), 15008),
-        namespace="istio-eastwest",
-        service_account=account,
-        trust_domain=domain,
-        gateway=ObjectKey("istio-eastwest", name),
-        value=value,
-        address_from_peer=announced,
-        spare=spare,
-    )
-    return ("istio-eastwest", name, f"{value}:15008"), gateway
-
-
-class Rig:
-    def __init__(self):
-        self.asked = []
-        self.handshakes = 0
-        self.changed = []
-        self.answers = {}  # for each IP address: the URIs in its certificate, or how it fails
-        self.names = {}
-        self.now = asyncio.get_running_loop().time
-        self.prober = Prober(
-            clock=SimClock(asyncio.get_running_loop()),
-            resolve=self._resolve,
-            resolve_announced=resolver_of_announced(self._resolve, OWN.__getitem__),
-            changed=self.changed.append,
-        )
-
-    async def _resolve(self, host):
-        if self.names.get(host) == []:
-            raise OSError("no such name")
-        return self.names.get(host, [host])
-
-    async def handshake(self, host, port):
-        self.handshakes += 1
-        return await self.partial_handshake(host, port)
-
-    async def partial_handshake(self, host, _port):
-        self.asked.append(host)
-        answer = self.answers.get(host, (IDENTITY,))
-        await asyncio.sleep(100 if answer == VANISH else 0.01)
-        if isinstance(answer, str):
-            raise ProbeError(answer)
-        return answer
-
-    async def watch(self, *paths):
-        self.prober.gateways(paths)
-        await asyncio.sleep(1)
-
-    async def seconds_until(self, holds):
-        began = self.now()
-        while not holds():
-            assert self.now() - began < 300
-            await asyncio.sleep(0.05)
-        return self.now() - began
-
-    def add_pod(self, number, namespace, answer=None, status=WorkloadStatus.HEALTHY):
-        ip = f"10.5.0.{number}"
-        self.answers[ip] = answer or (f"spiffe://cluster.local/ns/{namespace}/sa/default",)
-        self.prober.pods(
-            [
-                (
-                    WEST,
-                    ip,
-                    Workload(uid=ip, name=ip, namespace=namespace, addresses=(parse_ip(ip),), status=status),
-                )
-            ]
-        )
-
-    @property
-    def results(self):
-        return self.prober.results(WEST)
-
-    @property
-    def path(self):
-        return self.results.gateway_facts().path
-
-
-def with_rig(test):
-    """Run a test in virtual time, with a running prober."""
-
-    @functools.wraps(test)
-    def virtual(**arguments):
-        async def main():
-            rig = Rig()
-            running = asyncio.ensure_future(rig.prober.run(rig))
-            try:
-                await test(**{**arguments, "rig": rig})
-                assert not running.done()
-            finally:
-                running.cancel()
-                await asyncio.wait([running])
-
-        run(main())
-
-    return virtual
-
-
-@pytest.fixture
-def rig():
-    """`with_rig` puts the real one in its place."""
+from tests.unit.probes.virtual import IDENTITY, REFUSE, VANISH, A, B, path, with_rig
 
 
 @with_rig
@@ -246,9 +128,7 @@ async def test_a_gateway_that_is_away_as_a_whole_makes_no_address_silent(rig, fa
 async def test_a_peer_cannot_make_us_probe_our_own_addresses(rig, value, resolved):
     rig.names["gw.example.org"] = [resolved]
     await rig.watch(path(value, announced=True))
-    rig.prober.pods(
-        [(WEST, "p", Workload(uid="p", name="p", namespace="shop", addresses=(parse_ip(resolved),)))]
-    )
+    rig.add_pod(1, "shop/web", ip=resolved)
     await asyncio.sleep(10)
     assert rig.asked == []
     assert rig.path is Path.UNREACHABLE
@@ -281,21 +161,3 @@ async def test_among_many_peers_a_partial_handshake_does_not_hide_a_wrong_identi
     assert rig.changed == []
     del rig.answers[A]
     assert await rig.seconds_until(lambda: rig.path is Path.REACHED) < 20
-
-
-@with_rig
-async def test_on_our_network_one_answering_pod_is_enough_and_probes_stay_with_it(rig):
-    """A NetworkPolicy closes the namespace with the most Pods. A Pod that is not ready is never asked."""
-    for number in range(1, 20):
-        rig.add_pod(number, "closed", VANISH)
-    rig.add_pod(20, "open", status=WorkloadStatus.UNHEALTHY)
-    rig.add_pod(21, "open")
-    await asyncio.sleep(30)
-    assert rig.results.pod_facts("flat").path is Path.SAME_NETWORK
-    assert set(rig.asked) == {"10.5.0.1", "10.5.0.21"}
-    assert rig.asked.count("10.5.0.1") == 1
-    rig.answers["10.5.0.21"] = VANISH
-    assert await rig.seconds_until(lambda: rig.results.probed().pods is Health.FAILING) < 7
-    assert rig.results.pod_facts("flat").path is Path.UNREACHABLE
-    rig.prober.pods([(WEST, ip, None) for ip in rig.answers])
-    assert rig.results.probed() is None

@@ -1,4 +1,4 @@
-"""Scales the Deployment at `path` to zero, and back to `replicas` when it ends."""
+"""Applies the patch `change` to the object at `path`, and the patch `repair` when it ends."""
 
 import json
 import os
@@ -13,7 +13,7 @@ import talk
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
-def scale(path, replicas):
+def patch(path, change):
     host, port = os.environ["KUBERNETES_SERVICE_HOST"], int(os.environ["KUBERNETES_SERVICE_PORT"])
     tls = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
     headers = {
@@ -21,17 +21,17 @@ def scale(path, replicas):
         "Content-Type": "application/merge-patch+json",
     }
     with closing(HTTPSConnection(host, port, context=tls, timeout=30)) as api:
-        api.request("PATCH", f"{path}/scale", json.dumps({"spec": {"replicas": replicas}}), headers)
+        api.request("PATCH", path, json.dumps(change), headers)
         answer = api.getresponse()
         if answer.status != 200:
-            raise SystemExit(f"cannot scale {path} to {replicas}: {answer.read().decode()}")
+            raise SystemExit(f"cannot patch {path} with {change}: {answer.read().decode()}")
 
 
 orders = talk.orders()
 try:
-    scale(orders["path"], 0)
+    patch(orders["path"], orders["change"])
     talk.say(began=time.monotonic())
     talk.is_wanted()
 finally:
     talk.finish_undisturbed()
-    scale(orders["path"], orders["replicas"])
+    patch(orders["path"], orders["repair"])

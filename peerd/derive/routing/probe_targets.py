@@ -1,0 +1,91 @@
+"""Which services and endpoints of peers are probed (decision D60)."""
+
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.imports.health import LinkHealth
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.model.address import TunnelProtocol, Workload, WorkloadStatus
+from peerd.model.bridge import Way
+from peerd.model.federation import count_healthy
+from peerd.model.record import shared
+from peerd.model.routing import Health, ProbedLink, ProbedService
+
+_Key = tuple[str, str]  # the link's key, and the name or uid at the peer
+
+
+class ProbeTargets:
+    """`links`, `services` and `endpoints` for the probes.
+
+    Args:
+        received: the endpoints of peers on our own network, as they were sent.
+        accepted: those that ztunnels get. They list no service while they get no calls.
+        has_sidecars: whether this cluster may have callers that use the sidecars of peers.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        names: GlobalServices,
+        health: Collection[str, LinkHealth],
+        received: Collection[_Key, Workload],
+        accepted: Collection[_Key, Workload],
+        has_sidecars: bool,
+    ) -> None:
+        self._taken_over = names.taken_over
+        self._received = received
+        self._has_sidecars = has_sidecars
+        self._shared = engine.derive(
+            "names in several clusters", names.definitions, lambda _ctx, _key, group: len(group) > 1 or None
+        )
+        self._gateway_users = engine.aggregate(
+            "imports through a gateway on our network", (names.imports,), self._gateway_use
+        )
+        self.links = engine.derive("probed links", health, self._link, joined=(self._gateway_users,))
+        self.services = engine.derive(
+            "probed services", names.imports, self._service, joined=(names.taken_over,)
+        )
+        self.endpoints = engine.derive("probed endpoints", accepted, self._endpoint, joined=(received,))
+
+    def _gateway_use(self, key: _Key, imported: Import) -> list[tuple[str, int]]:
+        origin, service = imported.origin, imported.service
+        if not origin.flat:
+            return []
+        if not imported.is_direct and service.capacity:
+            return [(key[0], origin.gateway_health is Health.NO_ADDRESS)]
+        return [(key[0], 0)] if self._has_sidecars and service.sidecars and origin.sidecar_port else []
+
+    def _link(self, ctx: Context, _key: str, health: LinkHealth) -> ProbedLink | None:
+        users = ctx.same(self._gateway_users)
+        link = ProbedLink(health.was_silent, users is not None, users is not None and users.amount > 0)
+        return None if link == ProbedLink() else link
+
+    def _service(self, ctx: Context, key: _Key, imported: Import) -> ProbedService | None:
+        service = imported.service
+        # A bridge ends the inner TLS in the gateway, and any further step would reach the application.
+        if is_narrow(key[1]) or imported.refusal or imported.bridged is Way.TO_SIDECARS:
+            return None
+        is_shared = ctx.same(self._taken_over) is not None or ctx.get(self._shared, imported.key) is not None
+        if imported.is_direct:
+            return shared(ProbedService(is_shared))
+        ports = tuple(port.number for port in service.ports if port.protocol == "TCP")
+        if (
+            not ports
+            or not count_healthy(service.capacity)
+            or imported.origin.gateway_health >= Health.FAILING
+        ):
+            return None
+        return shared(
+            ProbedService(
+                is_shared, service.global_host, shared(ports), service.identities, bool(service.waypoint)
+            )
+        )
+
+    def _endpoint(self, ctx: Context, _key: _Key, workload: Workload) -> Workload | None:
+        is_ready = workload.status is WorkloadStatus.HEALTHY and bool(workload.addresses)
+        return (
+            ctx.same(self._received)
+            if is_ready and workload.tunnel_protocol is TunnelProtocol.HBONE
+            else None
+        )

@@ -1,0 +1,157 @@
+"""When the attempts of a check begin, and how often checks run, so that their cost has a limit."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any, Protocol
+
+from peerd.limits import PROBED_ADDRESSES, PROBES, Limit, hit
+from peerd.model.clock import Clock
+from peerd.model.retry import TokenBucket
+from peerd.probes.checks import Checks
+
+_AFTER_FAILURE = 0.2
+_WHOLE_RATE = PROBES.value / 2  # handshakes a second; partial ones get the other half of the CPU time
+
+Attempt = Callable[[], Coroutine[Any, Any, str]]
+"""Returns why the attempt failed, or the empty string."""
+
+
+async def check(attempt: Attempt, waits: Sequence[float]) -> str:
+    """Return the empty string as soon as an attempt succeeds, or else why they failed.
+
+    *waits* says how long each attempt may take before the next one starts beside it. So lost packets do not
+    count, and the check takes no longer than its first attempt. Each wait starts anew, so a pause of our own
+    process cannot use up the time of all attempts.
+    """
+    running: list[asyncio.Task[str]] = []
+    failure = ""
+    try:
+        for seconds in waits:
+            if failure and not running:
+                await asyncio.sleep(min(seconds, _AFTER_FAILURE))
+            running.append(asyncio.ensure_future(attempt()))
+            end = asyncio.get_running_loop().time() + seconds
+            while running and (left := end - asyncio.get_running_loop().time()) > 0:
+                done, _ = await asyncio.wait(running, timeout=left, return_when=asyncio.FIRST_COMPLETED)
+                if not done:
+                    break
+                results = [task.result() for task in running if task in done]
+                if not all(results):
+                    return ""
+                failure, running = results[0], [task for task in running if task not in done]
+    finally:
+        for task in running:
+            task.cancel()
+    return failure or f"no answer within {sum(waits):.1f} s"
+
+
+class Rate:
+    """Lets callers pass one by one, *limit* a second. A wait longer than *seconds* counts as a hit."""
+
+    def __init__(self, clock: Clock, limit: Limit, seconds: float = 1.0) -> None:
+        self._clock = clock
+        self._limit = limit
+        self._seconds = seconds
+        self._next = 0.0
+
+    async def turn(self) -> float:
+        """Wait for the caller's turn, and return the time."""
+        now = self._clock.monotonic()
+        turn = max(now, self._next)
+        self._next = turn + 1 / self._limit.value
+        if turn - now > self._seconds:
+            hit(self._limit)
+        if turn > now:
+            await asyncio.sleep(turn - now)
+        return self._clock.monotonic()
+
+
+class DirectCheck(Protocol):
+    """Returns why a path fails, or the empty string. With *in_part*, its handshakes are partial."""
+
+    async def __call__(self, *, in_part: bool) -> str: ...
+
+
+class DirectChecks:
+    """Repeats the checks that need no tunnel: those of gateways, and of peers on our own network."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._rate = Rate(clock, PROBED_ADDRESSES)
+        self._handshakes = TokenBucket(_WHOLE_RATE, PROBES.value, clock.monotonic())
+        self._paths: Counter[float] = Counter()  # how many are checked, by the seconds between two checks
+
+    async def repeat(
+        self, ask: DirectCheck, checks: Checks, note: Callable[[str, float], None], seconds: float
+    ) -> None:
+        """Check one path every *seconds*. *note* receives why a check failed, and when it began.
+
+        With many paths, whole TLS handshakes cost too much, so most are partial. That does not check the
+        identity. So a new or failed path counts as good only after a whole handshake.
+        """
+        self._paths[seconds] += 1
+        proven_at = 0.0
+        try:
+            while True:
+                began = await self._rate.turn()
+                paths = self._paths[seconds]
+                in_part = paths > PROBES.value * seconds
+                failure = await ask(in_part=in_part)
+                # Routine handshakes take half of their rate. The rest is for paths that come back.
+                is_due = not checks.answers or began - proven_at > 2 * paths / _WHOLE_RATE
+                if in_part and not failure and is_due and self._may_shake_hands():
+                    in_part, proven_at = False, began
+                    failure = await ask(in_part=False)
+                if failure or checks.answers or not in_part:
+                    note(failure, began)
+                await asyncio.sleep(began + seconds - self._clock.monotonic())
+        finally:
+            self._paths[seconds] -= 1
+
+    def _may_shake_hands(self) -> bool:
+        now = self._clock.monotonic()
+        if self._handshakes.wait(now) > 0:
+            hit(PROBES)
+            return False
+        self._handshakes.take(now)
+        return True
+
+
+class Tasks:
+    """At most one task for each owner. Tasks that are started before `run` wait for it."""
+
+    def __init__(self) -> None:
+        self._group: asyncio.TaskGroup | None = None
+        self._waiting: dict[object, Callable[[], Coroutine[Any, Any, None]]] = {}
+        self._tasks: dict[object, asyncio.Task[None]] = {}
+
+    def __contains__(self, owner: object) -> bool:
+        return owner in self._tasks or owner in self._waiting
+
+    async def run(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            self._group = group
+            try:
+                while self._waiting:
+                    owner = next(iter(self._waiting))
+                    self.start(owner, self._waiting.pop(owner))
+                await asyncio.Event().wait()
+            finally:
+                self._group = None
+
+    def start(self, owner: object, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        if self._group is None:
+            self._waiting[owner] = work
+        else:
+            self._tasks[owner] = self._group.create_task(work())
+
+    def stop(self, *owners: object) -> None:
+        for owner in owners:
+            self._waiting.pop(owner, None)
+            if owner in self._tasks:
+                self._tasks.pop(owner).cancel()
+
+    def finish(self, owner: object) -> None:
+        """A task calls this as its last step, if its owner may get another one."""
+        del self._tasks[owner]

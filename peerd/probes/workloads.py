@@ -1,0 +1,249 @@
+"""Checks the workloads of all peers, again and again (decision D60).
+
+One check asks whether any service of a peer answers. It finds a fault of the whole cluster within seconds,
+however many services there are. While it succeeds, each service that another cluster has too is also checked
+by itself, as often as the limits allow.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import repeat
+
+import structlog
+
+from peerd.derive.imports.imported_services import import_key
+from peerd.limits import PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, hit
+from peerd.model.address import Workload
+from peerd.model.clock import Clock
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.retry import TokenBucket
+from peerd.model.routing import Health, ProbedService
+from peerd.peering.targets import Resolve
+from peerd.probes.attempts import Dialling, WorkloadCheck
+from peerd.probes.base import Probe
+from peerd.probes.checks import Checks
+from peerd.probes.pace import DirectChecks, Rate, Tasks
+from peerd.probes.results import LinkResults
+from peerd.probes.services import FairQueue, Group, Target
+
+log = structlog.get_logger("peerd.probe")
+
+SERVICE_SECONDS = 4.0
+POD_SECONDS = 3.0  # for a whole peer on our own network, where no gateway's check notices its loss
+_ATTEMPTS = 10  # a gateway chooses the Pod. With one bad Pod of two, one check in a thousand meets only that
+_GROUP_ATTEMPTS = 30
+_BURST = 500  # of PROBE_CONNECTIONS
+_GATEWAY_FIRST = 0.5  # seconds to wait while no address of a gateway has answered
+_FORGET_AFTER = 3  # checks in a row that the gateway did not let in
+
+
+class WorkloadProber:
+    """Fills the `groups` of each link's results. *results* returns those of a link."""
+
+    def __init__(
+        self,
+        clock: Clock,
+        tasks: Tasks,
+        direct: DirectChecks,
+        results: Callable[[ObjectKey], LinkResults],
+        changed: Callable[[ObjectKey], None],
+    ) -> None:
+        self._clock = clock
+        self._tasks = tasks
+        self._direct = direct
+        self._results = results
+        self._changed = changed
+        # Each has its own budget, so that broken services cannot weaken the checks of whole peers.
+        self._for_groups: Dialling
+        self._for_services: Dialling
+        self._group_rate = Rate(clock, PROBED_PEERS, SERVICE_SECONDS)
+        # Services with a fault have their own queue, so that their calls return soon among thousands.
+        self._good, self._faulty = FairQueue(), FairQueue()
+        self._queued = asyncio.Event()
+
+    def start(self, probe: Probe, resolve_announced: Resolve) -> None:
+        def dialling() -> Dialling:
+            budget = TokenBucket(PROBE_CONNECTIONS.value, _BURST, self._clock.monotonic())
+            return Dialling(
+                probe, self._clock, resolve_announced, lambda key: self._results(key).entrances(), budget
+            )
+
+        self._for_groups, self._for_services = dialling(), dialling()
+        self._tasks.start(self, self._serve_queues)
+
+    # -- what is checked ---------------------------------------------------------------------------------
+
+    def update(
+        self,
+        key: ObjectKey,
+        services: Iterable[tuple[str, ProbedService | None]],
+        endpoints: Iterable[tuple[str, Workload | None]],
+    ) -> None:
+        """Receive the changes of one link."""
+        link = self._results(key)
+        touched: dict[str, Target] = {}
+
+        def touch(name: str) -> Target:
+            touched[name] = link.targets[name] = link.targets.get(name) or Target(name)
+            return touched[name]
+
+        for name, service in services:
+            touch(name).service = service
+        for uid, endpoint in endpoints:
+            for name in _services_of(link.endpoints.pop(uid, None)):
+                touch(name).put_endpoint(uid, None)
+            for name in _services_of(endpoint):
+                touch(name).put_endpoint(uid, endpoint)
+            if endpoint is not None:
+                link.endpoints[uid] = endpoint
+        for target in touched.values():
+            self._place(key, link, target)
+        for group in list(link.groups.values()):
+            self._start_or_stop(link, group)
+
+    def _place(self, key: ObjectKey, link: LinkResults, target: Target) -> None:
+        kind, is_shared = target.find_kind(), target.service is not None and target.service.is_shared
+        if target.kind is not None and (target.kind is not kind or not is_shared):
+            old = link.groups[target.kind]
+            self._forget(old, target)
+            old.shared.pop(target, None)
+            if target.kind is not kind:
+                del old.targets[target]
+                target.asked = target.answered = 0
+        target.kind = kind
+        if kind is not None:
+            group = link.groups[kind] = link.groups.get(kind) or Group(key, kind)
+            if target not in group.targets and group.checks.health is Health.FAILING:
+                group.checks.forgive()  # a new service must not wait because others were broken
+            group.targets[target] = None
+            if is_shared and target not in group.shared:
+                group.shared[target] = None
+                self._enqueue(group, target)
+        elif target.service is None and not target.endpoints:
+            del link.targets[target.name]
+
+    def _start_or_stop(self, link: LinkResults, group: Group) -> None:
+        if not (group.targets if group.kind.is_direct else group.shared):
+            self._tasks.stop(group)
+            group.checks = Checks()
+            if not group.targets:
+                del link.groups[group.kind]
+        elif group not in self._tasks:
+            if link.known.was_silent and not group.kind.is_direct:
+                # Otherwise each restart of peerd would send calls there for a few seconds.
+                group.checks.note("no answer to earlier probes", self._clock.monotonic())
+            follow = self._follow_direct if group.kind.is_direct else self._follow_through_gateway
+            self._tasks.start(group, partial(follow, group))
+
+    def _forget(self, group: Group, target: Target) -> None:
+        self._tasks.stop(target)
+        self._good.discard(group, target)
+        self._faulty.discard(group, target)
+        target.checks = None
+
+    # -- whether any service of a peer answers -----------------------------------------------------------
+
+    async def _follow_direct(self, group: Group) -> None:
+        async def ask(*, in_part: bool) -> str:
+            check = WorkloadCheck(self._for_groups, group, group.candidates(), in_part=in_part)
+            return await check.run(_attempts(group))
+
+        await self._direct.repeat(
+            ask, group.checks, lambda failure, _: self._note(group, failure), POD_SECONDS
+        )
+
+    async def _follow_through_gateway(self, group: Group) -> None:
+        refused = 0
+        while True:
+            began = await self._group_rate.turn()
+            if not self._results(group.link).entrances():
+                await asyncio.sleep(_GATEWAY_FIRST)
+                continue
+            check = WorkloadCheck(self._for_groups, group, group.candidates())
+            failure = await check.run(1 if refused >= _FORGET_AFTER else _attempts(group))
+            if not failure or (check.is_conclusive and refused < _FORGET_AFTER):
+                self._note(group, failure)
+            refused = refused + 1 if failure and not check.is_conclusive else 0
+            if refused == _FORGET_AFTER:
+                self._give_up(group, failure)
+            await asyncio.sleep(began + SERVICE_SECONDS - self._clock.monotonic())
+
+    def _note(self, group: Group, failure: str) -> None:
+        if failure and not group.is_silent():
+            return  # the next check asks further namespaces
+        answered = group.checks.answers
+        self._record(group, group.checks, failure, "gateway_probed", address=group.kind.value)
+        if not answered and not failure:
+            for target in group.shared:
+                self._enqueue(group, target)
+
+    def _give_up(self, group: Group, failure: str) -> None:
+        """The gateway answers, but takes no tunnels from us. Old results must not stay for ever."""
+        log.warning("workloads_not_probed", gateway=str(group.link), problem=failure)
+        group.checks = Checks()
+        for target in group.shared:
+            self._forget(group, target)
+        self._changed(group.link)
+
+    # -- each service by itself --------------------------------------------------------------------------
+
+    def _enqueue(self, group: Group, target: Target) -> None:
+        if group.checks.answers and target not in self._tasks:
+            is_good = target.checks is None or target.checks.health is Health.GOOD
+            (self._good if is_good else self._faulty).add(group, target)
+            self._queued.set()
+
+    async def _serve_queues(self) -> None:
+        rate, queues = Rate(self._clock, PROBED_SERVICES), [self._good, self._faulty]
+        while await self._queued.wait():
+            busy_since = self._clock.monotonic()
+            while any(queues):
+                await asyncio.sleep(self._for_services.budget.wait(self._clock.monotonic(), 2 * _ATTEMPTS))
+                if await rate.turn() - busy_since > SERVICE_SECONDS:
+                    hit(PROBED_SERVICES)
+                queues.reverse()
+                self._start_next(queues)
+            self._queued.clear()
+
+    def _start_next(self, queues: Iterable[FairQueue]) -> None:
+        for queue in queues:
+            while queue:
+                group, target = queue.take()
+                if group.checks.answers:  # otherwise `_note` queues it again when the peer is back
+                    self._tasks.start(target, partial(self._check_service, group, target))
+                    return
+
+    async def _check_service(self, group: Group, target: Target) -> None:
+        began, checks = self._clock.monotonic(), target.checks or Checks()
+        check = WorkloadCheck(self._for_services, group, repeat(target))
+        failure = await check.run(1 if checks.health is Health.FAILING else _ATTEMPTS)
+        if not failure or check.is_conclusive:
+            target.checks = checks
+            if failure or checks.health is not None:
+                self._record(group, checks, failure, "service_probed", service=target.name)
+            else:
+                checks.note(failure, began)  # a first answer is no news
+        await asyncio.sleep(began + SERVICE_SECONDS - self._clock.monotonic())
+        self._tasks.finish(target)
+        self._enqueue(group, target)
+
+    def _record(self, group: Group, checks: Checks, failure: str, event: str, **what: str) -> None:
+        before = checks.health
+        # The first cause stays, so that status is not written again for each Pod that fails in another way.
+        checks.note(failure and (checks.failure or failure), self._clock.monotonic())
+        if checks.health is not None and checks.health is not before:
+            log.info(
+                event, gateway=str(group.link), **what, problem=failure, health=checks.health.name.lower()
+            )
+            self._changed(group.link)
+
+
+def _attempts(group: Group) -> int:
+    if group.checks.health is Health.FAILING:
+        return 2  # the service that answered last, and one other
+    return min(_GROUP_ATTEMPTS, _ATTEMPTS * len(group.targets))
+
+
+def _services_of(endpoint: Workload | None) -> list[str]:
+    return [] if endpoint is None else [import_key("", entry)[1] for entry in endpoint.services]

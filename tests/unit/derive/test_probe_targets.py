@@ -1,0 +1,95 @@
+"""What is probed behind a peer's gateway, and what the result for one service does."""
+
+import pytest
+
+from peerd.model.generated import GeneratedWorkloadEntry
+from peerd.model.mode import RunMode
+from peerd.model.routing import Probed, ProbedAddress, ProbedLink
+from peerd.publish.service_conditions import ROUTED
+from tests.support.rigs.clusters import pod, service
+from tests.unit.derive import test_bridges
+from tests.unit.derive.builders import GLOBAL
+from tests.unit.derive.test_routing import (
+    ADDRESSES,
+    FAILING,
+    GOOD,
+    HALVES,
+    HOST,
+    Mesh,
+    behind_waypoint,
+    pods,
+    reviews,
+)
+
+WEST = "istio-system/west"
+
+
+def two_services(name):
+    return [*reviews(name), service("cart", GLOBAL), pod(f"cart-{name}", "cart", f"10.8.{len(name)}.1")]
+
+
+def fail(mesh, name):
+    address = ProbedAddress(f"{ADDRESSES[name]}:15008", GOOD)
+    mesh.results(name, Probed((address,), GOOD if mesh.flat else None, {"shop/reviews": FAILING}))
+
+
+def probed(mesh, table="services"):
+    values = getattr(mesh.east, f"probed_{table}")
+    return {key[1]: each for key, each in values.items() if key[0] == WEST}
+
+
+@pytest.mark.parametrize("flat", [False, True])
+def test_a_failing_service_loses_its_calls_but_not_its_probes_or_its_last_path(flat):
+    mesh = Mesh(flat=flat, objects=two_services, mode=RunMode.STANDALONE)
+    before = probed(mesh), probed(mesh, "endpoints")
+    fail(mesh, "west")
+    assert (mesh.shares(), mesh.shares("cart.shop.mesh.internal")) == ({"north": 1}, HALVES)
+    assert (probed(mesh), probed(mesh, "endpoints")) == before
+    assert ("behind its gateway" in mesh.conditions()[ROUTED][1]) is not flat
+    fail(mesh, "north")
+    assert (mesh.shares(), mesh.conditions()[ROUTED][0]) == (HALVES, "False, NoWay")
+
+
+@pytest.mark.parametrize("mode", [RunMode.BESIDE, RunMode.SPLIT])
+def test_istiod_gets_no_entries_of_a_failing_service(mode):
+    mesh = Mesh(mode=mode)
+    assert probed(mesh)["shop/reviews"].host == HOST
+    fail(mesh, "west")
+    entries = [key for key, each in mesh.east.generated.items() if isinstance(each, GeneratedWorkloadEntry)]
+    assert entries
+    assert all("north" in key for key in entries)
+
+
+def test_a_name_is_shared_if_a_second_cluster_has_it():
+    mesh = Mesh(objects=lambda name: two_services(name) if name == "west" else reviews(name))
+    assert {name: each.is_shared for name, each in probed(mesh).items()} == {
+        "shop/reviews": True,
+        "shop/cart": False,
+    }
+    mesh.east.apply(two_services("east"))
+    assert probed(mesh)["shop/cart"].is_shared
+
+
+@pytest.mark.parametrize(("flat", "table"), [(False, "services"), (True, "endpoints")])
+@pytest.mark.parametrize("change", [{"ready": False}, {"ambient": False}])
+def test_pods_that_cannot_answer_are_not_probed(flat, table, change):
+    mesh = Mesh(flat=flat)
+    assert probed(mesh, table)
+    mesh.peers["west"].apply(pods("west", **change))
+    mesh.east.pull("west", mesh.peers["west"])
+    assert not probed(mesh, table)
+
+
+def test_a_service_with_a_bridge_is_probed_unless_ztunnels_cross_it():
+    for endpoint, count in ((test_bridges.AMBIENT, 1), (test_bridges.SIDECAR, 0)):
+        importer = test_bridges.east(test_bridges.west(endpoint))
+        assert len(importer.probed_services) == count
+
+
+def test_a_waypoint_on_our_network_is_probed_through_the_gateway():
+    mesh = Mesh(flat=True, objects=behind_waypoint)
+    target = probed(mesh)["shop/reviews"]
+    assert (target.host, target.has_waypoint) == (HOST, True)
+    assert "spiffe://cluster.local/ns/shop/sa/wp-west" in target.identities
+    assert mesh.east.probed_links[WEST] == ProbedLink(needs_gateway=True)
+    assert not Mesh(flat=True).east.probed_links

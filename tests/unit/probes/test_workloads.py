@@ -1,0 +1,217 @@
+"""Probes of workloads in virtual time: which services lose their calls, how soon, and at what cost."""
+
+import asyncio
+from random import Random
+
+import pytest
+
+from peerd.limits import PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, hits
+from peerd.model.routing import Health, ProbedLink
+from peerd.publish.gateway_conditions import Path
+from tests.unit.probes.virtual import REFUSE, VANISH, WEST, A, B, path, with_rig
+
+STRANGER = ("spiffe://cluster.local/ns/x/sa/y",)
+
+
+async def with_services(rig, namespaces, each=1):
+    await rig.watch(path())
+    names = [f"team-{n}/s{k}" for n in range(namespaces) for k in range(each)]
+    rig.add_services(*names)
+    await asyncio.sleep(20)
+    assert rig.faults == {}
+    return names
+
+
+# -- through a gateway ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("fault", [REFUSE, VANISH, STRANGER])
+@with_rig
+async def test_a_broken_service_loses_only_its_own_calls_and_gets_them_back(rig, fault):
+    broken, *_ = await with_services(rig, 8, 10)
+    rig.workloads[broken] = [fault]
+    assert await rig.seconds_until(lambda: rig.faults) < 9
+    await asyncio.sleep(20)
+    assert (rig.ever_faulty, rig.path) == ({broken}, Path.REACHED)
+    rig.workloads.clear()
+    assert 15 < await rig.seconds_until(lambda: not rig.faults) < 26
+
+
+@pytest.mark.parametrize(("namespaces", "each"), [(1, 1), (1, 500), (25, 20), (500, 1)])
+@with_rig
+async def test_if_nothing_behind_a_gateway_answers_all_its_services_lose_their_calls(rig, namespaces, each):
+    names = await with_services(rig, namespaces, each)
+    rig.workloads = {name: [VANISH] for name in names}
+    assert await rig.seconds_until(lambda: len(rig.faults) == len(names)) < 9
+    assert rig.path is Path.WORKLOADS_UNREACHABLE
+    await asyncio.sleep(20)
+    rig.workloads.clear()
+    assert await rig.seconds_until(lambda: not rig.faults) < 45
+
+
+@pytest.mark.parametrize("fault", [REFUSE, VANISH])
+@with_rig
+async def test_a_tenant_with_most_services_and_namespaces_cannot_drop_the_cluster(rig, fault):
+    names = await with_services(rig, 19, 30)
+    rig.add_services("other/web", "other/db")
+    rig.workloads = {name: [fault] for name in names}
+    await asyncio.sleep(60)
+    assert rig.ever_faulty
+    assert rig.ever_faulty <= set(names)
+    rig.workloads["other/db"] = [REFUSE]
+    assert await rig.seconds_until(lambda: "other/db" in rig.faults) < 120
+
+
+@with_rig
+async def test_a_new_service_does_not_wait_because_the_only_other_one_is_broken(rig):
+    (broken,) = await with_services(rig, 1)
+    rig.workloads[broken] = [REFUSE]
+    await asyncio.sleep(20)
+    rig.add_services("other/web")
+    assert await rig.seconds_until(lambda: set(rig.faults) == {broken}) < 6
+
+
+@pytest.mark.parametrize("fault", [REFUSE, VANISH, STRANGER])
+@with_rig
+async def test_one_bad_pod_of_two_drops_nothing(rig, fault):
+    (name,) = await with_services(rig, 1)
+    rig.workloads[name] = [fault, None]
+    await asyncio.sleep(300)
+    assert rig.ever_faulty == set()
+
+
+@with_rig
+async def test_a_port_without_pods_drops_nothing(rig):
+    await rig.watch(path())
+    rig.add_services("shop/web", ports=(79, 80))
+    await asyncio.sleep(60)
+    assert rig.ever_faulty == set()
+    assert rig.tunnels.count("shop/web:79") == 1
+
+
+@pytest.mark.parametrize("dead", ["shop/plain", "shop/guarded"])
+@with_rig
+async def test_waypoints_and_pods_do_not_speak_for_each_other(rig, dead):
+    await rig.watch(path())
+    for name in ("shop/plain", "shop/guarded"):
+        rig.add_services(*(f"{name}{n}" for n in range(500)), has_waypoint=name == "shop/guarded")
+    await asyncio.sleep(10)
+    rig.workloads = {f"{dead}{n}": [REFUSE] for n in range(500)}
+    await asyncio.sleep(9)
+    assert rig.ever_faulty == set(rig.workloads)
+
+
+@with_rig
+async def test_no_tunnel_is_opened_to_a_peer_that_no_other_cluster_can_replace(rig):
+    await rig.watch(path())
+    rig.add_services("shop/web", is_shared=False)
+    await asyncio.sleep(20)
+    assert rig.tunnels == []
+    rig.add_services("shop/web")
+    await rig.seconds_until(lambda: rig.tunnels)
+    rig.prober.workloads([((str(WEST), "shop/web"), None)], ())
+    rig.tunnels.clear()
+    await asyncio.sleep(20)
+    assert (rig.tunnels, rig.results.targets, rig.results.groups) == ([], {}, {})
+
+
+@pytest.mark.parametrize("fault", [REFUSE, VANISH])
+@with_rig
+async def test_a_fault_of_the_gateway_does_not_count_against_workloads(rig, fault):
+    await with_services(rig, 3)
+    rig.answers[A] = fault
+    await asyncio.sleep(30)
+    assert (rig.ever_faulty, rig.path) == (set(), Path.UNREACHABLE)
+
+
+@pytest.mark.parametrize("takes_tunnels", [True, False])
+@with_rig
+async def test_a_new_peerd_starts_from_the_status_but_does_not_keep_it(rig, takes_tunnels):
+    rig.takes_tunnels = takes_tunnels
+    rig.prober.links([(str(WEST), ProbedLink(was_silent=True))])
+    rig.prober.gateways([path()])
+    rig.add_services("shop/web")
+    assert rig.faults == {"shop/web": Health.FAILING}
+    assert await rig.seconds_until(lambda: not rig.faults) < (1 if takes_tunnels else 15)
+
+
+@with_rig
+async def test_delay_and_loss_drop_nothing(rig):
+    """A round trip takes 400 ms. A lost packet costs a second, and a handshake has six packets."""
+    await with_services(rig, 5)
+    random = Random(1)
+    rig.delay = lambda: 0.8 + sum(random.random() < 0.01 for _ in range(6))
+    rig.changed.clear()
+    await asyncio.sleep(600)
+    assert rig.changed == []
+
+
+@with_rig
+async def test_the_cost_of_many_peers_with_broken_services_has_a_limit(rig):
+    limits = PROBED_PEERS, PROBED_SERVICES, PROBE_CONNECTIONS
+    before = list(map(hits, limits))
+    await rig.watch(*(path(B, name=f"g{number}") for number in range(40)))
+    names = [f"team-{n}/web" for n in range(40)]
+    for number in range(40):
+        rig.add_services(*names, link=f"istio-eastwest/g{number}")
+    await asyncio.sleep(20)
+    rig.tunnels.clear()
+    await asyncio.sleep(10)
+    assert len(rig.tunnels) <= 11 * (PROBED_PEERS.value + PROBED_SERVICES.value)
+    rig.workloads = {name: [REFUSE] for name in names}
+    rig.tunnels.clear()
+    await asyncio.sleep(60)
+    assert len(rig.tunnels) < 2_500
+    assert all(hits(limit) > count for limit, count in zip(limits, before, strict=True))
+
+
+# -- on our own network --------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("service", ["legacy/vm", "shop/vm", "shop/web"])
+@with_rig
+async def test_a_machine_does_not_answer_for_dead_pods(rig, service):
+    rig.add_pod(1, service, kind="WorkloadEntry")
+    await asyncio.sleep(5)
+    pod = rig.add_pod(2, "shop/web")
+    await asyncio.sleep(5)
+    rig.answers[pod] = REFUSE
+    await asyncio.sleep(4)
+    assert rig.faults == {"shop/web": Health.FAILING}
+
+
+@pytest.mark.parametrize("closed", [3, 100])
+@with_rig
+async def test_closed_namespaces_do_not_drop_a_healthy_cluster(rig, closed):
+    for number in range(closed):
+        rig.add_pod(number, f"closed-{number}/web", VANISH)
+    first, second = rig.add_pod(200, "open/web"), rig.add_pod(201, "open/web")
+    await asyncio.sleep(40)
+    assert second not in rig.asked, "probes stay with a Pod that answers"
+    rig.answers[first] = VANISH
+    await asyncio.sleep(40)
+    assert "open/web" not in rig.ever_faulty
+    assert rig.results.flat_facts("flat").path is Path.SAME_NETWORK
+
+
+@pytest.mark.parametrize(("namespaces", "others"), [(1, Health.GOOD), (2, Health.FAILING)])
+@with_rig
+async def test_endpoints_that_cannot_be_probed_follow_only_several_namespaces(rig, namespaces, others):
+    pods = [rig.add_pod(number, f"team-{number}/web") for number in range(namespaces)]
+    await asyncio.sleep(10)
+    rig.answers = dict.fromkeys(pods, VANISH)
+    assert await rig.seconds_until(lambda: rig.results.flat_facts("flat").path is Path.UNREACHABLE) < 8
+    assert rig.results.probed().pods is others
+    rig.prober.workloads((), [((str(WEST), uid), None) for uid in rig.results.endpoints])
+    assert rig.results.probed() is None
+
+
+@with_rig
+async def test_on_our_network_the_gateway_counts_while_endpoints_lead_through_it(rig):
+    rig.answers[A] = REFUSE
+    await rig.watch(path())
+    assert rig.results.flat_facts("flat").path is Path.SAME_NETWORK
+    rig.prober.links([(str(WEST), ProbedLink(needs_gateway=True))])
+    assert rig.results.flat_facts("flat").path is Path.GATEWAY_NEEDED
+    del rig.answers[A]
+    await rig.seconds_until(lambda: rig.results.flat_facts("flat").path is Path.REACHED)
