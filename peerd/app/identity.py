@@ -115,7 +115,7 @@ class Identity:
             is_machine=self.machines.has,
         )
         self._misdirected = Misdirected(config, self.authenticate, self.authorisation, parts.clock)
-        is_mounted = self.ca is None and config.mode != "beside"
+        is_mounted = self.ca is None and config.mode.serves_ztunnels
         self._xds_certificate = XdsCertificate(config, parts.clock) if is_mounted else None
         if self.ca is not None:
             holders = self.certificates.holders
@@ -197,9 +197,9 @@ class Identity:
                 lifetime=lifetime,
                 behind=behind,
             )
-            signs = self.ca is not None and self._config.mode != "both"
+            signs = self.ca is not None and not self._config.mode.istiod_serves_ztunnels
             self._last_trust = msgspec.structs.replace(
-                trust, listed=listed, signs=signs, standalone=self._config.mode == "standalone"
+                trust, listed=listed, signs=signs, standalone=not self._config.mode.has_istiod
             )
         return self._last_trust
 

@@ -67,7 +67,7 @@ class Kube:
             random,
             namespace=config.system_namespace,
             revision=config.revision,
-            multi_network=config.mode == "split",
+            mode=config.mode,
             changed=changed,
         ).run()
 
@@ -81,7 +81,7 @@ class Kube:
             random=random,
             permit=permit or AlwaysAllowed(),
             ztunnels=config.ztunnels,
-            with_istiod=config.mode != "standalone",
+            with_istiod=config.mode.has_istiod,
         )
 
 

@@ -57,7 +57,7 @@ def check_clash(config: ServeConfig, name: str) -> None:
 
 
 def _needed(config: ServeConfig) -> list[str]:
-    names = _ALWAYS if config.mode == "beside" else _FOR_ZTUNNELS + _ALWAYS
+    names = _FOR_ZTUNNELS + _ALWAYS if config.mode.serves_ztunnels else _ALWAYS
     return [name for name in names if _address(config, name)]
 
 

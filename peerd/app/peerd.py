@@ -291,7 +291,7 @@ class Peerd:
         }
         if self._config.kiali_addr:
             bound |= await self._serve_kiali(access)
-        if self._config.mode != "beside":
+        if self._config.mode.serves_ztunnels:
             bound |= await self._listeners.discovery(
                 {
                     **self.ads.handlers,

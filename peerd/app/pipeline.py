@@ -52,7 +52,7 @@ def derivation_settings(config: ServeConfig) -> Settings:
         probe_failover=config.follows_probes,
         domain=config.cluster_domain,
         peer_service_account=config.peer_service_account,
-        mode=RunMode(config.mode) if config.source.startswith("kube") else RunMode.NO_API_SERVER,
+        mode=config.mode if config.source.startswith("kube") else RunMode.NO_API_SERVER,
         gateway_namespaces=config.gateway_namespaces,
         envoy_image=config.envoy_image if config.gateway_image else "",
         trusted_gateway_namespaces=config.trusted_gateway_namespaces,

@@ -95,7 +95,7 @@ class Publishing:
             cluster=config.cluster_id,
             peer=self._peer_facts,
             path=self._path_facts,
-            beside=config.mode != "standalone",
+            with_istiod=config.mode.has_istiod,
             peering=config.peering,
             gateway=self._gateway_facts,
             settings=derivation_settings(config),
@@ -192,7 +192,7 @@ class Publishing:
             tasks.create_task(self.events.run())
             tasks.create_task(self._flush_regularly())
             tasks.create_task(self._check_old_secrets())
-            if self._config.mode == "standalone":
+            if not self._config.mode.has_istiod:
                 tasks.create_task(self._check_webhook())
             if self._gateways is not None:
                 tasks.create_task(self._gateways.run())

@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from peerd.model import forms
+from peerd.model.mode import RunMode
 from peerd.model.record import Record
 
 
@@ -79,7 +80,7 @@ class ServeConfig(Record, frozen=True):
         ),
     ] = ""
     mode: Annotated[
-        str,
+        RunMode,
         Setting(
             "",
             "How peerd runs with an istiod. standalone: peerd serves ztunnels; there is no istiod. beside:"
@@ -89,7 +90,7 @@ class ServeConfig(Record, frozen=True):
             " peerd.",
             choices=("standalone", "split", "beside", "both"),
         ),
-    ] = "standalone"
+    ] = RunMode.STANDALONE
     istiod_flags: Annotated[
         str,
         Setting(
@@ -555,15 +556,18 @@ class ServeConfig(Record, frozen=True):
     drain_seconds: float = 8.0
     """How long open streams may go on after SIGTERM. Users cannot set this field; only tests shorten it."""
 
+    def __post_init__(self) -> None:
+        msgspec.structs.force_setattr(self, "mode", RunMode(self.mode))
+
     @property
     def own_host(self) -> str:
         """Peerd's Service. Tools and charts expect the name istiod, unless an istiod has it (D35)."""
-        return self._host("istiod" if self.mode == "standalone" else "peerd")
+        return self._host("peerd" if self.mode.has_istiod else "istiod")
 
     @property
     def external_ca(self) -> str:
         """The address of the CA that signs peerd's certificate; empty if peerd is the CA."""
-        if self.ca_addr or self.mode != "beside":
+        if self.ca_addr or self.mode.serves_ztunnels:
             return self.ca_addr
         return self.istiod_addr or self.gateway_ca
 

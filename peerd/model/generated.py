@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedPort
 from peerd.model.record import Record
 
@@ -65,6 +66,7 @@ class IstiodFlags(Record, frozen=True):
     problem: str = ""  # the reason, if `safe` is false
     where: str = ""  # the object or setting that a diagnostic names if `safe` is false
     flag: str = ""  # the environment variable of istiod that is wrong; empty if unknown
+    warnings: tuple[Diagnostic, ...] = ()  # of wrong flags that leave the entries safe
 
 
 class GeneratedPort(Record, frozen=True):

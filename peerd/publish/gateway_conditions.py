@@ -136,12 +136,12 @@ def remote_status(
     gateway: Gateway,
     conditions: Sequence[Condition],
     *,
-    beside: bool,
+    with_istiod: bool,
     record: GatewayRecord = GatewayRecord(),  # noqa: B008 (it is frozen)
 ) -> dict[str, Any]:
-    """In mode beside, peerd writes only the conditions `gloo.solo.io/*`; istiod writes the rest (D33)."""
+    """With an istiod, peerd writes only the conditions `gloo.solo.io/*`; istiod writes the rest (D33)."""
     generation = gateway.metadata.generation
-    if beside:
+    if with_istiod:
         own = (condition for condition in conditions if "gloo.solo.io/" in condition.type)
         return {"conditions": conditions_tree(own, generation)}
     addresses = [
@@ -205,7 +205,7 @@ def _succeeded(peer: PeerFacts) -> Condition:
 # -- other Gateways, and classes -------------------------------------------------------------------------
 
 
-def untrusted_status(gateway: Gateway, problem: Diagnostic, *, beside: bool) -> dict[str, Any]:
+def untrusted_status(gateway: Gateway, problem: Diagnostic, *, with_istiod: bool) -> dict[str, Any]:
     """Return the status of a Gateway that peerd ignores because of its namespace.
 
     Beside istiod, peerd does not write a link's `Accepted`, so `PeerConnected` shows the reason (D33).

@@ -54,7 +54,7 @@ class StatusPublisher:
         cluster: the id of this cluster.
         peer: returns the connection behind an istio-remote Gateway; None if peerd does not dial it.
         path: returns the state of the path to the endpoints behind an istio-remote Gateway.
-        beside: whether peerd runs beside istiod, which then writes its own conditions on Gateways (decision
+        with_istiod: whether there is an istiod, which writes its own conditions on Gateways (decision
             D33).
         peering: whether peerd dials peers.
         gateway: returns the state of a Gateway that peerd runs.
@@ -69,7 +69,7 @@ class StatusPublisher:
         cluster: str,
         peer: Callable[[ObjectKey], PeerFacts | None],
         path: Callable[[ObjectKey], PathFacts],
-        beside: bool,
+        with_istiod: bool,
         peering: bool = True,
         gateway: Callable[[ObjectKey], GatewayFacts | None] = lambda _key: None,
         settings: Settings | None = None,
@@ -79,11 +79,11 @@ class StatusPublisher:
         self._cluster = cluster
         self._peer = peer
         self._path = path
-        self._beside = beside
+        self._with_istiod = with_istiod
         self._peering = peering
         self._gateway = gateway
         self._settings = settings or Settings()
-        remote = () if beside else (gateways.REMOTE_CONTROLLER,)
+        remote = () if with_istiod else (gateways.REMOTE_CONTROLLER,)
         self._controllers = frozenset({gateways.EAST_WEST_CONTROLLER, *remote})
         self._objects: dict[str, dict[ObjectKey, KubeObject]] = {kind: {} for kind in STATUS_KINDS}
         self._names = SteadyNames()
@@ -203,7 +203,7 @@ class StatusPublisher:
         if isinstance(value, Gateway):
             problem = untrusted(value, self._settings)
             if problem is not None:
-                return gateways.untrusted_status(value, problem, beside=self._beside)
+                return gateways.untrusted_status(value, problem, with_istiod=self._with_istiod)
             if _is_remote(value):
                 return self._remote_status(value, now)
             facts = self._gateway(value.key)
@@ -243,7 +243,7 @@ class StatusPublisher:
         # Just after its start, peerd may write this status before it dials the peer. In that case, keep the
         # gateway addresses that the status already records, because other replicas still need them.
         record = recorded_entrances(gateway) if peer is None else peer.record
-        return gateways.remote_status(gateway, present, beside=self._beside, record=record)
+        return gateways.remote_status(gateway, present, with_istiod=self._with_istiod, record=record)
 
     def _steady(self, gateway: Gateway, condition: Condition, now: float) -> Condition | None:
         """Return the condition to publish.

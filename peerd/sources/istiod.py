@@ -15,6 +15,7 @@ from peerd.model.config import ServeConfig
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.core import Deployment
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 
 _EXPLICIT = {
     "right": IstiodFlags(True),
@@ -46,12 +47,12 @@ class IstiodWatch:
         *,
         namespace: str,
         revision: str,
-        multi_network: bool = False,
+        mode: RunMode,
         changed: Callable[[IstiodFlags], None],
     ) -> None:
         self._namespace = namespace
         self._revision = revision
-        self._multi_network = multi_network
+        self._mode = mode
         self._changed = changed
         self._deployments: dict[ObjectKey, Deployment] = {}
         self._complete = False
@@ -95,7 +96,7 @@ class IstiodWatch:
             self._deployments.values(),
             namespace=self._namespace,
             revision=self._revision,
-            multi_network=self._multi_network,
+            mode=self._mode,
             before=self.flags,
         )
         if flags != self.flags:

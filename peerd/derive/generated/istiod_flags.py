@@ -1,18 +1,19 @@
 """Check in istiod's Deployments that istiod has the flags that peerd needs (decision D41)."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from peerd.derive import labels
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.core import DeployedContainer, Deployment
+from peerd.model.mode import RunMode
+from peerd.model.problems.istiod import IstiodProblem
+from peerd.model.record import Record
 
 APP = "app"
 ISTIOD = "istiod"
-SELECT = "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES"
-MULTI_NETWORK = "AMBIENT_ENABLE_MULTI_NETWORK"
 
 _CONTAINER = "discovery"
-_WAYPOINTS = f"{MULTI_NETWORK}_WAYPOINT"
 # Istio reads its flags with Go's ParseBool.
 _BOOLEANS = {
     False: {"0", "f", "F", "FALSE", "false", "False"},
@@ -20,19 +21,44 @@ _BOOLEANS = {
 }
 
 
+class Flag(Record, frozen=True):
+    """An environment variable of istiod, with the value that peerd needs."""
+
+    name: str
+    needed: bool
+    default: bool
+    # What a wrong value costs. Empty: istiod would misread our entries, so peerd must write safer ones.
+    effect: str = ""
+
+    @property
+    def value(self) -> str:
+        return str(self.needed).lower()
+
+
+def needed_flags(mode: RunMode) -> Iterator[Flag]:
+    """`peerd install` sets these flags, and peerd checks them. docs/beside-istiod.md has the reasons."""
+    yield Flag("PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES", needed=False, default=True)
+    # Envoys need this flag to learn host names and gateways, but it hides other networks from ztunnels.
+    yield Flag("AMBIENT_ENABLE_MULTI_NETWORK", needed=mode.istiod_serves_only_envoys, default=False)
+    if mode.istiod_serves_only_envoys:
+        yield Flag("AMBIENT_ENABLE_MULTI_NETWORK_WAYPOINT", needed=True, default=True)
+        effect = "ingress gateways do not call other networks"
+        yield Flag("AMBIENT_ENABLE_MULTI_NETWORK_INGRESS", needed=True, default=False, effect=effect)
+    effect = "istiod's proxies do not learn the addresses of global names"
+    yield Flag("PILOT_ENABLE_IP_AUTOALLOCATE", needed=True, default=True, effect=effect)
+    effect = "istiod and peerd both define the host names of ServiceExports"
+    yield Flag("ENABLE_MCS_HOST", needed=False, default=False, effect=effect)
+
+
 def istiod_flags(
     deployments: Iterable[Deployment],
     *,
     namespace: str,
     revision: str = "",
-    multi_network: bool = False,
+    mode: RunMode,
     before: IstiodFlags | None = None,
 ) -> IstiodFlags:
     """Return whether every istiod of our revision reads generated entries correctly.
-
-    *multi_network* is the value that istiod's multi-network flag must have. The flag must be true if istiod
-    serves only Envoys, because the Envoys need it to learn host names and gateways. The flag must be false if
-    istiod serves ztunnels, because otherwise the ztunnels would get no endpoints of other networks.
 
     During a rollout, old Pods may have other flags. *before* is the previous result. If that result was safe
     and the new Pods have the correct flags, the new result is safe too. If there is no istiod, the previous
@@ -46,16 +72,26 @@ def istiod_flags(
         problem = f"no Deployment in {namespace} has the label {APP}={ISTIOD}, so istiod's flags are unknown"
         return before if before is not None else IstiodFlags(False, problem, f"Namespace/{namespace}")
     rollout: IstiodFlags | None = None
+    warnings: list[Diagnostic] = []
     for deployment in istiods:
         where = f"Deployment/{deployment.key}"
-        problem, flag = _problem(deployment, multi_network=multi_network)
-        if problem:
-            return IstiodFlags(False, problem, where, flag)
+        container = next(
+            (each for each in deployment.spec.template.spec.containers if each.name == _CONTAINER), None
+        )
+        if container is None:
+            return IstiodFlags(False, f"it has no container {_CONTAINER}, so its flags are unknown", where)
+        for flag in needed_flags(mode):
+            problem, is_known = _problem(container, flag)
+            if problem and not flag.effect:
+                return IstiodFlags(False, problem, where, flag.name)
+            if problem and is_known:
+                field = f"spec.template.spec.containers[{_CONTAINER}].env[{flag.name}]"
+                warnings.append(IstiodProblem.IstiodFlagUnsuitable(where, field, problem, flag.effect))
         if not _is_rolled_out(deployment):
             problem = "its Pods are being replaced; older ones may have other flags"
             rollout = IstiodFlags(False, problem, where)
     was_safe = before is not None and before.safe
-    return IstiodFlags(True) if rollout is None or was_safe else rollout
+    return IstiodFlags(True, warnings=tuple(warnings)) if rollout is None or was_safe else rollout
 
 
 def _is_istiod(deployment: Deployment, revision: str) -> bool:
@@ -73,25 +109,16 @@ def _is_rolled_out(deployment: Deployment) -> bool:
     )
 
 
-def _problem(deployment: Deployment, *, multi_network: bool) -> tuple[str, str]:
-    """Return the problem and the wrong flag, or two empty strings."""
-    containers = deployment.spec.template.spec.containers
-    container = next((each for each in containers if each.name == _CONTAINER), None)
-    if container is None:
-        return f"it has no container {_CONTAINER}, so its flags are unknown", ""
-    # Name, required value, istiod's default.
-    flags = [(SELECT, False, True), (MULTI_NETWORK, multi_network, False)]
-    if multi_network:
-        flags.append((_WAYPOINTS, True, True))
-    for name, required, default in flags:
-        value = _value(container, name)
-        if value is None:
-            return f"the value of {name} comes from another object, so it is unknown", name
-        if value not in _BOOLEANS[required] and (value or default != required):
-            return f"{name} is {value or 'not set'}; it must be {str(required).lower()}", name
-        if not value and container.env_from:
-            return f"{name} may come from envFrom, so it is unknown", name
-    return "", ""
+def _problem(container: DeployedContainer, flag: Flag) -> tuple[str, bool]:
+    """Return what is wrong with the flag, if anything, and whether its value is known."""
+    value = _value(container, flag.name)
+    if value is None:
+        return f"the value of {flag.name} comes from another object, so it is unknown", False
+    if not value and container.env_from:
+        return f"{flag.name} may come from envFrom, so it is unknown", False
+    if value not in _BOOLEANS[flag.needed] and (value or flag.default != flag.needed):
+        return f"{flag.name} is {value or 'not set'}; it must be {flag.value}", True
+    return "", True
 
 
 def _value(container: DeployedContainer, name: str) -> str | None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from peerd.derive.generated.istiod_flags import needed_flags
 from peerd.derive.generated.names import service_entry_name
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
@@ -24,10 +25,10 @@ from peerd.model.trust_domains import Party
 
 def check_flags(flags: IstiodFlags, mode: RunMode) -> dict[str, Diagnostic]:
     if flags.safe:
-        return {}
-    multi_network = "true" if mode.istiod_serves_only_envoys else "false"
+        return keyed(flags.warnings)
+    needed = " and ".join(f"{each.name}={each.value}" for each in needed_flags(mode) if not each.effect)
     where = flags.where or "Deployment/istiod"
-    return keyed([IstiodProblem.IstiodFlagsWrong(where, "spec.template", flags.problem, multi_network)])
+    return keyed([IstiodProblem.IstiodFlagsWrong(where, "spec.template", flags.problem, needed)])
 
 
 def check_takeover(_ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:

@@ -9,10 +9,9 @@ class IstiodProblem(Area):
     guide = "beside-istiod.md"
 
     IstiodFlagsWrong = Warn[str, str](
-        "{cause}",
-        "set PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES=false and AMBIENT_ENABLE_MULTI_NETWORK={value} on"
-        " istiod; until then, global names have no endpoints of this cluster",
+        "{cause}", "set {flags} on istiod; until then, global names have no endpoints of this cluster"
     )
+    IstiodFlagUnsuitable = Warn[str, str]("{cause}, or {effect}", "set it in istiod's Helm values, under env")
     TakeoverBesideIstiod = Error[()](
         "beside istiod, the name of a Service is not taken over: istiod gives a Service no identities",
         "call its global name, or delete the Service if all endpoints are in other clusters",

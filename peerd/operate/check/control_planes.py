@@ -4,9 +4,10 @@ from collections.abc import Iterator
 
 import msgspec
 
-from peerd.derive.generated.istiod_flags import SELECT, istiod_flags
+from peerd.derive.generated.istiod_flags import istiod_flags, needed_flags
 from peerd.model.diagnostic import SNAPSHOT_FIELD
 from peerd.model.kube.core import Deployment
+from peerd.model.mode import RunMode
 from peerd.operate.check.facts import ClusterFacts, Mesh, containers
 from peerd.operate.check.findings import Finding, Level, Line, only, summary
 from peerd.operate.times import seconds_of
@@ -20,8 +21,8 @@ _LEASE_SECONDS = 60.0
 
 def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that an istiod beside peerd has the flags that peerd needs."""
-    mode = here.overview("mode")
-    if mode == "standalone":
+    mode = RunMode(here.overview("mode"))
+    if not mode.has_istiod:
         yield only(Level.OK, "peerd runs without an istiod")
         return
     arguments = [
@@ -40,12 +41,14 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         (msgspec.convert(without_nulls(tree), Deployment) for tree in trees),
         namespace=namespace,
         revision="" if revision == "default" else revision,
-        multi_network=mode == "split",
+        mode=mode,
     )
     if flags.safe:
-        yield only(Level.OK, "istiod's flags are right")
+        yield only(
+            Level.OK, "istiod's required flags are right" if flags.warnings else "istiod's flags are right"
+        )
         return
-    value = str(flags.flag != SELECT and mode == "split").lower()
+    value = {each.name: each.value for each in needed_flags(mode)}.get(flags.flag)
     name = flags.where.rpartition("/")[2]
     set_flag = here.kubectl(
         "set", "env", f"deployment/{name}", f"{flags.flag}={value}", "--namespace", namespace

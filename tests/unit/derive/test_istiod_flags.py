@@ -3,9 +3,14 @@
 import msgspec
 import pytest
 
-from peerd.derive.generated.istiod_flags import MULTI_NETWORK, SELECT, istiod_flags
+from peerd.derive.generated.istiod_flags import istiod_flags
+from peerd.derive.generated.istiod_limits import check_flags
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.core import Deployment
+from peerd.model.mode import RunMode
+
+SELECT = "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES"
+MULTI_NETWORK = "AMBIENT_ENABLE_MULTI_NETWORK"
 
 RIGHT = {"name": SELECT, "value": "false"}
 SAFE = IstiodFlags(True)
@@ -26,10 +31,8 @@ def deployment(*env, name="istiod", labels=None, updated=2, env_from=(), contain
     return msgspec.convert(tree, Deployment)
 
 
-def read(*deployments, revision="", before=None, multi_network=False):
-    return istiod_flags(
-        deployments, namespace="istio-system", revision=revision, multi_network=multi_network, before=before
-    )
+def read(*deployments, revision="", before=None, mode=RunMode.BESIDE):
+    return istiod_flags(deployments, namespace="istio-system", revision=revision, mode=mode, before=before)
 
 
 @pytest.mark.parametrize("word", ["false", "False", "FALSE", "f", "F", "0"])
@@ -83,7 +86,7 @@ def test_an_istiod_that_serves_only_envoys_needs_multi_network(env, wrong):
 
     Without the flag, waypoints do not use gateways, and do not accept calls by host name.
     """
-    flags = read(deployment(RIGHT, *env), multi_network=True)
+    flags = read(deployment(RIGHT, *env), mode=RunMode.SPLIT)
     assert (flags.safe, flags.flag) == (not wrong, wrong)
 
 
@@ -124,3 +127,11 @@ def test_rollout_waits_for_old_pods(rollout):
     assert "being replaced" in waiting.problem
     assert read(deployment(RIGHT, **rollout), before=SAFE) == SAFE
     assert not read(deployment(**rollout), before=SAFE).safe
+
+
+@pytest.mark.provokes("IstiodFlagUnsuitable")
+def test_a_missing_flag_for_ingress_is_reported_but_takes_no_endpoints_away():
+    flags = read(deployment(RIGHT, {"name": MULTI_NETWORK, "value": "true"}), mode=RunMode.SPLIT)
+    (problem,) = check_flags(flags, RunMode.SPLIT).values()
+    assert flags.safe
+    assert problem.field.endswith("env[AMBIENT_ENABLE_MULTI_NETWORK_INGRESS]")

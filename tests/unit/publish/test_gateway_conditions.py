@@ -119,12 +119,12 @@ def test_beside_istiod_only_our_own_conditions_are_written():
     """The rest of the status, including the addresses, belongs to istiod (D33)."""
     peer = PeerFacts(PeerState.LIVE, synced=True)
     listed = gw.remote_conditions(gateway("192.0.2.1"), peer, PathFacts(Path.REACHED))
-    alone = gw.remote_status(gateway("192.0.2.1"), listed, beside=False)
-    beside = gw.remote_status(gateway("192.0.2.1"), listed, beside=True)
+    alone = gw.remote_status(gateway("192.0.2.1"), listed, with_istiod=False)
+    with_istiod = gw.remote_status(gateway("192.0.2.1"), listed, with_istiod=True)
     assert alone["addresses"] == [{"type": "IPAddress", "value": "192.0.2.1"}]
     assert {each["type"] for each in alone["conditions"]} >= {gw.ACCEPTED, gw.PROGRAMMED, gw.CONNECTED}
-    assert {each["type"] for each in beside["conditions"]} == {gw.CONNECTED, gw.SUCCEEDED, gw.DATA_PLANE}
-    assert list(beside) == ["conditions"]
+    assert {each["type"] for each in with_istiod["conditions"]} == {gw.CONNECTED, gw.SUCCEEDED, gw.DATA_PLANE}
+    assert list(with_istiod) == ["conditions"]
     assert {each["observedGeneration"] for each in alone["conditions"]} == {3}
 
 

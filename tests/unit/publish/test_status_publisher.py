@@ -30,7 +30,7 @@ PROBLEM = "peering.peerd.io/Problem"
 
 
 class Rig:
-    def __init__(self, server=None, *, beside=False):
+    def __init__(self, server=None, *, with_istiod=False):
         self.api = server or FakeObjects()
         self.clock = SteppedTime()
         self.peers = {WEST: PeerFacts(PeerState.LIVE, synced=True, cluster="west")}
@@ -47,7 +47,7 @@ class Rig:
             cluster="east",
             peer=self.peers.get,
             path=lambda _key: self.path,
-            beside=beside,
+            with_istiod=with_istiod,
             settings=Settings(trusted_gateway_namespaces=("ns",)),
         )
         self.api.changed = self.seen
@@ -264,7 +264,7 @@ async def test_a_problem_is_shown_in_the_status_of_services_and_our_gateways(rig
 
 async def test_beside_istiod_its_conditions_are_not_written():
     """istiod owns the class istio-remote, the addresses, and the conditions Accepted and Programmed (D33)."""
-    rig = Rig(beside=True)
+    rig = Rig(with_istiod=True)
     rig.gateway()
     controllers = {
         "istio-remote": "istio.io/unmanaged-gateway",
@@ -295,7 +295,7 @@ async def test_a_peer_that_is_lost_and_found_fifty_times_causes_few_writes(rig):
 
 
 @pytest.mark.parametrize(
-    ("class_name", "beside", "condition"),
+    ("class_name", "with_istiod", "condition"),
     [
         ("istio-remote", False, "Accepted"),
         ("istio-remote", True, CONNECTED),
@@ -303,15 +303,17 @@ async def test_a_peer_that_is_lost_and_found_fifty_times_causes_few_writes(rig):
         ("istio-eastwest", True, "Accepted"),
     ],
 )
-async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(class_name, beside, condition):
-    """In beside mode, istiod owns a link's `Accepted` condition, so `PeerConnected` names the setting."""
-    rig = Rig(beside=beside)
+async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(
+    class_name, with_istiod, condition
+):
+    """In with_istiod mode, istiod owns a link's `Accepted` condition, so `PeerConnected` names the setting."""
+    rig = Rig(with_istiod=with_istiod)
     rig.gateway("tenant", class_name)
     await rig.start()
     place = ("gateways", "tenant", "west")
     assert rig.conditions(*place)[condition] == "False, NamespaceNotTrusted"
     assert "add tenant to --trusted-gateway-namespaces" in rig.messages(*place)[condition]
-    assert "Accepted" in rig.conditions(*place) or beside
+    assert "Accepted" in rig.conditions(*place) or with_istiod
 
 
 # -- while Pods come and go ------------------------------------------------------------------------------

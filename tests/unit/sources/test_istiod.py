@@ -5,12 +5,14 @@ import random
 
 import pytest
 
-from peerd.derive.generated.istiod_flags import SELECT
 from peerd.kube.messages import ObjectVersion
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.sources.istiod import IstiodWatch
 from tests.support.fakes.istiod_stand_in import RIGHT, deployment
+
+SELECT = "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES"
 
 KEY = ObjectKey("istio-system", "istiod")
 SAFE = IstiodFlags(True)
@@ -26,7 +28,13 @@ class Rig:
     def __init__(self):
         self.reported = []
         self.watch = IstiodWatch(
-            None, None, random.Random(1), namespace="istio-system", revision="", changed=self.reported.append
+            None,
+            None,
+            random.Random(1),
+            namespace="istio-system",
+            revision="",
+            mode=RunMode.BESIDE,
+            changed=self.reported.append,
         )
 
     def put(self, tree, *, event=False):
