@@ -7,7 +7,7 @@ from peerd.app.federation import Federation
 from peerd.app.identity import Identity
 from peerd.app.pipeline import derivation_settings
 from peerd.app.publishing import Publishing
-from peerd.app.views import gateway_namespaces
+from peerd.app.snapshot import gateway_namespaces
 from peerd.linking.linker import Linking
 from peerd.linking.stores import ClusterLinks, DirectoryLinks
 from peerd.model.changes import ObjectChange

@@ -17,24 +17,17 @@ from peerd.app.own_cluster import OwnCluster
 from peerd.app.parts import Parts
 from peerd.app.peer_paths import PeerPaths
 from peerd.app.pipeline import Pipeline, derivation_settings
-from peerd.app.views import (
-    Views,
-    ca_view,
-    certificates_view,
-    gateway_namespaces,
-    stream_views,
-    work_view,
-)
+from peerd.app.snapshot import SnapshotSource
+from peerd.app.trust_watch import TrustWatch
+from peerd.app.views import Views
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.commit import Commit
 from peerd.derive.world import World
 from peerd.gateway.envoy_xds import Gateways
 from peerd.gateway.revocations import Revocations
 from peerd.identity.authentication import loopback
-from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.debug_access import DebugAccess
-from peerd.identity.open_streams import OpenStreams
-from peerd.model.changes import Change, TrustChange
+from peerd.model.changes import Change
 from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
 from peerd.model.kube.meta import ObjectKey
@@ -58,7 +51,6 @@ from peerd.publish.disk_allocations import DiskAllocations
 from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.state.directory import StateLock, lineage, prepare, replica
 from peerd.state.keyed_log import Table
-from peerd.transport.tls import TlsSource
 from peerd.xds.ads import AdsService, ztunnel_rules
 from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.store import ResourceStore
@@ -67,7 +59,7 @@ from peerd.xds.withholding import AwaitedPeers, Withholding
 
 log = structlog.get_logger("peerd")
 
-_INTERVAL = 1.0  # seconds between two checks of peers and certificates
+_INTERVAL = 1.0  # seconds between two checks of peers
 
 
 class Peerd:
@@ -83,14 +75,11 @@ class Peerd:
     def __init__(self, config: ServeConfig, parts: Parts) -> None:
         self._config = config
         self._parts = parts
-        self._started_at = parts.clock.time()
         self._not_ready = "the sources have not been read yet"
         self._ready = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
         self._errors: asyncio.Queue[BaseException] = asyncio.Queue()  # the errors of failed tasks
         self._listeners = Listeners(config, parts.network)
-        self._trust: TrustChange | None = None
-        self._open_streams: list[OpenStreams] = []
 
         state = Path(config.state_dir)
         prepare(state)
@@ -159,6 +148,14 @@ class Peerd:
             lambda: self._table(state / "certificates"),
             is_gateway=self.gateways.has,
         )
+        self._trust = TrustWatch(
+            self.identity,
+            self.gateways.revocations,
+            self.federation,
+            self.problems,
+            self.pipeline.submit,
+            parts.clock,
+        )
         self._view = OwnView(
             self.federation.table,
             names=lambda: self.federation.exported,
@@ -185,6 +182,27 @@ class Peerd:
             traffic=self._traffic,
         )
         self.ads = self._build_ads()
+        self._snapshot_source = SnapshotSource(
+            config=config,
+            parts=parts,
+            lineage=self.lineage,
+            instance=self.instance,
+            started_at=parts.clock.time(),
+            store=self.store,
+            pipeline=self.pipeline,
+            registry=self.registry,
+            ads=self.ads,
+            federation=self.federation,
+            paths=self.paths,
+            identity=self.identity,
+            problems=self.problems,
+            own_cluster=self._own_cluster,
+            inventories=self._inventories,
+            awaited_peers=self._awaited_peers,
+            view=self._view,
+            trust_domain=lambda: self.trust_domain,
+            not_ready=self._why_not_ready,
+        )
 
     def _table(self, path: Path) -> Table:
         self._tables.append(Table(path, self._parts.disk))
@@ -273,7 +291,7 @@ class Peerd:
         self._run(self.pipeline.run())
         self._follow_objects()
         self._run(self._source.run(self.objects))
-        self._run(self.identity.follow_ca(self._ca_changed))
+        self._run(self.identity.follow_ca(self._trust.ca_changed))
         if self._own_cluster is not None:
             self._run(self._own_cluster.run())
             self._run(self._own_cluster.follow_istiod())
@@ -388,13 +406,6 @@ class Peerd:
         if self._links is not None:
             self._links.restore()
 
-    def _ca_changed(self, bundle: CaBundle) -> None:
-        revocations = self.gateways.revocations
-        before = revocations.serials
-        revocations.set_ca(bundle)
-        if revocations.serials != before:
-            self.pipeline.submit(())  # gateways get the new list with the next batch
-
     async def _committed(self, commit: Commit) -> Sequence[Change]:
         """Pass a commit to all parts. Return the newly recorded addresses, which go into the next batch."""
         for key, diagnostic in commit.diagnostics:
@@ -433,7 +444,7 @@ class Peerd:
 
     async def _become_ready(self) -> None:
         await self.objects.complete.wait()
-        self._update_trust()
+        self._trust.update()
         self._not_ready = "addresses of global names are not recorded yet"
         await self.derived()
         if self._config.wait_for_policies:
@@ -449,7 +460,7 @@ class Peerd:
         self._ready.set()
         log.info("ready", addresses=len(self.store.collection(ADDRESS)))
         self._run(self.identity.proof.run(self.identity.own))
-        self._run(self._follow_certificates())
+        self._run(self._trust.run())
         if self._snapshots is not None:
             self._run(self._snapshots.run())
         if self._parts.inventories:
@@ -476,24 +487,19 @@ class Peerd:
         # Do not accept roots of other trust domains: their gateways belong to other clusters (D37).
         tls = await self.identity.proof.tls(self.identity.own)
         handlers = self.ads.handlers_for(self.gateways.authenticate)
-        handlers = self._follow_trust(tls).guard({DELTA_METHOD: handlers[DELTA_METHOD]})
+        handlers = self._trust.streams(tls).guard({DELTA_METHOD: handlers[DELTA_METHOD]})
         bound = await self._listeners.gateways(handlers, tls)
         log.info("serving_gateways", identity=str(self.identity.own()), gateway_addr=bound)
 
-    def _follow_trust(self, tls: TlsSource) -> OpenStreams:
-        streams = OpenStreams(tls, lambda: self.gateways.revocations.numbers, self._parts.clock)
-        self._open_streams.append(streams)
-        return streams
-
     async def _begin_peering(self) -> None:
         tls = await self.identity.peer_tls()
-        self._update_trust()
+        self._trust.update()
         info = self.federation.info
         assert info is not None  # noqa: S101 (the first commit has it)
         if self._links is not None:
             self._links.introduce()
         handlers = self.federation.begin(
-            self.identity.own, info, tls, self._follow_trust(tls), self.identity.domains.names
+            self.identity.own, info, tls, self._trust.streams(tls), self.identity.domains.names
         )
         resolve = self._parts.resolve or resolve_host
         self._dials.start(tls, resolve, resolver_of_announced(resolve, self._world.own_addresses.owner))
@@ -512,37 +518,18 @@ class Peerd:
         if self._links is not None:
             self._run(self._links.run())
 
-    def _update_trust(self) -> None:
-        """Tell derivation and peers what this cluster trusts."""
-        identity = self.identity
-        change = TrustChange(identity.trust(), identity.issuer(), bool(self.gateways.revocations.serials))
-        if change != self._trust:
-            self._trust = change
-            self.pipeline.submit([change])
-        self.federation.announce_trust(change.trust)
-        self.problems.replace("domains", identity.domains.diagnostics + identity.placeholders.diagnostics)
-
-    async def _follow_certificates(self) -> None:
-        while True:
-            await asyncio.sleep(_INTERVAL)
-            for streams in self._open_streams:
-                streams.check()
-            self.problems.replace("certificates", self.identity.problems())
-
     async def _follow_peers(self) -> None:
         freed = False
         while True:
             await self.federation.update_unsynced(lambda: self._served(of_peers=True))
             self._awaited_peers.update(self.ads.withheld(), self.federation.unsynced())
-            self._update_trust()
+            self._trust.update()
             self.problems.replace("ztunnels", self.ads.older.problems())
             if not freed and not self.federation.unsynced():
                 self._allocator.free_unused()
                 self.pipeline.submit(())
                 freed = True
             await asyncio.sleep(_INTERVAL)
-
-    # -- what peerd shows --------------------------------------------------------------------------------
 
     @property
     def trust_domain(self) -> str:
@@ -551,47 +538,4 @@ class Peerd:
         return self._config.trust_domain or (info.trust_domain if info is not None else "cluster.local")
 
     def snapshot(self, streams: tuple[StreamView, ...] | None = None) -> Snapshot:
-        """Return the present state for metrics and debug views. Pass *streams* if you already have them."""
-        info, registry, ca = self.federation.info, self.registry, self.identity.ca
-        certificates, own_cluster = self.identity.certificates.counts, self._own_cluster
-        return Snapshot(
-            cluster=self._config.cluster_id,
-            network=info.network if info is not None else "",
-            trust_domain=self.trust_domain,
-            lineage=self.lineage,
-            instance=self.instance,
-            revision=self.store.revision,
-            started_at=self._started_at,
-            taken_at=self._parts.clock.time(),
-            not_ready=self._why_not_ready(),
-            streams=stream_views(registry) if streams is None else streams,
-            peers=self.federation.table.snapshot(),
-            paths=self.paths.present(),
-            affected=dict(self.paths.affected),
-            diagnostics=self.problems.present(),
-            resources={url: len(self.store.collection(url)) for url in self.store.types},
-            pushes=dict(registry.pushes),
-            work=work_view(registry, self.pipeline.triggers, self._parts.kube),
-            convergence=registry.convergence.view(),
-            rejects=dict(registry.rejects),
-            certificates_issued=certificates["issued"],
-            ca=None if ca is None else ca_view(certificates, ca.bundle),
-            publishing=None if own_cluster is None else own_cluster.publishing.view(),
-            istiod=None if own_cluster is None else own_cluster.flags,
-            inventories=self._inventories.views(),
-            withheld=self.ads.withheld(),
-            withheld_for=self._awaited_peers.peers,
-            accepted_peers=self.federation.accepted_identities(),
-            importers=self.federation.importers,
-            mode=self._config.mode,
-            ca_address=self._config.external_ca,
-            system_namespace=self._config.system_namespace,
-            cluster_domain=self._config.cluster_domain,
-            token_audience=self._config.token_audiences[0],
-            ztunnel_accounts=self._config.ztunnels,
-            certificates=certificates_view(self.identity, self.trust_domain),
-            identity=str(self.identity.own()),
-            info=info,
-            gateway_namespaces=gateway_namespaces(self._config),
-            view=self._view(),
-        )
+        return self._snapshot_source.take(streams)

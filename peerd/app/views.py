@@ -1,37 +1,21 @@
 """The views of one peerd: `/ready`, `/metrics`, `/debug`, and istioctl's debug types over xDS."""
 
 import asyncio
-from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
 import msgspec
-from cryptography import x509
 
-from peerd.app.identity import Identity
-from peerd.app.kube import Kube
 from peerd.app.listeners import address_error
-from peerd.app.pipeline import derivation_settings
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASS, REMOTE_CLASS, trusted_namespaces
 from peerd.derive.routing.served_names import ServedNames
-from peerd.identity.ca_bundle import CaBundle, issued
-from peerd.identity.ca_watch import root_expiry
 from peerd.identity.debug_access import DebugAccess
-from peerd.identity.pem import name_of, write_certificates
-from peerd.identity.trust import trusted_roots
-from peerd.model.config import ServeConfig
-from peerd.model.federation import GatewayNamespaces
 from peerd.model.printable import printable_json
 from peerd.observe import debug
 from peerd.observe.call import call_page
 from peerd.observe.config_dump import config_dump
 from peerd.observe.debug import (
-    CaView,
-    CertificatesView,
-    CertificateView,
     Snapshot,
     StreamView,
-    WorkView,
 )
 from peerd.observe.differences import differences_page
 from peerd.observe.flows import traffic_page
@@ -42,9 +26,7 @@ from peerd.observe.names import names_page
 from peerd.observe.own_traffic import OwnTraffic
 from peerd.observe.page.pages import Pages
 from peerd.transport.address import split_address
-from peerd.transport.base import StatusCode
 from peerd.transport.tasks import Slice
-from peerd.transport.tls import public_key_sha256
 from peerd.xds.connections import Connection, ConnectionRegistry
 from peerd.xds.core.store import ResourceStore
 
@@ -148,60 +130,6 @@ class Views:
 
     async def _config_dump(self, _query: Query) -> object:
         return await config_dump(self._store)
-
-
-def ca_view(counts: Counter[str], bundle: CaBundle) -> CaView:
-    return CaView(
-        requests=counts["requests"],
-        authentication_failures=counts["authentication_failures"],
-        signing_errors=sum(count for name, count in counts.items() if name.startswith("error_")),
-        root_expiry=root_expiry(bundle),
-        chain_expiry=bundle.chain_not_after,
-    )
-
-
-def certificates_view(identity: Identity, trust_domain: str) -> CertificatesView:
-    """Return this cluster's CAs, and the roots that it trusts for *trust_domain* and for other domains."""
-    chain, own_roots = identity.proof.chain(), identity.proof.roots()
-    above = next((root for root in own_roots if chain and issued(root, chain[-1])), None)
-    roots = trusted_roots(trust_domain, own_roots, identity.other_roots.current())
-    return CertificatesView(
-        chain=tuple(_certificate(each) for each in chain),
-        root="" if above is None else public_key_sha256(above),
-        roots=tuple(_certificate(root, domain) for domain, root in roots),
-        outdated=identity.outdated(),
-        roots_pem=write_certificates(*own_roots).decode("ascii"),
-        listed=identity.listed(),
-    )
-
-
-def _certificate(certificate: x509.Certificate, trust_domain: str = "") -> CertificateView:
-    return CertificateView(
-        name_of(certificate),
-        public_key_sha256(certificate),
-        certificate.not_valid_after_utc.timestamp(),
-        trust_domain,
-        certificate.not_valid_before_utc.timestamp(),
-    )
-
-
-def gateway_namespaces(config: ServeConfig) -> GatewayNamespaces:
-    settings = derivation_settings(config)
-    return GatewayNamespaces(
-        run=(config.system_namespace, *config.gateway_namespaces) if config.gateway_image else (),
-        east_west=trusted_namespaces(EAST_WEST_CLASS, settings),
-        remote=trusted_namespaces(REMOTE_CLASS, settings),
-    )
-
-
-def work_view(registry: ConnectionRegistry, triggers: Mapping[str, int], kube: Kube | None) -> WorkView:
-    return WorkView(
-        push_sizes=registry.push_sizes,
-        push_times=registry.push_times,
-        triggers=triggers,
-        internal_errors=registry.ended[StatusCode.INTERNAL.name],
-        events={} if kube is None else kube.events,
-    )
 
 
 def stream_views(registry: ConnectionRegistry) -> tuple[StreamView, ...]:

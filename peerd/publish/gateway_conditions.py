@@ -211,7 +211,7 @@ def untrusted_status(gateway: Gateway, problem: Diagnostic, *, with_istiod: bool
     Beside istiod, peerd does not write a link's `Accepted`, so `PeerConnected` shows the reason (D33).
     """
     text = f"{problem.message}; {problem.fix}"
-    if beside and gateway.spec.gateway_class_name == REMOTE_CLASS:
+    if with_istiod and gateway.spec.gateway_class_name == REMOTE_CLASS:
         conditions = [false(CONNECTED, "NamespaceNotTrusted", text)]
     else:
         conditions = [

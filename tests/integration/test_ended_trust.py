@@ -9,7 +9,6 @@ import msgspec
 import pytest
 from cryptography import x509
 
-from peerd.app import peerd as app
 from peerd.identity import ca_create, ca_rotate, own_certificate
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.ca_watch import CaDirectory
@@ -72,7 +71,7 @@ class East(Cluster):
 
 @pytest.fixture
 async def east(tmp_path, monkeypatch):
-    monkeypatch.setattr(app, "_INTERVAL", 0.02)
+    monkeypatch.setattr("peerd.app.trust_watch._INTERVAL", 0.02)
     monkeypatch.setattr(CaDirectory.watch, "__defaults__", (0.02,))
     monkeypatch.setattr("peerd.peering.link.RETRY_FIRST", 0.05)
     cluster = East(tmp_path)
@@ -140,7 +139,7 @@ async def test_a_link_is_made_again_without_an_error_when_its_certificate_expire
 
 def jump(east, monkeypatch):
     """Let the certificates of a day expire, without a change of the time that handshakes use."""
-    for streams in east.peerd._open_streams:
+    for streams in east.peerd._trust._open_streams:
         monkeypatch.setattr(streams, "_clock", SimpleNamespace(time=lambda: time.time() + 2 * cas.DAY))
 
 
