@@ -162,7 +162,7 @@ class StatusPublisher:
         kind, _, name = diagnostic.object.partition("/")
         value = self._objects.get(kind, {}).get(ObjectKey.parse(name))
         if isinstance(value, Gateway):
-            return not self._beside and _is_remote(value)
+            return not self._with_istiod and _is_remote(value)
         return isinstance(value, Service | ServiceExport)
 
     # -- what is published -------------------------------------------------------------------------------

@@ -5,9 +5,12 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from msgspec.structs import force_setattr
+
 from peerd.model import forms
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_yaml
 from peerd.model.forms import ConfigError, Form
+from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.operate.install.versions import istio_warnings
 
@@ -32,7 +35,7 @@ class Description(Record, frozen=True):
     network: str
     version: str
     """The release of Istio for the data plane."""
-    mode: str = "standalone"
+    mode: RunMode = RunMode.STANDALONE
     trust_domain: str = "cluster.local"
     trusted_domains: tuple[str, ...] | None = None
     """Other trust domains under the same root, for calls in both directions. None: keep what is installed."""
@@ -62,6 +65,9 @@ class Description(Record, frozen=True):
     """The `host:port` of an external CA. Empty: peerd signs, or in mode beside istiod."""
     values: Mapping[str, Any] = {}
     """More values, by release."""
+
+    def __post_init__(self) -> None:
+        force_setattr(self, "mode", RunMode(self.mode))
 
     @property
     def ca_is_istiod(self) -> bool:
@@ -338,12 +344,12 @@ class _Reader:
                 f"trustDomain {wanted.trust_domain}: ztunnels refuse calls from another trust domain; list"
                 " those of the other clusters in trustedDomains, or give all clusters the same one"
             )
-        if others and wanted.mode == "beside":
+        if others and not wanted.mode.serves_ztunnels:
             yield "trustedDomains: in mode beside istiod signs, so this cluster cannot call their Pods"
         elif others and wanted.ca_address:
             yield "trustedDomains: the CA at caAddress signs, so this cluster cannot call their Pods"
         own = wanted.values.get("peerd")
-        if wanted.mode != "standalone" and isinstance(own, dict) and own.get("meshConfig"):
+        if wanted.mode.has_istiod and isinstance(own, dict) and own.get("meshConfig"):
             yield "values.peerd.meshConfig: has no effect with an istiod; move it to values.istiod.meshConfig"
         if "repository.secrets" in given:
             yield "repository.secrets: has no meaning for peerd; use `helm registry login`"
@@ -366,7 +372,7 @@ def _likely(name: str) -> str:
 
 
 def _ca_conflicts(wanted: Description) -> Iterator[str]:
-    if wanted.ca_is_istiod and wanted.mode == "standalone":
+    if wanted.ca_is_istiod and not wanted.mode.has_istiod:
         yield f"caAddress {wanted.ca_address}: is peerd's own Service; name another CA, or remove the field"
     elif wanted.certificates and not wanted.keeps_key:
         yield "peerd.certificates: has no use with caAddress; remove one of the two"

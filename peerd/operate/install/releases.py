@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from peerd import __version__
+from peerd.derive.generated.istiod_flags import needed_flags
 from peerd.model.record import Record
 from peerd.operate.install.description import Description, InvalidDescriptionError
 
@@ -59,7 +60,7 @@ def releases(wanted: Description) -> tuple[Release, ...]:
     """
     plan = _Plan(wanted)
     planned = [plan.istio_base(), plan.peerd(), plan.istio_cni(), plan.ztunnel(), plan.peering()]
-    if wanted.mode != "standalone":
+    if wanted.mode.has_istiod:
         planned.insert(1, plan.istiod())
     unknown = sorted(str(name) for name in wanted.values if name not in {each.name for each in planned})
     if unknown:
@@ -86,7 +87,7 @@ class _Plan:
 
     def istio_base(self) -> Release:
         """Without an istiod the validating webhook must be off, or the API server refuses Istio's objects."""
-        is_validated = self._wanted.mode != "standalone"
+        is_validated = self._wanted.mode.has_istiod
         values = {
             "defaultRevision": (self._wanted.revision or "default") if is_validated else "",
             "global": {"istioNamespace": self._wanted.namespace},
@@ -96,7 +97,6 @@ class _Plan:
     def istiod(self) -> Release:
         """docs/beside-istiod.md describes the flags that are set here."""
         wanted = self._wanted
-        is_split = wanted.mode == "split"
         shared: Values = {
             "tag": wanted.version,
             "network": wanted.network,
@@ -105,11 +105,7 @@ class _Plan:
             **self._images(),
             **self._platform(),
         }
-        env = {
-            "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES": "false",
-            "AMBIENT_ENABLE_MULTI_NETWORK": str(is_split).lower(),
-            "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS": str(is_split).lower(),
-        }
+        env = {flag.name: flag.value for flag in needed_flags(wanted.mode)}
         values = {
             "profile": "ambient",
             "revision": wanted.revision,
@@ -140,7 +136,7 @@ class _Plan:
 
     def ztunnel(self) -> Release:
         wanted = self._wanted
-        service = ("peerd" if wanted.mode == "split" else "istiod") + self._suffix
+        service = ("peerd" if wanted.mode.istiod_serves_only_envoys else "istiod") + self._suffix
         address = f"{service}.{wanted.namespace}.svc:15012"
         values = {
             "tag": wanted.version,
@@ -176,7 +172,7 @@ class _Plan:
         wanted = self._wanted
         values: Values = {
             "clusterId": wanted.cluster,
-            "mode": wanted.mode,
+            "mode": wanted.mode.value,
             "network": wanted.network,
             # Empty, so peerd reads it from the mesh configuration, which this chart or istiod's chart writes.
             "trustDomain": "",
@@ -184,7 +180,7 @@ class _Plan:
             "caAddress": wanted.ca_address,
             "revision": wanted.revision,
         }
-        if wanted.mode == "standalone":
+        if not wanted.mode.has_istiod:
             values["meshConfig"] = {"trustDomain": wanted.trust_domain}
         if wanted.trusted_domains is not None:
             values["trustedDomains"] = list(wanted.trusted_domains)

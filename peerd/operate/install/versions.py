@@ -3,6 +3,8 @@
 import re
 from collections.abc import Iterator
 
+from peerd.model.mode import RunMode
+
 Version = tuple[int, ...]
 
 KUBERNETES = (1, 30)
@@ -27,8 +29,8 @@ def dotted(version: Version) -> str:
     return ".".join(map(str, version))
 
 
-def istio_warnings(version: str, mode: str) -> Iterator[str]:
+def istio_warnings(version: str, mode: RunMode) -> Iterator[str]:
     if lack := next((lack for since, lack in _ISTIO_LACKS if numbers(version) < since), ""):
         yield f"version {version}: is not supported: {lack}; use {dotted(_ISTIO)} or later"
-    if mode == "split" and numbers(version) < _CLEAR_NAMES:
+    if mode.istiod_serves_only_envoys and numbers(version) < _CLEAR_NAMES:
         yield f"version {version}: waypoints can confuse two global names; use 1.29.2 or later"
