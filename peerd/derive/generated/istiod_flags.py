@@ -50,6 +50,13 @@ def needed_flags(mode: RunMode) -> Iterator[Flag]:
     yield Flag("ENABLE_MCS_HOST", needed=False, default=False, effect=effect)
 
 
+def installed_flags(mode: RunMode) -> dict[str, str]:
+    """Return the value in *mode* of each flag whose default is wrong for some mode."""
+    changed = [flag for each in RunMode for flag in needed_flags(each) if flag.needed != flag.default]
+    needed = {flag.name: flag.needed for flag in needed_flags(mode)}
+    return {flag.name: str(needed.get(flag.name, flag.default)).lower() for flag in changed}
+
+
 def istiod_flags(
     deployments: Iterable[Deployment],
     *,

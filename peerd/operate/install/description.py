@@ -67,7 +67,7 @@ class Description(Record, frozen=True):
     """More values, by release."""
 
     def __post_init__(self) -> None:
-        force_setattr(self, "mode", RunMode(self.mode))
+        force_setattr(self, "mode", RunMode(self.mode or RunMode.STANDALONE))
 
     @property
     def ca_is_istiod(self) -> bool:

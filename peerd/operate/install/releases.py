@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from peerd import __version__
-from peerd.derive.generated.istiod_flags import needed_flags
+from peerd.derive.generated.istiod_flags import installed_flags
 from peerd.model.record import Record
 from peerd.operate.install.description import Description, InvalidDescriptionError
 
@@ -105,7 +105,7 @@ class _Plan:
             **self._images(),
             **self._platform(),
         }
-        env = {flag.name: flag.value for flag in needed_flags(wanted.mode)}
+        env = installed_flags(wanted.mode)
         values = {
             "profile": "ambient",
             "revision": wanted.revision,
