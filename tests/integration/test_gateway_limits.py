@@ -8,11 +8,14 @@ import pytest
 from hyperframe.frame import DataFrame, HeadersFrame, PingFrame, PriorityFrame, RstStreamFrame
 
 from peerd import limits
-from peerd.demo.hbone import Caller, Receiver, tunnel_through
-from peerd.demo.pipes import HboneError, RefusedError, SocketPipe
+from peerd.demo.hbone import Caller, Receiver
+from peerd.demo.pipes import HboneError, RefusedError
 from peerd.gateway import envoy_clusters, envoy_overload
 from peerd.limits import Limit
+from peerd.model.bridge import ANY, Callers, Way
+from peerd.model.gateway_config import GatewayBridge
 from tests.support.builders.identities import material
+from tests.support.rigs import plain_tunnels
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
@@ -47,15 +50,8 @@ async def running(directory, pods=1):
             await receiver.stop()
 
 
-@asynccontextmanager
-async def connected(gateway):
-    """Return an outer connection."""
-    pipe = SocketPipe(*await asyncio.open_connection(*gateway.hbone))
-    http = await tunnel_through(pipe, material(gateway.ca, FRONT), (GATEWAY_IDENTITY,), "the gateway")
-    try:
-        yield http
-    finally:
-        await http.close()
+def connected(gateway):
+    return plain_tunnels.connected(gateway.hbone, material(gateway.ca, FRONT))
 
 
 async def raw(http, *frames):
@@ -155,6 +151,21 @@ async def test_a_connection_without_a_tunnel_ends(tmp_path, monkeypatch):
         await gateway.until_counted("envoy_http_downstream_cx_idle_timeout")
 
 
+async def test_an_old_connection_takes_no_new_tunnels(tmp_path, monkeypatch):
+    lower(monkeypatch, limits, "GATEWAY_CONNECTION_AGE_S", 2)
+    async with running(tmp_path) as gateway, connected(gateway) as http, asyncio.timeout(60):
+        await gateway.until_counted("envoy_http_downstream_cx_max_duration_reached")
+        while not http.leaving:  # noqa: ASYNC110 (no event)
+            await asyncio.sleep(0.02)
+
+
+async def test_the_longest_trust_domain_fits_into_a_pattern(tmp_path):
+    gateway, domain = StaticEnvoy(tmp_path, {}), ".".join(["a" * 63] * 4)
+    gateway.bridges = [GatewayBridge(Way.FROM_SIDECARS, HOST, 80, domain, (Callers(ANY, ANY),))]
+    async with gateway.running():
+        assert await gateway.counter("envoy_listener_manager_lds_update_success") == 1
+
+
 async def test_unfinished_headers_time_out(tmp_path, monkeypatch):
     lower(monkeypatch, limits, "GATEWAY_HEAD_S", 1)
     async with running(tmp_path) as gateway, connected(gateway) as http:
@@ -250,9 +261,12 @@ async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
         for writer in accepted:
             writer.close()
         await asyncio.gather(*(each.wait_closed() for each in accepted), return_exceptions=True)
-    # The upper bound includes Envoy's buffers and the kernel's buffers for both connections.
+    # The upper bound includes Envoy's buffers, the kernel's, and those of the far end.
     assert (
         1024 * 1024
         < sent
-        < limits.GATEWAY_WINDOW_BYTES.value + 4 * limits.GATEWAY_BUFFER_BYTES.value + (16 << 20)
+        < limits.GATEWAY_WINDOW_BYTES.value
+        + 4 * limits.GATEWAY_BUFFER_BYTES.value
+        + 4 * limits.GATEWAY_SOCKET_BYTES.value
+        + (2 << 20)
     )

@@ -79,6 +79,7 @@ async def until(holds):
 
 
 async def test_stalled_downloads_are_reset_and_other_tunnels_stay(site):
+    """This reaches GATEWAY_STALLED_PERCENT."""
     async with Pod(site.other, download), site.running(memory_bytes=256 * MIB), site.connected() as http:
         healthy = await http.connect(WEB, {})
         with site.crowd() as crowd:
@@ -89,6 +90,7 @@ async def test_stalled_downloads_are_reset_and_other_tunnels_stay(site):
 
 
 async def test_a_full_gateway_refuses_callers_stays_ready_and_recovers(site):
+    """This reaches GATEWAY_FULL_PERCENT."""
     async with site.running(memory_bytes=48 * MIB):
         with site.crowd() as crowd:
             await asyncio.to_thread(crowd.add, 600, WEB, 1)
@@ -168,11 +170,13 @@ async def test_a_stop_sends_pooled_connections_away_and_waits_for_every_listener
         pipes = [await busy.connect(WEB, {}), peer, await as_sidecar((site.host, 15443), SNI)]
         stop = asyncio.ensure_future(drain(tmp_path, 0, 600))
         await until(lambda: busy.leaving and idle.leaving)
-        await idle.finished()  # now the busy connection has had its last GOAWAY too
-        assert await calls(tmp_path) == (3, 3)
-        assert await passes(site.gateway.hbone, site.front, WEB), "a load balancer may still send callers"
-        for pipe in pipes:
-            assert await echoes(pipe)
-            assert not stop.done()
-            await pipe.close()
+        async with site.connected() as late:  # a load balancer may still send callers
+            pipes.append(await late.connect(WEB, {}))
+            await idle.finished()
+            await asyncio.sleep(0.5)  # now all connections have had their last GOAWAY
+            assert await calls(tmp_path) == (4, 4)
+            for pipe in pipes:
+                assert await echoes(pipe)
+                assert not stop.done()
+                await pipe.close()
         await asyncio.wait_for(stop, PATIENCE)

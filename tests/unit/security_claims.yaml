@@ -115,7 +115,7 @@ Open links to peers and open:
   - tests/integration/test_ended_trust.py::test_a_link_is_made_again_without_an_error_when_its_certificate_expires
   - tests/integration/test_ended_trust.py::test_a_gateway_loses_its_stream_and_is_served_again_with_a_new_certificate
   - tests/unit/transport/test_ztunnel_port.py::test_a_connection_past_its_age_is_ended_after_its_grace
-This is not protected. Tunnels that: says what is not protected
+This is not protected. An open tunnel: says what is not protected
 A user with write access to:
   - tests/unit/derive/test_tenants.py::test_nothing_that_a_tenant_writes_changes_what_others_have
 Gateways of the classes istio-remote and:

@@ -19,6 +19,7 @@ from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.companion_settings import GatewaySettings
 from peerd.gateway.envoy_admin import ask
 from peerd.gateway.envoy_bootstrap import bootstrap
+from peerd.gateway.envoy_bridges import encode_bridge
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
 from peerd.gateway.envoy_listeners import encode_listener
 from peerd.gateway.envoy_routes import encode_route
@@ -29,6 +30,7 @@ from peerd.model.address import Locality, parse_ip
 from peerd.model.audience import Audience
 from peerd.model.gateway_config import (
     BOOTSTRAP_FILE,
+    GatewayBridge,
     GatewayCluster,
     GatewayEndpoint,
     GatewayEndpoints,
@@ -119,6 +121,7 @@ class StaticEnvoy:
         self.revoked: tuple[str, ...] = ()
         self.importers: Audience | None = None
         self.audiences: dict[str, Audience] = {}
+        self.bridges: list[GatewayBridge] = []
         self.other_pem: tuple[tuple[str, str], ...] = ()
         self._directory = directory
         self._clusters = clusters
@@ -204,6 +207,8 @@ class StaticEnvoy:
                 manager.route_config.MergeFromString(decode_frame(route.frame).payload)
                 config.value = manager.SerializeToString()
             response.resources.add(type_url=LISTENER, value=listener.SerializeToString())
+        for bridge in self.bridges:
+            response.resources.add(type_url=LISTENER, value=decode_frame(encode_bridge(bridge).frame).payload)
         return response.SerializeToString()
 
     async def statistics(self) -> str:
