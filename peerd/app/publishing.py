@@ -28,7 +28,7 @@ from peerd.kube.writer import Writer
 from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import Freshness
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.kinds import KINDS_BY_NAME
@@ -275,7 +275,7 @@ class Publishing:
             if kind_info is None or self._statuses.shows(diagnostic):
                 continue
             namespace, _, rest = name.rpartition("/")
-            reason = "NotServed" if diagnostic.severity is Severity.ERROR else "NotAsMeant"
+            reason = "NotServed" if diagnostic.severity is Level.ERROR else "NotAsMeant"
             text = f"{diagnostic.field}: {diagnostic.message}; {diagnostic.fix}"
             self.events.record(InvolvedObject(resource_of(kind_info), namespace, rest), WARNING, reason, text)
 

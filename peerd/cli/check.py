@@ -19,9 +19,9 @@ from peerd.cli.contexts import (
 )
 from peerd.cli.parameters import Duration, UserPath, choice
 from peerd.cli.terminal import fail, say, say_json
+from peerd.model.diagnostic import Level
 from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import DIALS, IDS
-from peerd.operate.check.findings import Level
 from peerd.operate.check.gather import gather_all
 
 _EXAMPLES = """\b

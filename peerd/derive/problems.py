@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from peerd.limits import STATUS_NAMES
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.printable import some
@@ -13,16 +13,6 @@ from peerd.model.problems.services import ServiceProblem
 def name_of(kind: str, obj: KubeObject) -> str:
     """Return `<Kind>/<namespace>/<name>`, the form of `Diagnostic.object`."""
     return f"{kind}/{obj.key}"
-
-
-def error(obj: str, field: str, message: str, fix: str) -> Diagnostic:
-    """Return an error about *field*: a mistake that stops peerd from serving something."""
-    return Diagnostic(obj, field, message, fix)
-
-
-def warning(obj: str, field: str, message: str, fix: str) -> Diagnostic:
-    """Return a warning about *field*: its value probably has an effect that the owner did not intend."""
-    return Diagnostic(obj, field, message, fix, Severity.WARNING)
 
 
 def some_of(names: Iterable[str]) -> str:

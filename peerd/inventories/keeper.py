@@ -18,7 +18,7 @@ from peerd.inventories.stores import Store, WriteError
 from peerd.limits import INVENTORY_ENTRIES, INVENTORY_PROBLEMS, hit
 from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
-from peerd.model.diagnostic import INVENTORY_PLACE, Diagnostic
+from peerd.model.diagnostic import INVENTORY_PLACE, Diagnostic, Level
 from peerd.model.kube.meta import KubeObject
 from peerd.model.problems.sources import InventoryProblem
 from peerd.model.record import Record
@@ -219,7 +219,9 @@ class Keeper:
                 )
 
     def _show(self, answer: Answer | None, problems: Iterable[Diagnostic]) -> None:
-        shown = sorted({*problems, *self._unwritten.values()}, key=lambda each: (each.severity, each))
+        shown = sorted(
+            {*problems, *self._unwritten.values()}, key=lambda each: (each.severity < Level.ERROR, each)
+        )
         whole = self._about, "(inventory)", self.inventory.name
         if (more := len(shown) - INVENTORY_PROBLEMS.value) > 0:
             hit(INVENTORY_PROBLEMS)

@@ -5,7 +5,7 @@ from typing import Protocol
 
 from peerd.inventories.entries import Key
 from peerd.model.changes import GeneratedChange, ObjectChange
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.kube.meta import KubeObject
 from peerd.model.record import Record
 from peerd.sources.base import Source, SourceError
@@ -82,7 +82,7 @@ class SourceReader:
         if unknown and not objects:
             fix = "if this is intended, remove the inventory from --inventories, and delete its entries"
             return Answer(problems=problems, failure=Failure("has no objects any more", fix))
-        if any(each.severity is Severity.ERROR for each in problems):
+        if any(each.severity is Level.ERROR for each in problems):
             unknown = set()
         return Answer(objects, frozenset(self._deleted | unknown), problems)
 

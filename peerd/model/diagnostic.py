@@ -1,6 +1,7 @@
 """A problem in the user's configuration, with the fix."""
 
-from enum import StrEnum
+from enum import Enum
+from functools import total_ordering
 
 from peerd.model.record import Record
 
@@ -20,16 +21,21 @@ EXTERNAL_CA_FIELDS = (OWN_CERTIFICATE_FIELD, XDS_CERTIFICATE_FIELD, MISDIRECTED_
 """The `field` of every problem that comes with an external CA."""
 
 
-class Severity(StrEnum):
-    """How serious a problem is.
+@total_ordering
+class Level(Enum):
+    """The severity of a problem, and of a finding of the page or of `check`. Worse levels are greater."""
 
-    ERROR: peerd ignores the object or a part of it. WARNING: peerd uses the object, but the effect is
-    probably not what the user intended.
-    """
-
-    ERROR = "error"
+    INFO = "info"  # there is nothing to judge
+    OK = "ok"
+    UNKNOWN = "unknown"
     WARNING = "warning"
-    INFO = "info"
+    ERROR = "error"
+
+    def __lt__(self, other: "Level") -> bool:
+        return _RANKS[self] < _RANKS[other]
+
+
+_RANKS = {level: rank for rank, level in enumerate(Level)}
 
 
 class Diagnostic(Record, frozen=True, order=True):
@@ -39,7 +45,7 @@ class Diagnostic(Record, frozen=True, order=True):
     field: str  # its path, such as `spec.addresses[0]`
     message: str  # what is wrong
     fix: str  # what to do about it
-    severity: Severity = Severity.ERROR
+    severity: Level = Level.ERROR
     where: str = ""  # the file or API server that the object came from; may be empty
     # A policy may be missing because of this problem. At the start there is no last good state to use
     # instead, so peerd does not become ready (decision D7).

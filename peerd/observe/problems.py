@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable
 
 import structlog
 
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.problems.sources import SourceProblem
 
 DERIVED = "derive/"
@@ -80,7 +80,7 @@ def waiting_for(cause: Diagnostic) -> Diagnostic:
 
 
 def _log(diagnostic: Diagnostic) -> None:
-    write = log.error if diagnostic.severity is Severity.ERROR else log.warning
+    write = log.error if diagnostic.severity is Level.ERROR else log.warning
     write(
         "object_problem",
         code=diagnostic.code,

@@ -5,7 +5,7 @@ from typing import Any
 
 from peerd.limits import STATUS_MESSAGE_CHARACTERS, hit
 from peerd.model import routing
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.record import Record
 
 # Types of conditions on Gateways; the last three types appear only on links.
@@ -37,10 +37,10 @@ def false(type_: str, reason: str, message: str = "") -> Condition:
 
 
 def problem(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
-    ordered = sorted(diagnostics, key=lambda each: (each.severity is not Severity.ERROR, each))
+    ordered = sorted(diagnostics, key=lambda each: (each.severity is not Level.ERROR, each))
     if not ordered:
         return ()
-    reason = "NotServed" if ordered[0].severity is Severity.ERROR else "NotAsMeant"
+    reason = "NotServed" if ordered[0].severity is Level.ERROR else "NotAsMeant"
     text = " | ".join(f"{each.field}: {each.message}; {each.fix}" for each in ordered)
     return (true(PROBLEM, reason, text),)
 

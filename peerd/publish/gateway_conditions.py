@@ -9,7 +9,7 @@ from typing import Any
 
 from peerd.derive.imports.draining import draining_weight
 from peerd.derive.imports.network_gateways import REMOTE_CLASS
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import GatewayRecord
 from peerd.model.gateway_record import write_record
 from peerd.model.kube.gateway import Gateway, GatewayClass
@@ -120,7 +120,7 @@ def remote_conditions(
     peering: bool = True,
 ) -> tuple[Condition, ...]:
     """*peer* is None if peerd does not dial this Gateway. In that case, *diagnostics* say why."""
-    errors = [each for each in diagnostics if each.severity is Severity.ERROR]
+    errors = [each for each in diagnostics if each.severity is Level.ERROR]
     conditions = [_accepted(peer, errors, peering=peering), _programmed(gateway), *problem(diagnostics)]
     if peer is not None and peer.state is not PeerState.SELF:
         reason, status = path.path.value

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.limits import STATUS_NAMES, hit
 from peerd.model.bridge import OPEN, Bridge
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import FederatedName
 from peerd.model.printable import some
 from peerd.model.problems.catalogue import PROBLEMS
@@ -86,7 +86,7 @@ def export_conditions(
     """Return the conditions of a ServiceExport, as defined by the Multi-Cluster Services API."""
     valid = true("Valid", "Valid", "the Service can be exported")
     for each in filter(ServiceExportProblem.has, diagnostics):
-        if each.severity is Severity.ERROR:
+        if each.severity is Level.ERROR:
             ready = false("Ready", "Failed", _text([each]))
             reason = PROBLEMS[each.code].reason
             return valid if reason == ready.reason else false("Valid", reason, ready.message), ready
@@ -197,7 +197,7 @@ def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Cond
         return false(REACHABLE, NO_WAY, routed.message)  # users read this condition as "calls work"
     if obstacles:
         also = "" if bridge is None else f"; {_bridged(bridge)}"
-        status = true if obstacles[0].severity is Severity.INFO else false
+        status = true if obstacles[0].severity is Level.INFO else false
         return status(REACHABLE, reasons[0], _text(obstacles) + also)
     if bridge is not None:
         return true(REACHABLE, "Bridged", _bridged(bridge))

@@ -7,8 +7,8 @@ from contextlib import AsyncExitStack
 import pytest
 import pytest_asyncio
 
+from peerd.model.diagnostic import Level
 from peerd.operate.check import report
-from peerd.operate.check.findings import Level
 from tests.support.rigs.check_faults import AFTER_RESTART, FAULTS, TOGETHER, flat_network, host_names
 from tests.support.rigs.checked_pair import CheckedPair
 from tests.support.rigs.operated import peerd

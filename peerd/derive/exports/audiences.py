@@ -15,7 +15,7 @@ from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.audience import Audience, ClusterList, KnownCluster
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import PeerView, RemotePeer
 from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.model.mesh import Settings
@@ -186,5 +186,5 @@ def _placed(problems: Iterable[Diagnostic], where: str, field: str) -> dict[str,
 
 def _about(clusters: Iterable[str], problem: Diagnostic) -> Diagnostic:
     """A warning may concern all peers, so only an error lists the clusters, which it leaves out."""
-    left_out = sorted(clusters) if problem.severity is Severity.ERROR else ()
+    left_out = sorted(clusters) if problem.severity is Level.ERROR else ()
     return msgspec.structs.replace(problem, clusters=tuple(left_out))

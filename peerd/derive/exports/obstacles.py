@@ -14,7 +14,7 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import some
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.services import ServiceProblem
@@ -185,7 +185,7 @@ class Obstacles:
 
 def _problems(_ctx: Context, _key: str, obstacles: Sequence[Diagnostic]) -> dict[str, Diagnostic]:
     """A Service without Pods is the usual way to call a name of other clusters, and no problem."""
-    return {str(each): each for each in obstacles if each.severity is not Severity.INFO}
+    return {str(each): each for each in obstacles if each.severity is not Level.INFO}
 
 
 def _at_selector(info: ServiceInfo) -> tuple[str, str]:

@@ -3,7 +3,7 @@
 from string import Formatter
 from typing import ClassVar, Generic, TypeVarTuple
 
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 
 Arguments = TypeVarTuple("Arguments")
 
@@ -27,7 +27,7 @@ class Problem(Generic[*Arguments]):
     only if a condition of its own shows the problem, under another word than the code.
     """
 
-    severity: ClassVar[Severity]
+    severity: ClassVar[Level]
 
     def __init__(self, text: str, fix: str, reason: str = "") -> None:
         self.text, self.fix, self.reason = text, fix, reason
@@ -50,16 +50,16 @@ class Problem(Generic[*Arguments]):
 class Error(Problem[*Arguments]):
     """Calls fail, or peerd ignores the object or a part of it. `peerd multicluster check` fails."""
 
-    severity = Severity.ERROR
+    severity = Level.ERROR
 
 
 class Warn(Problem[*Arguments]):
     """peerd uses the object, but the effect is probably not what its owner meant."""
 
-    severity = Severity.WARNING
+    severity = Level.WARNING
 
 
 class Info(Problem[*Arguments]):
     """Nothing is wrong, but the owner may want to know."""
 
-    severity = Severity.INFO
+    severity = Level.INFO

@@ -1,13 +1,12 @@
 """The page's findings about each peer, name, client and object, with their severity."""
 
 from collections.abc import Iterator, Sequence
-from enum import IntEnum
 
 import msgspec
 
 from peerd.identity.ca_checks import DAY, ends_soon, ends_very_soon
 from peerd.identity.rotation import Stage, Urgency, stages
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.kube.meta import ObjectKey
@@ -39,17 +38,6 @@ _MANY, _MOST = 0.05, 0.5
 _SOME = 10  # if fewer connections than this have failed, the finding is only a warning
 
 
-class Level(IntEnum):
-    """The severity of a finding; lower values are worse. UNKNOWN means that peerd has no data."""
-
-    ERROR = 0
-    WARNING = 1
-    UNKNOWN = 2
-    GOOD = 3
-    NONE = 4
-    """There is nothing to judge."""
-
-
 class Finding(Record, frozen=True):
     """The state of one item on the page. `word` names the state; `advice` is a topic in observe/advice.py."""
 
@@ -61,7 +49,7 @@ class Finding(Record, frozen=True):
 
 def worst_first(*findings: Finding) -> tuple[Finding, ...]:
     """The page shows the first finding as the state of an item."""
-    return tuple(sorted(findings, key=lambda finding: finding.level))
+    return tuple(sorted(findings, key=lambda finding: finding.level, reverse=True))
 
 
 # -- this cluster ----------------------------------------------------------------------------------------
@@ -70,16 +58,16 @@ def worst_first(*findings: Finding) -> tuple[Finding, ...]:
 def readiness(snapshot: Snapshot) -> Finding:
     if snapshot.not_ready:
         return Finding(Level.ERROR, "not ready", snapshot.not_ready, "ready")
-    return Finding(Level.GOOD, "ready")
+    return Finding(Level.OK, "ready")
 
 
 def writer(view: PublishingView | None) -> Finding:
     if view is None:
-        return Finding(Level.NONE, "not needed", "the objects come from a directory")
+        return Finding(Level.INFO, "not needed", "the objects come from a directory")
     if view.writes:
-        return Finding(Level.GOOD, "this replica", view.holder)
+        return Finding(Level.OK, "this replica", view.holder)
     if view.holder:
-        return Finding(Level.GOOD, "another replica", view.holder)
+        return Finding(Level.OK, "another replica", view.holder)
     return Finding(Level.ERROR, "nobody", "status and generated objects are not written", "writer")
 
 
@@ -104,7 +92,7 @@ def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> 
         return Finding(Level.ERROR, word, first.subject, advice)
     if ends_soon(left, lifetime):
         return Finding(Level.WARNING, word, first.subject, advice)
-    return Finding(Level.GOOD, word, first.subject)
+    return Finding(Level.OK, word, first.subject)
 
 
 def root_expiry(certificates: CertificatesView, now: float) -> Finding:
@@ -126,10 +114,10 @@ def rotation(roots: Sequence[Stage]) -> Finding | None:
         return Finding(Level.ERROR, "some connections fail", f"{broken[0]}; {summary}", "rotation")
     waiting = [each for stage in roots for each in stage.obstacles]
     if not waiting:
-        return Finding(Level.GOOD, "ready for the next step", summary)
+        return Finding(Level.OK, "ready for the next step", summary)
     first = max(waiting, key=lambda each: each.urgency)
     level = {
-        Urgency.WAITS: Level.GOOD,
+        Urgency.WAITS: Level.OK,
         Urgency.UNKNOWN: Level.UNKNOWN,
         Urgency.LACKS: Level.WARNING,
     }[first.urgency]
@@ -145,8 +133,8 @@ _STATES = {
     PeerState.STALE: Finding(Level.ERROR, "stale", "no heartbeat arrives", "peers"),
     PeerState.CONNECTING: Finding(Level.UNKNOWN, "connecting", "its services are not known yet"),
     PeerState.SYNCING: Finding(Level.UNKNOWN, "syncing", "not all of its services are known yet"),
-    PeerState.LIVE: Finding(Level.GOOD, "live"),
-    PeerState.SELF: Finding(Level.NONE, "this cluster"),
+    PeerState.LIVE: Finding(Level.OK, "live"),
+    PeerState.SELF: Finding(Level.INFO, "this cluster"),
 }
 
 
@@ -206,7 +194,7 @@ def _affected(affected: Affected) -> str:
 
 def _draining(share: int) -> Finding:
     text = f"it is drained, so {share} % of the requests for it go to other clusters"
-    return Finding(Level.NONE, "draining", text)
+    return Finding(Level.INFO, "draining", text)
 
 
 def _connection(snapshot: PeerSnapshot) -> Finding:
@@ -228,12 +216,12 @@ def member(cluster: MeshCluster) -> Finding:
     if cluster.unknown_since is not None:
         return Finding(Level.UNKNOWN, "unknown", "it is not connected, so its last known data is shown")
     if cluster.view is None:
-        return Finding(Level.NONE, "not shown", "it does not share its view, or its peerd is too old")
+        return Finding(Level.INFO, "not shown", "it does not share its view, or its peerd is too old")
     if cluster.trouble:
         first, more = cluster.trouble[0], len(cluster.trouble) - 1
         text = f"its link to {first.cluster}{f' and {more} more' if more else ''}: {first.state}"
         return Finding(Level.WARNING, "links broken", f"{text}, {first.reason}" if first.reason else text)
-    return Finding(Level.GOOD, "linked")
+    return Finding(Level.OK, "linked")
 
 
 # -- traffic ---------------------------------------------------------------------------------------------
@@ -245,7 +233,7 @@ def flow(traffic: Flow) -> Finding:
     if report.state is State.STALE:
         return Finding(Level.UNKNOWN, "stale", f"these are the last numbers of {report.cluster}")
     finding = pair(counts)
-    if report.is_own or finding.level > Level.WARNING:
+    if report.is_own or finding.level < Level.WARNING:
         return finding
     return Finding(Level.WARNING, finding.word, f"the page of {report.cluster} has the reasons")
 
@@ -256,12 +244,12 @@ def pair(counts: Pair) -> Finding:
     if not counts.opened and not counts.failed:
         text = "no new connection"
         if counts.requested or counts.answered:
-            return Finding(Level.GOOD, "works", f"{text}, but older connections are in use")
-        return Finding(Level.NONE, "idle", text)
+            return Finding(Level.OK, "works", f"{text}, but older connections are in use")
+        return Finding(Level.INFO, "idle", text)
     share = counts.failing
     reasons = ", ".join(f"{number:,} {reason}" for reason, number in counts.reasons.items())
     if share < _MANY:
-        return Finding(Level.GOOD, "works", reasons)
+        return Finding(Level.OK, "works", reasons)
     text = f"failed: {reasons}"
     if UNKNOWN in {counts.source, counts.destination}:
         text += "; ztunnels do not know to which cluster the gateway belongs"
@@ -305,10 +293,10 @@ def serving(cluster: ServingCluster) -> Finding:
     """Return one cluster's part in a name."""
     reason = cluster.reason
     if reason is Reason.SERVING and cluster.healthy == 0:
-        return Finding(Level.NONE, "not offered", "it has no ready endpoint that other clusters reach")
+        return Finding(Level.INFO, "not offered", "it has no ready endpoint that other clusters reach")
     if reason is Reason.SERVING:
-        return Finding(Level.GOOD, "serving")
-    level = Level.NONE if reason in _NO_FAULTS else Level.WARNING
+        return Finding(Level.OK, "serving")
+    level = Level.INFO if reason in _NO_FAULTS else Level.WARNING
     return Finding(level, reason.replace("-", " "), f"it {reason.text}")
 
 
@@ -334,7 +322,7 @@ def _staleness(clusters: Sequence[ServingCluster], called: Sequence[ServingClust
     if stale := [each.cluster for each in clusters if each.stale]:
         text = f"calls go on, but changes in {some(stale)} do not arrive"
         return Finding(Level.WARNING, "partly stale", text, "services-stale")
-    return Finding(Level.GOOD, "served")
+    return Finding(Level.OK, "served")
 
 
 # -- clients ---------------------------------------------------------------------------------------------
@@ -350,7 +338,7 @@ def client_kind(stream: StreamView) -> str:
 
 def client(stream: StreamView, now: float) -> Finding:
     if not stream.types:
-        return Finding(Level.GOOD, "connected")
+        return Finding(Level.OK, "connected")
     return worst_first(*(_subscription(view, now) for view in stream.types))[0]
 
 
@@ -374,18 +362,16 @@ def _subscription(view: TypeView, now: float) -> Finding:
                 Level.WARNING, "stale", f"{kind}: the last update is not confirmed", "clients-stale"
             )
         case "STALE":
-            return Finding(Level.GOOD, "updating")
+            return Finding(Level.OK, "updating")
         case _:
-            return Finding(Level.GOOD, "in sync")
+            return Finding(Level.OK, "in sync")
 
 
 # -- objects ---------------------------------------------------------------------------------------------
 
 
 def problem(diagnostic: Diagnostic) -> Finding:
-    if diagnostic.severity is Severity.ERROR:
-        return Finding(Level.ERROR, "no effect", diagnostic.message)
-    return Finding(Level.WARNING, "check", diagnostic.message)
+    return Finding(diagnostic.severity, diagnostic.code, diagnostic.message)
 
 
 def cluster_findings(snapshot: Snapshot, clusters: Sequence[MeshCluster]) -> Iterator[tuple[str, Finding]]:

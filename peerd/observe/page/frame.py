@@ -8,8 +8,9 @@ from hashlib import sha256
 from urllib.parse import quote
 
 from peerd.derive.routing.served_names import ServedNames
+from peerd.model.diagnostic import Level
 from peerd.observe.debug import Snapshot
-from peerd.observe.page.findings import Finding, Level
+from peerd.observe.page.findings import Finding
 from peerd.observe.page.history import Change
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose, style_sheet
 from peerd.observe.page.style import CSS
@@ -26,8 +27,8 @@ _ICON = (
     "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'>"
     "<circle cx='8' cy='8' r='7' fill='{}'/></svg>"
 )
-_COLOURS = {Level.ERROR: "#d1242f", Level.WARNING: "#d4a017", Level.UNKNOWN: "#7a6fc0", Level.GOOD: "#2da44e"}
-_TITLES = {Level.ERROR: "✕ Wrong", Level.WARNING: "! Check", Level.UNKNOWN: "? Unknown", Level.GOOD: "✓ Well"}
+_COLOURS = {Level.ERROR: "#d1242f", Level.WARNING: "#d4a017", Level.UNKNOWN: "#7a6fc0", Level.OK: "#2da44e"}
+_TITLES = {Level.ERROR: "✕ Wrong", Level.WARNING: "! Check", Level.UNKNOWN: "? Unknown", Level.OK: "✓ Well"}
 _DATA = ("overview", "peers", "mesh", "traffic", "names", "syncz", "diagnostics", "config_dump")
 
 

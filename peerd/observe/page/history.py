@@ -7,20 +7,20 @@ from peerd.derive.commit import Commit
 from peerd.derive.routing.served_names import ServedNames
 from peerd.limits import CHANGE_NAMES, CHANGES, hit
 from peerd.model.clock import Clock
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record, shared
 from peerd.model.routing import Effect, Route
 from peerd.observe.page import findings
-from peerd.observe.page.findings import Finding, Level, Paths
+from peerd.observe.page.findings import Finding, Paths
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 
-_LEVELS = {Effect.FAILING: Level.ERROR, Effect.MOVED: Level.WARNING, Effect.NONE: Level.NONE}
-_BACK = Finding(Level.GOOD, "back", "it gets its usual calls again")
-_MENDED = Finding(Level.GOOD, "mended", "other clusters reach its Pods again")
-_UNLINKED = Finding(Level.NONE, "unlinked", "its Gateway is gone, or no longer usable")
+_LEVELS = {Effect.FAILING: Level.ERROR, Effect.MOVED: Level.WARNING, Effect.NONE: Level.INFO}
+_BACK = Finding(Level.OK, "back", "it gets its usual calls again")
+_MENDED = Finding(Level.OK, "mended", "other clusters reach its Pods again")
+_UNLINKED = Finding(Level.INFO, "unlinked", "its Gateway is gone, or no longer usable")
 
 
 class Change(Record, frozen=True):
@@ -72,7 +72,7 @@ class History:
         is_lost = before is not None and peer.status.state is PeerState.CONNECTING
         if (state[0].level is not Level.UNKNOWN or is_lost) and (before is None or words != before[1]):
             self._peers[key] = cluster, words
-            news = tuple(each for each in state if each.level is not Level.GOOD) or state
+            news = tuple(each for each in state if each.level is not Level.OK) or state
             _add(self._of_peers, Change(self._clock.time(), cluster, str(key), news))
 
     def committed(self, commit: Commit, *, is_starting: bool) -> None:
@@ -112,6 +112,5 @@ def _of_route(route: Route) -> Finding:
 
 def _of_obstacles(obstacles: tuple[Diagnostic, ...]) -> Finding:
     first = obstacles[0]
-    if first.severity is Severity.INFO:
-        return Finding(Level.NONE, "no endpoints", first.message)
-    return Finding(Level.WARNING, "not reachable", first.message)
+    word = "no endpoints" if first.severity is Level.INFO else "not reachable"
+    return Finding(first.severity, word, first.message)

@@ -5,8 +5,9 @@ from math import cos, hypot, pi, sin
 from typing import NamedTuple
 from unicodedata import east_asian_width
 
+from peerd.model.diagnostic import Level
 from peerd.model.printable import printable
-from peerd.observe.page.findings import Finding, Level
+from peerd.observe.page.findings import Finding
 from peerd.observe.page.markup import Markup, element
 
 _WIDTH, _HEIGHT = 440, 344
@@ -80,7 +81,7 @@ def group(sites: Sequence[Site]) -> tuple[Site, ...]:
         members[0]
         if len(members) == 1
         else Site(f"{len(members)} {word}", f"{len(members):,} peers", members[0].finding)
-        for (_, word), members in sorted(states.items(), key=lambda item: item[0])
+        for (_, word), members in sorted(states.items(), key=lambda item: item[0], reverse=True)
     )
 
 

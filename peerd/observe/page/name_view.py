@@ -9,18 +9,18 @@ from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.model.address import parse_number
 from peerd.model.authorization import PolicyScope
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.printable import some
 from peerd.observe.page import findings, tables
 from peerd.observe.page.change_list import draw_changes
-from peerd.observe.page.findings import Finding, Level
+from peerd.observe.page.findings import Finding
 from peerd.observe.page.frame import Facts, document, sentence
 from peerd.observe.page.markup import Content, Markup, element, name, prose
 from peerd.observe.page.table import Choice, Row, Shown, Table, badges, draw, fact_list, reasons, section
 
 _RESULTS = {
-    Result.OK: Level.GOOD,
+    Result.OK: Level.OK,
     Result.WARNING: Level.WARNING,
     Result.UNKNOWN: Level.UNKNOWN,
     Result.SUSPECT: Level.ERROR,
@@ -45,7 +45,7 @@ def name_view(facts: Facts, served: ServedName, known: Served, choice: Choice) -
     state = findings.served_name(served)[0]
     problems = tables.problems(snapshot, _problems(view, call, served))
     # One cluster never sees the Pods of another, so what is unknown says nothing against a name.
-    level = Level.ERROR if explanation.fails else min([state.level, *(row.level for row in problems.rows)])
+    level = Level.ERROR if explanation.fails else max([state.level, *(row.level for row in problems.rows)])
     return document(
         snapshot,
         choice,
@@ -150,8 +150,8 @@ def _clusters(served: ServedName, explanation: Explanation, choice: Choice) -> T
 
 def _cluster(destinations: dict[str, Destination], choice: Choice, cluster: ServingCluster) -> Shown:
     destination, finding = destinations.get(cluster.cluster), findings.serving(cluster)
-    if destination is not None and destination.reason != cluster.reason and finding.level is Level.GOOD:
-        finding = Finding(Level.NONE, destination.reason.replace("-", " "), f"it {destination.text}")
+    if destination is not None and destination.reason != cluster.reason and finding.level is Level.OK:
+        finding = Finding(Level.INFO, destination.reason.replace("-", " "), f"it {destination.text}")
     cells = (
         "?" if cluster.healthy is None else f"{cluster.healthy:,}",
         "?" if destination is None else percent(destination.share),

@@ -4,12 +4,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 from peerd import __version__
+from peerd.model.diagnostic import Level
 from peerd.observe.debug import Snapshot
 from peerd.observe.flows import Flow, State, mesh_traffic
 from peerd.observe.mesh import MeshCluster, mesh
 from peerd.observe.page import findings, tables
 from peerd.observe.page.change_list import CHANGES_TITLE, draw_changes
-from peerd.observe.page.findings import Finding, Level
+from peerd.observe.page.findings import Finding
 from peerd.observe.page.frame import Facts, document
 from peerd.observe.page.markup import Content, Markup, element, join, name
 from peerd.observe.page.mesh_picture import Link, Site, draw_mesh, group
@@ -60,10 +61,10 @@ def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
 
 def _summary(own: Iterable[tuple[str, Finding]], shown: Sequence[Table]) -> tuple[Level, Markup]:
     """Return the worst level, and one sentence with links to everything of that level."""
-    cluster = min(finding.level for _, finding in own)
+    cluster = max(finding.level for _, finding in own)
     levels = [table.levels for table in shown]
-    level = min((cluster, Level.GOOD, *chain.from_iterable(levels)))
-    if level is Level.GOOD:
+    level = max((cluster, Level.OK, *chain.from_iterable(levels)))
+    if level is Level.OK:
         counts = [_amount(table, each.total()) for table, each in zip(shown[:3], levels, strict=False)]
         return level, join(f"All is well: {', '.join(counts[:-1])} and {counts[-1]}.")
     links = [element("a", "this cluster", href="#cluster")] if cluster is level else []
@@ -152,7 +153,7 @@ def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], flows: Iterabl
     else:
         links = _with_connections(links, (own, *around), flows)
         peers = {link.end for link in links}
-        links += (each for each in others if each.level is not Level.GOOD or {each.start, each.end} - peers)
+        links += (each for each in others if each.level is not Level.OK or {each.start, each.end} - peers)
     drawn = draw_mesh(own, around, links)
     if not any(link.connections is not None for link in links):
         return element("figure", drawn)
@@ -179,7 +180,7 @@ def _with_connections(links: Iterable[Link], sites: Iterable[Site], flows: Itera
         ]
         if not counts:
             return link
-        return link._replace(connections=sum(counts), traffic=min(findings.flow(each).level for each in both))
+        return link._replace(connections=sum(counts), traffic=max(findings.flow(each).level for each in both))
 
     return list(map(numbered, links))
 
@@ -192,9 +193,9 @@ def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> 
         view = cluster.view
         for neighbour in () if view is None or cluster.cluster not in ids else view.neighbours:
             if neighbour.cluster in ids:
-                level = Level.GOOD if neighbour.state == PeerState.LIVE else Level.WARNING
+                level = Level.OK if neighbour.state == PeerState.LIVE else Level.WARNING
                 if cluster.unknown_since is not None:
                     level = Level.UNKNOWN
                 start, end = sorted((ids[cluster.cluster], ids[neighbour.cluster]))
-                levels[start, end] = min(level, levels.get((start, end), level))
+                levels[start, end] = max(level, levels.get((start, end), level))
     return (Link(start, end, level) for (start, end), level in levels.items())

@@ -1,9 +1,9 @@
 """The view of one peer: its link, the way to its endpoints, its names, problems and changes."""
 
+from peerd.model.diagnostic import Level
 from peerd.model.gateway_history import host_port_text
 from peerd.observe.page import findings, tables
 from peerd.observe.page.change_list import draw_changes
-from peerd.observe.page.findings import Level
 from peerd.observe.page.frame import Facts, document, sentence
 from peerd.observe.page.markup import Content, element, join, name, prose
 from peerd.observe.page.table import Choice, age, badges, draw, fact_list, reasons, section, size
@@ -25,7 +25,7 @@ def peer_view(facts: Facts, peer: PeerSnapshot, path: PathFacts, choice: Choice)
         choice,
         ("Peer", cluster),
         (
-            min(Level.GOOD, state[0].level, *(row.level for row in problems.rows)),
+            max(Level.OK, state[0].level, *(row.level for row in problems.rows)),
             sentence(state[0], problems),
         ),
         section(

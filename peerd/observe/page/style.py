@@ -4,11 +4,11 @@ CSS = """
 :root{color-scheme:light dark;
 --page:#f4f6f8;--card:#ffffff;--text:#1b2128;--soft:#55606c;--line:#d3d9e0;--accent:#0a55b0;--code:#eef1f4;
 --error:#a8121c;--error-back:#fdeaea;--warning:#714600;--warning-back:#fff2cf;
---unknown:#50497c;--unknown-back:#eeecf8;--good:#0f5f2c;--good-back:#e4f5e9;--none:#4c5661;--none-back:#eaedf0}
+--unknown:#50497c;--unknown-back:#eeecf8;--ok:#0f5f2c;--ok-back:#e4f5e9;--info:#4c5661;--info-back:#eaedf0}
 @media (prefers-color-scheme:dark){:root{
 --page:#0e1217;--card:#171c23;--text:#e4e9ef;--soft:#a2adba;--line:#2f3742;--accent:#86bdff;--code:#222933;
 --error:#ffa8a3;--error-back:#451a1d;--warning:#f5cd6c;--warning-back:#3a2c06;
---unknown:#c9c0ff;--unknown-back:#2a2548;--good:#85e0a3;--good-back:#123420;--none:#b4bec9;--none-back:#262d36}}
+--unknown:#c9c0ff;--unknown-back:#2a2548;--ok:#85e0a3;--ok-back:#123420;--info:#b4bec9;--info-back:#262d36}}
 *{box-sizing:border-box}
 html{scroll-padding-top:1rem}
 body{margin:0;background:var(--page);color:var(--text);overflow-wrap:anywhere;
@@ -28,14 +28,14 @@ code{background:var(--code);border-radius:4px;padding:.1em .3em;
 font:.88em ui-monospace,Menlo,Consolas,monospace}
 .summary{margin:1rem 0;padding:.8rem 1rem;border-radius:10px;border-left:6px solid;font-size:1.1rem}
 .summary a{color:inherit;font-weight:600}
-.error{color:var(--error)}.warning{color:var(--warning)}.unknown{color:var(--unknown)}.good{color:var(--good)}
-.none{color:var(--none)}
+.error{color:var(--error)}.warning{color:var(--warning)}.unknown{color:var(--unknown)}.ok{color:var(--ok)}
+.info{color:var(--info)}
 .badge,.summary{color:var(--text);background:var(--card)}
 .badge.error,.summary.error{color:var(--error);background:var(--error-back)}
 .badge.warning,.summary.warning{color:var(--warning);background:var(--warning-back)}
 .badge.unknown,.summary.unknown{color:var(--unknown);background:var(--unknown-back)}
-.badge.good,.summary.good{color:var(--good);background:var(--good-back)}
-.badge.none{color:var(--none);background:var(--none-back)}
+.badge.ok,.summary.ok{color:var(--ok);background:var(--ok-back)}
+.badge.info{color:var(--info);background:var(--info-back)}
 .badge{display:inline-block;margin:0 .3rem .2rem 0;
 padding:.05rem .55rem;border-radius:1rem;font-size:.88rem;font-weight:600}
 .tools{display:flex;flex-wrap:wrap;gap:.5rem 1.5rem;align-items:center;margin-bottom:1rem}

@@ -10,11 +10,12 @@ from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
 from peerd.limits import PAGE_ROWS
+from peerd.model.diagnostic import Level
 from peerd.observe.advice import ADVICE
-from peerd.observe.page.findings import Finding, Level
+from peerd.observe.page.findings import Finding
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose
 
-_SIGNS = {Level.ERROR: "✕", Level.WARNING: "!", Level.UNKNOWN: "?", Level.GOOD: "✓", Level.NONE: "–"}
+_SIGNS = {Level.ERROR: "✕", Level.WARNING: "!", Level.UNKNOWN: "?", Level.OK: "✓", Level.INFO: "–"}
 _LONG = 400  # longer texts are collapsed; a reason can have up to 4,096 characters
 _UNITS = ((86_400, "days"), (3_600, "h"), (60, "min"))
 
@@ -60,7 +61,7 @@ class Table:
 
     @property
     def levels(self) -> Counter[Level]:
-        return Counter(row.level for row in self.rows if row.level is not Level.NONE)
+        return Counter(row.level for row in self.rows if row.level is not Level.INFO)
 
 
 class Choice:
@@ -160,7 +161,7 @@ def size(count: float) -> str:
 def draw(table: Table, choice: Choice) -> Markup:
     search = choice.search.lower()
     rows = [row for row in table.rows if search in row.key.lower()]
-    rows.sort(key=attrgetter("level"))
+    rows.sort(key=attrgetter("level"), reverse=True)
     size = PAGE_ROWS.value
     pages = max(1, -(-len(rows) // size))
     page = choice.page(table.id, pages)
@@ -179,7 +180,7 @@ def draw(table: Table, choice: Choice) -> Markup:
 def _counts(table: Table) -> Markup:
     """Return the number of rows by level, such as `✕ 2 ✓ 14`."""
     counts = table.levels
-    words = {Level.ERROR: "bad", Level.WARNING: "to check", Level.UNKNOWN: "unknown", Level.GOOD: "good"}
+    words = {Level.ERROR: "bad", Level.WARNING: "to check", Level.UNKNOWN: "unknown", Level.OK: "good"}
     return element(
         "span",
         *(

@@ -6,14 +6,14 @@ from operator import attrgetter
 
 from peerd.derive.routing.served_names import ServedNames
 from peerd.limits import PAGE_NAMES, STATUS_NAMES
-from peerd.model.diagnostic import Diagnostic
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.routing import Reason
 from peerd.observe.debug import Snapshot, StreamView
 from peerd.observe.mesh import MeshCluster
 from peerd.observe.page import findings
-from peerd.observe.page.findings import Finding, Level
+from peerd.observe.page.findings import Finding
 from peerd.observe.page.markup import Content, element, join, name
 from peerd.observe.page.table import Choice, Row, Shown, Table, age
 from peerd.observe.ztunnels import MissingZtunnel
@@ -206,8 +206,8 @@ def problems(snapshot: Snapshot, diagnostics: Sequence[Diagnostic]) -> Table:
         ("Object", "Field"),
         [
             Row(
-                findings.problem(diagnostic).level,
-                f"{diagnostic.object} {diagnostic.field} {diagnostic.message}",
+                diagnostic.severity,
+                f"{diagnostic.object} {diagnostic.field} {diagnostic.code} {diagnostic.message}",
                 diagnostic,
             )
             for diagnostic in diagnostics

@@ -3,11 +3,12 @@
 from collections.abc import Iterator, Sequence
 from functools import partial
 
+from peerd.model.diagnostic import Level
 from peerd.model.printable import some
 from peerd.model.traffic import UNKNOWN
 from peerd.observe.flows import Flow, MeshTraffic, Report, State
 from peerd.observe.page import findings
-from peerd.observe.page.findings import Finding, Level
+from peerd.observe.page.findings import Finding
 from peerd.observe.page.table import Row, Shown, Table, age, size
 from peerd.observe.traffic import COUNT_EVERY, MINUTES, Traffic
 

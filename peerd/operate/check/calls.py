@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
+from peerd.model.diagnostic import Level
 from peerd.model.routing import REFUSALS, WORKLOADS_FIX, Effect, Reason
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Level, Line, summary
+from peerd.operate.check.findings import Finding, Line, summary
 from peerd.operate.trees import Tree
 
 _NAMED = 5  # the maximum number of names in a finding's text; its details have all

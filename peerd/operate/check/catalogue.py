@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable
 
+from peerd.model.diagnostic import Level
 from peerd.model.record import Record
 from peerd.operate.check import (
     calls,
@@ -16,7 +17,7 @@ from peerd.operate.check import (
     services,
 )
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Level, Line, only
+from peerd.operate.check.findings import Line, only
 
 
 class Check(Record, frozen=True):

@@ -9,9 +9,9 @@ from peerd.identity.pem import PemError, read_certificates
 from peerd.identity.rotation import Stage, Urgency
 from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
-from peerd.model.diagnostic import EXTERNAL_CA_FIELDS, Severity
+from peerd.model.diagnostic import EXTERNAL_CA_FIELDS, Level
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Level, Line, summary
+from peerd.operate.check.findings import Finding, Line, summary
 from peerd.operate.roots import members as read_members
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, key_of
@@ -28,9 +28,7 @@ def ca(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         if each["field"] in EXTERNAL_CA_FIELDS
     }
     findings = [
-        Finding(
-            Level.ERROR if each["severity"] == Severity.ERROR else Level.WARNING, message, fix=each["fix"]
-        )
+        Finding(Level.ERROR if each["severity"] == "error" else Level.WARNING, message, fix=each["fix"])
         for message, each in problems.items()
     ]
     address = _external_ca(here)

@@ -4,10 +4,11 @@ import re
 from collections.abc import Iterable, Iterator
 
 from peerd.derive import labels
+from peerd.model.diagnostic import Level
 from peerd.model.resource import AUTHORIZATION
 from peerd.model.ztunnel_features import ZTUNNELS, lacking, release_of
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
-from peerd.operate.check.findings import Finding, Level, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, conditions, is_ready, key_of, label
 

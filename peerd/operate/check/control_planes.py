@@ -5,11 +5,11 @@ from collections.abc import Iterator
 import msgspec
 
 from peerd.derive.generated.istiod_flags import istiod_flags, needed_flags
-from peerd.model.diagnostic import SNAPSHOT_FIELD
+from peerd.model.diagnostic import SNAPSHOT_FIELD, Level
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode
 from peerd.operate.check.facts import ClusterFacts, Mesh, containers
-from peerd.operate.check.findings import Finding, Level, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.times import seconds_of
 from peerd.operate.trees import Tree, annotation, key_of
 from peerd.publish.generated_manifests import GATEWAY

@@ -5,9 +5,10 @@ A dial is a new test connection from a peerd to one of its peers.
 
 from collections.abc import Iterator
 
+from peerd.model.diagnostic import Level
 from peerd.operate.check.dial_fixes import fix_of_dial, relink
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Level, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.links import Link
 from peerd.operate.trees import Tree, conditions
 from peerd.publish.conditions import CONNECTED, DATA_PLANE

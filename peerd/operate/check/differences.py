@@ -5,12 +5,13 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
+from peerd.model.diagnostic import Level
 from peerd.model.differences import AppliedPolicy, Aspect, Difference, Gap
 from peerd.model.keys import MAY_DIFFER
 from peerd.model.printable import some
 from peerd.model.record import Record
 from peerd.operate.check.facts import Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Level, Line, summary
+from peerd.operate.check.findings import Finding, Line, summary
 
 _GAPS = {
     Gap.SILENT: (Level.UNKNOWN, "if {cluster} is connected, upgrade its peerd or remove share-view: off"),

@@ -1,20 +1,10 @@
 """The findings of a check."""
 
 from collections.abc import Sequence
-from enum import IntEnum
 from typing import Any
 
+from peerd.model.diagnostic import Level
 from peerd.model.record import Record
-
-
-class Level(IntEnum):
-    """The severity of a finding. Only errors make the command fail."""
-
-    OK = 0
-    INFO = 1
-    UNKNOWN = 2  # it could not be checked
-    WARNING = 3
-    ERROR = 4
 
 
 class Finding(Record, frozen=True):
@@ -58,7 +48,7 @@ def only(level: Level, text: str, *about: Any, part: str = "", **more: Any) -> L
 
 
 def summary(findings: Sequence[Finding], fine: str) -> str:
-    bad = [finding for finding in findings if finding.level > Level.INFO]
+    bad = [finding for finding in findings if finding.level > Level.OK]
     if not bad:
         return fine
     return bad[0].text if len(bad) == 1 else f"{len(bad)} problems"

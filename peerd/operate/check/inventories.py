@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from peerd.model.diagnostic import INVENTORY_FIELD, INVENTORY_PLACE
+from peerd.model.diagnostic import INVENTORY_FIELD, INVENTORY_PLACE, Level
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Level, Line, summary
+from peerd.operate.check.findings import Finding, Line, summary
 from peerd.operate.trees import Tree
 
 

@@ -6,12 +6,13 @@ from functools import partial
 
 import msgspec
 
+from peerd.model.diagnostic import Level
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPIRE_AFTER, SERVICE_TYPE
 from peerd.operate.check.dial_fixes import fix_of_link, link_command, relink
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Level, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.check.services import exported
 from peerd.operate.links import Link
 from peerd.operate.times import moment, seconds_of

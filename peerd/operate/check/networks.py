@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 
 from peerd.derive import labels
+from peerd.model.diagnostic import Level
 from peerd.operate.check.facts import TRUST_DOMAIN, ClusterFacts, Mesh, UnknownError, variable
-from peerd.operate.check.findings import Finding, Level, Line, summary
+from peerd.operate.check.findings import Finding, Line, summary
 from peerd.operate.links import Link
 from peerd.operate.trees import Tree, annotation, conditions, key_of, label
 from peerd.publish.conditions import DATA_PLANE

@@ -8,9 +8,10 @@ from peerd.derive.policy.admission import Callers, refusing
 from peerd.derive.policy.authorization import convert_policy
 from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.model.authorization import Action
+from peerd.model.diagnostic import Level
 from peerd.model.kube.istio import AuthorizationPolicy, PolicyRule, PolicySource
 from peerd.operate.check.facts import TRUST_DOMAIN, ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Level, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.check.services import exported
 from peerd.operate.trees import Tree, annotation, key_of
 from peerd.sources.validation import without_nulls

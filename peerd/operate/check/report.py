@@ -3,11 +3,12 @@
 from collections.abc import Collection, Iterator
 from typing import Any
 
+from peerd.model.diagnostic import Level
 from peerd.model.record import Record
 from peerd.observe.advice import PAGE
 from peerd.operate.check.catalogue import CHECKS, MESH_CHECKS, Check
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Level, Line, only
+from peerd.operate.check.findings import Finding, Line, only
 from peerd.operate.times import age, moment, seconds_of
 
 _SYMBOLS = {Level.OK: "✅", Level.INFO: "ℹ️ ", Level.UNKNOWN: "❔", Level.WARNING: "⚠️ ", Level.ERROR: "❌"}
@@ -98,7 +99,7 @@ def text(report: Report, *, symbols: bool, verbose: bool = False, short: bool = 
     """With *short*, yield only the problems."""
     marks = _SYMBOLS if symbols else {level: level.name for level in Level}
     for section in report.sections:
-        shown = [each for each in section.results if not short or each.line.level > Level.INFO]
+        shown = [each for each in section.results if not short or each.line.level > Level.OK]
         if short and not (shown or section.problem or section.unread):
             continue
         yield f"=== {section.heading} ==="
@@ -117,7 +118,7 @@ def _result(
     line = result.line
     yield f"{marks[line.level]} {result.title}: {line.text}"
     for finding in line.findings:
-        bad = finding.level > Level.INFO
+        bad = finding.level > Level.OK
         if not bad and (short or not (verbose or line.listed)):
             continue
         if finding.text != line.text:
@@ -129,7 +130,7 @@ def _result(
 
 
 def _explain(finding: Finding, now: float, *, verbose: bool) -> Iterator[str]:
-    bad = finding.level > Level.INFO
+    bad = finding.level > Level.OK
     if bad or verbose:
         since = (
             f"since {moment(when, now)} ({age(now - when)})" if (when := seconds_of(finding.since)) else ""
@@ -184,7 +185,7 @@ def _checks(section: Section) -> Iterator[dict[str, str]]:
     for result in section.results:
         for finding in result.line.findings or only(Level.OK, result.line.text).findings:
             entry = {"id": result.check.id, "description": result.title, "result": _RESULTS[finding.level]}
-            bad = finding.level > Level.INFO
+            bad = finding.level > Level.OK
             reason = f"; {finding.reason}" if finding.reason else ""
             entry["error" if bad else "message"] = f"{finding.text}{reason}"
             more = {

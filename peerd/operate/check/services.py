@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator
 
+from peerd.model.diagnostic import Level
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Level, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.trees import Tree, conditions, key_of
 from peerd.publish.conditions import PROBLEM
 from peerd.publish.service_conditions import CONFLICT, FEDERATED, NO_WAY, REACHABLE, ROUTED, TAKEOVER, WAITING

@@ -1,8 +1,8 @@
 """Facts of healthy clusters for `peerd multicluster check`. Each test changes one fact."""
 
 from peerd.identity import ca_create, pem
+from peerd.model.diagnostic import Level
 from peerd.operate.check.facts import ClusterFacts, Mesh, ReplicaFacts
-from peerd.operate.check.findings import Level
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders import kube_objects
 
@@ -182,11 +182,11 @@ def mesh(*clusters, precheck=False):
 
 
 def problems(lines):
-    return [each for line in lines for each in line.findings if each.level > Level.INFO]
+    return [each for line in lines for each in line.findings if each.level > Level.OK]
 
 
 def one(lines):
     """Return the only problem, together with the report line that contains it."""
-    problems = [(line, each) for line in lines for each in line.findings if each.level > Level.INFO]
+    problems = [(line, each) for line in lines for each in line.findings if each.level > Level.OK]
     assert len(problems) == 1, problems
     return problems[0]

@@ -9,7 +9,8 @@ from typing import Any, NamedTuple
 
 from peerd.identity import ca_create
 from peerd.identity.x509_builder import Issuer
-from peerd.operate.check.findings import Finding, Level
+from peerd.model.diagnostic import Level
+from peerd.operate.check.findings import Finding
 from peerd.operate.check.report import Report
 from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object, pod
 from tests.support.oracles import rbac

@@ -12,9 +12,9 @@ from pathlib import Path
 
 from peerd.identity import ca_create
 from peerd.identity.x509_builder import Issuer
+from peerd.model.diagnostic import Level
 from peerd.operate.check import report
 from peerd.operate.check.catalogue import IDS
-from peerd.operate.check.findings import Level
 from peerd.operate.check.gather import gather_all
 from peerd.operate.clusters import open_clusters
 from tests.support.apiserver import ApiServer, kubeconfig

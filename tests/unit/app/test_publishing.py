@@ -8,7 +8,7 @@ from random import Random
 from peerd.app.publishing import Publishing
 from peerd.derive.commit import Commit
 from peerd.model.config import ServeConfig
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import FederatedName, Freshness, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.importer import ImportCounts
@@ -226,7 +226,7 @@ async def test_changes_are_written_after_an_outage_of_the_api_server():
 @virtual
 async def test_a_problem_of_an_object_without_our_status_is_an_event():
     policy = kube_object("AuthorizationPolicy", "odd", "shop", spec={})
-    problem = Diagnostic("AuthorizationPolicy/shop/odd", "spec.rules", "is odd", "mend it", Severity.WARNING)
+    problem = Diagnostic("AuthorizationPolicy/shop/odd", "spec.rules", "is odd", "mend it", Level.WARNING)
     async with running() as rig:
         rig.server.put(policy)
         await asyncio.sleep(5)

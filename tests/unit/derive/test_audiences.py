@@ -5,7 +5,7 @@ import pytest
 from peerd.limits import LISTED_CLUSTERS
 from peerd.model.audience import Audience, KnownCluster
 from peerd.model.changes import ObjectChange, PeerChange, TrustChange
-from peerd.model.diagnostic import Severity
+from peerd.model.diagnostic import Level
 from peerd.model.federation import Freshness, PeerInfo, PeerView, Trust
 from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.sources.manifests import parse
@@ -197,7 +197,7 @@ def test_a_cluster_that_cannot_be_verified_is_left_out_and_the_others_stay(objec
     cluster = west(exported("pay", "east,south"), *objects)
     assert gets(cluster) == ["east"]
     (reported,) = [each for each in cluster.diagnostics.values() if each.object == PAY]
-    assert (reported.severity, reported.field) == (Severity.ERROR, EXPORT_TO.field)
+    assert (reported.severity, reported.field) == (Level.ERROR, EXPORT_TO.field)
     assert reported.message.endswith(problem)
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from peerd.model.address import Locality, ip_text
 from peerd.model.changes import ProbeChange
+from peerd.model.diagnostic import Level
 from peerd.model.federation import Freshness
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.kube.meta import ObjectKey
@@ -308,7 +309,7 @@ def test_status_and_page_say_where_calls_go_and_are_not_green_while_they_fail():
 
     mesh.probed("west", FAILING)
     assert mesh.conditions()[ROUTED][0] == mesh.conditions()[REACHABLE][0] == "False, NoWay"
-    assert findings.served_name(mesh.shown())[0].level is findings.Level.ERROR
+    assert findings.served_name(mesh.shown())[0].level is Level.ERROR
     assert set(mesh.east.affected.values()) == {Affected(failing=1)}
 
 

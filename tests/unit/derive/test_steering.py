@@ -8,6 +8,7 @@ import pytest
 from peerd.limits import STEERED_CLUSTERS
 from peerd.model.address import Workload
 from peerd.model.changes import ImportedWorkloadChange, IstiodChange, PeerChange
+from peerd.model.diagnostic import Level
 from peerd.model.federation import Freshness, PeerView
 from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.kube.meta import ObjectKey
@@ -466,7 +467,7 @@ def test_status_and_page_show_shares_and_reasons():
         ("north", 0, Reason.NO_WEIGHT),
         ("west", 55, Reason.SERVING),
     ]
-    assert findings.served_name(mesh.shown())[0].level is findings.Level.GOOD
+    assert findings.served_name(mesh.shown())[0].level is Level.OK
     mesh.east.apply([steered(weights="west=1")])
     assert mesh.conditions()[ROUTED][1].startswith(f"calls to {HOST} go to west;")
 

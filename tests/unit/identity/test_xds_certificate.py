@@ -27,7 +27,7 @@ def mounted(directory, hours=0, **settings):
 
 
 def problems(certificate, roots=BUNDLE.roots):
-    return [f"{each.severity}: {each.message}" for each in certificate.problems(roots)]
+    return [f"{each.severity.value}: {each.message}" for each in certificate.problems(roots)]
 
 
 async def test_renewed_files_are_used_and_broken_ones_are_not(tmp_path):

@@ -17,9 +17,9 @@ from peerd.inventories.stores import WriteError
 from peerd.limits import INVENTORY_ENTRIES, INVENTORY_PROBLEMS
 from peerd.model.address import parse_ip
 from peerd.model.changes import ObjectChange
+from peerd.model.diagnostic import Level
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.observe.problems import Problems
-from peerd.operate.check.findings import Level
 from peerd.operate.check.inventories import inventories as check
 from peerd.sources.decode import decode_tree
 from peerd.sources.feed import FeedSource
@@ -90,7 +90,7 @@ class Cluster:
         return self.inventories.views()[0].current
 
     def errors(self):
-        return [str(each) for each in self.problems.present() if each.severity == "error"]
+        return [str(each) for each in self.problems.present() if each.severity is Level.ERROR]
 
     def checked(self):
         pages = msgspec.to_builtins(self.problems.present())

@@ -3,7 +3,7 @@
 import msgspec
 
 from peerd import __version__, limits
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import DataPlaneAddress, PeerInfo, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT
@@ -66,7 +66,7 @@ SNAPSHOT = Snapshot(
     160.0,
     streams=(STREAM, STREAM),
     peers=(PEER,),
-    diagnostics=(Diagnostic("Pod/a/b", "status", "is wrong", "mend it", Severity.WARNING, "f.yaml"),),
+    diagnostics=(Diagnostic("Pod/a/b", "status", "is wrong", "mend it", Level.WARNING, "f.yaml"),),
     resources={ADDRESS: 10},
     pushes={ADDRESS: 5},
     rejects={AUTHORIZATION: 1},

@@ -6,6 +6,7 @@ import re
 import msgspec
 import pytest
 
+from peerd.model.diagnostic import Level
 from peerd.model.federation import PeerInfo
 from peerd.model.resource import ADDRESS, DEBUG
 from peerd.model.routing import Reason
@@ -14,7 +15,6 @@ from peerd.observe.advice import ADVICE, PAGE
 from peerd.observe.debug import CertificatesView, PublishingView
 from peerd.observe.mesh import mesh
 from peerd.observe.page import findings
-from peerd.observe.page.findings import Level
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import TypeView
@@ -30,7 +30,7 @@ def judge(view, path):
 @pytest.mark.parametrize(
     ("view", "level", "word"),
     [
-        (peer("w"), Level.GOOD, "live"),
+        (peer("w"), Level.OK, "live"),
         (peer("w", refused=(("shop/a", "no port"),)), Level.WARNING, "incomplete"),
         (peer("w", PeerState.SYNCING), Level.UNKNOWN, "syncing"),
         (peer("w", PeerState.CONNECTING), Level.UNKNOWN, "connecting"),
@@ -38,14 +38,14 @@ def judge(view, path):
         (peer("w", PeerState.STALE), Level.ERROR, "stale"),
         (peer("w", PeerState.EXPIRED), Level.ERROR, "expired"),
         (peer("w", PeerState.REFUSED, "another root"), Level.ERROR, "refused"),
-        (peer("w", PeerState.SELF), Level.NONE, "this cluster"),
+        (peer("w", PeerState.SELF), Level.INFO, "this cluster"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
 def test_connection_to_a_peer(view, level, word):
     (judged,) = judge(view, Path.REACHED)
     assert (judged.level, judged.word) == (level, word)
-    assert level > Level.WARNING or (judged.reason and judged.advice in ADVICE)
+    assert level < Level.WARNING or (judged.reason and judged.advice in ADVICE)
 
 
 def test_every_state_of_a_peer_is_judged():
@@ -75,7 +75,7 @@ def test_draining_is_shown_and_no_problem():
     west = peer("w")
     remote = msgspec.structs.replace(west.remote, draining=75)
     live, draining = judge(msgspec.structs.replace(west, remote=remote), Path.REACHED)
-    assert (live.word, draining.word, draining.level) == ("live", "draining", Level.NONE)
+    assert (live.word, draining.word, draining.level) == ("live", "draining", Level.INFO)
     assert "75 %" in draining.reason
     own = snapshot(info=PeerInfo("east", "east-net", "cluster.local", "lineage", draining=100))
     assert dict(findings.cluster_findings(own, mesh(own)))["Requests from other clusters"].word == "draining"
@@ -92,7 +92,7 @@ def test_an_outdated_address_is_reported():
 @pytest.mark.parametrize(
     ("clusters", "conflict", "level", "word"),
     [
-        ([("east", 1, False), ("west", 0, False)], "", Level.GOOD, "served"),
+        ([("east", 1, False), ("west", 0, False)], "", Level.OK, "served"),
         ([("east", 0, False), ("west", 0, False)], "", Level.ERROR, "not served"),
         ([("east", 0, False), ("west", None, False)], "", Level.UNKNOWN, "unknown"),
         ([], "", Level.ERROR, "not served"),
@@ -105,14 +105,14 @@ def test_an_outdated_address_is_reported():
 def test_global_name(clusters, conflict, level, word):
     judged = findings.served_name(name("a", *clusters, conflict=conflict))[0]
     assert (judged.level, judged.word) == (level, word)
-    assert judged.advice in ADVICE or level > Level.WARNING
+    assert judged.advice in ADVICE or level < Level.WARNING
 
 
 @pytest.mark.parametrize(
     ("view", "level", "word"),
     [
-        (TypeView(ADDRESS, "a", NOW - 9, "a"), Level.GOOD, "in sync"),
-        (TypeView(ADDRESS, "b", NOW - 1, "a"), Level.GOOD, "updating"),
+        (TypeView(ADDRESS, "a", NOW - 9, "a"), Level.OK, "in sync"),
+        (TypeView(ADDRESS, "b", NOW - 1, "a"), Level.OK, "updating"),
         (TypeView(ADDRESS, "b", NOW - 60, "a"), Level.WARNING, "stale"),
         (TypeView(ADDRESS), Level.UNKNOWN, "not sent"),
         (TypeView(ADDRESS, "a", NOW, "a", error="bad"), Level.ERROR, "rejected"),
@@ -125,11 +125,11 @@ def test_client(view, level, word):
 
 @pytest.mark.parametrize(
     ("days", "lived", "level"),
-    [(300, 400, Level.GOOD), (29, 400, Level.WARNING), (6, 400, Level.ERROR), (-1, 400, Level.ERROR)],
+    [(300, 400, Level.OK), (29, 400, Level.WARNING), (6, 400, Level.ERROR), (-1, 400, Level.ERROR)],
 )
 def test_certificates_are_renewed_in_time(days, lived, level):
     assert findings.expiry((certificate(300), certificate(days, lived=lived)), NOW, "certs").level is level
-    assert findings.expiry((certificate(3, lived=4),), NOW, "certs").level is Level.GOOD
+    assert findings.expiry((certificate(3, lived=4),), NOW, "certs").level is Level.OK
     assert findings.expiry((), NOW, "certs").level is Level.UNKNOWN
 
 
@@ -149,14 +149,14 @@ def test_a_cluster_without_a_writer_or_a_certificate_is_not_well():
     )
     judged = {title: finding.level for title, finding in findings.cluster_findings(facts, mesh(facts))}
     assert judged == {
-        "State": Level.GOOD,
+        "State": Level.OK,
         "Writes status": Level.ERROR,
         "CA certificate": Level.UNKNOWN,
         "Root certificates": Level.UNKNOWN,
         "Names": Level.WARNING,
     }
     assert findings.writer(PublishingView(False, "peerd-1", 0)).word == "another replica"
-    assert findings.writer(None).level is Level.NONE
+    assert findings.writer(None).level is Level.INFO
 
 
 def test_each_advice_leads_to_a_section_of_the_manual():
@@ -169,8 +169,8 @@ def test_each_advice_leads_to_a_section_of_the_manual():
 @pytest.mark.parametrize(
     ("opened", "failed", "level", "word"),
     [
-        (0, 0, Level.NONE, "idle"),
-        (100, 4, Level.GOOD, "works"),
+        (0, 0, Level.INFO, "idle"),
+        (100, 4, Level.OK, "works"),
         (100, 5, Level.WARNING, "5% fail"),
         (1, 1, Level.WARNING, "100% fail"),
         (20, 10, Level.ERROR, "50% fail"),

@@ -89,7 +89,7 @@ def test_missing_numbers_are_not_zero():
 
 
 def test_a_cluster_that_shares_nothing_is_no_fault():
-    assert show(ours(), peer("west"), peer("north")).find(class_="summary good")
+    assert show(ours(), peer("west"), peer("north")).find(class_="summary ok")
     assert "Traffic" not in show(None, peer("west")).text
 
 

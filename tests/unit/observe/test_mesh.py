@@ -2,9 +2,10 @@
 
 import msgspec
 
+from peerd.model.diagnostic import Level
 from peerd.model.federation import Neighbour, PeerInfo, SharedView
 from peerd.observe.mesh import mesh, mesh_page
-from peerd.observe.page.findings import Level, member
+from peerd.observe.page.findings import member
 from peerd.observe.page.frame import Facts
 from peerd.observe.page.page import page
 from peerd.observe.page.table import Choice

@@ -2,12 +2,13 @@
 
 from itertools import combinations
 
-from peerd.observe.page.findings import Finding, Level
+from peerd.model.diagnostic import Level
+from peerd.observe.page.findings import Finding
 from peerd.observe.page.mesh_picture import Link, Site, draw_mesh, group
 from tests.support.oracles.html_page import read_page
 
-LIVE, STALE = Finding(Level.GOOD, "live"), Finding(Level.ERROR, "stale")
-OWN = Site("", "east", Finding(Level.GOOD, "ready"))
+LIVE, STALE = Finding(Level.OK, "live"), Finding(Level.ERROR, "stale")
+OWN = Site("", "east", Finding(Level.OK, "ready"))
 
 
 def sites(count, finding=LIVE):
@@ -20,14 +21,14 @@ def draw(others, links):
 
 def test_clusters_and_links_are_drawn_with_their_states():
     others = (Site("w", "west", LIVE), Site("s", "south", STALE))
-    drawn = draw(others, [Link("", "w", Level.GOOD), Link("", "s", Level.ERROR)])
-    assert [each["class"] for each in drawn.all("path")] == ["link good", "link error"]
+    drawn = draw(others, [Link("", "w", Level.OK), Link("", "s", Level.ERROR)])
+    assert [each["class"] for each in drawn.all("path")] == ["link ok", "link error"]
     assert [each.text for each in drawn.all("text")] == ["east", "ready", "west", "live", "south", "stale"]
     assert drawn.find(id="mesh-text").text == "west: live; south: stale"
 
 
 def test_links_between_other_clusters_are_drawn_too():
-    drawn = draw(sites(4), [Link("live-0", "live-2", Level.GOOD), Link("live-0", "unknown", Level.GOOD)])
+    drawn = draw(sites(4), [Link("live-0", "live-2", Level.OK), Link("live-0", "unknown", Level.OK)])
     assert len(list(drawn.all("path"))) == 1
 
 

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from peerd import limits
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.traffic import Pair
 from peerd.observe.page import frame, page, tables
 from peerd.observe.page.frame import Facts
@@ -26,7 +26,7 @@ PROBLEM = Diagnostic("Service/shop/a", "spec.ports", "is wrong", "correct it")
 ILL = snapshot(
     peers=(peer("west"), REFUSED, peer("north", PeerState.SYNCING)),
     paths={**HEALTHY.paths, REFUSED.key: Path.REACHED},
-    diagnostics=(msgspec.structs.replace(PROBLEM, severity=Severity.WARNING, object="Pod/a/b"), PROBLEM),
+    diagnostics=(msgspec.structs.replace(PROBLEM, severity=Level.WARNING, object="Pod/a/b"), PROBLEM),
 )
 
 
@@ -43,7 +43,7 @@ def rows(document, table):
 
 def test_a_healthy_cluster_has_a_summary_of_one_sentence():
     document = show()
-    summary = document.find(class_="summary good")
+    summary = document.find(class_="summary ok")
     assert summary.text == "All is well: 2 peers, 2 global names and 1 client."
     assert "east" in next(document.all("title")).text
 
@@ -125,7 +125,7 @@ def test_traffic_is_a_table_and_numbers_in_the_picture():
 def test_a_count_is_rounded_before_its_unit_is_chosen(count, text):
     pairs = (Pair("east", "west", "source", count, 0, 0, 0),)
     document = show(traffic=Traffic("prometheus:9090", pairs=pairs, counted=True, at=NOW - 9))
-    assert document.find(class_="number good").text == text
+    assert document.find(class_="number ok").text == text
 
 
 def test_a_size_is_rounded_before_its_unit_is_chosen():
@@ -315,7 +315,7 @@ def contrast(one, other):
 def test_every_colour_has_enough_contrast(scheme):
     """Text needs a contrast ratio of 4.5 in both colour schemes."""
     palette = colours(CSS.partition("@media")[0] if scheme == "light" else CSS.partition("@media")[2])
-    for text in ("text", "soft", "accent", "error", "warning", "unknown", "good", "none"):
+    for text in ("text", "soft", "accent", "error", "warning", "unknown", "ok", "info"):
         backgrounds = ["page", "card"] + [f"{text}-back"] * (f"{text}-back" in palette)
         for background in backgrounds:
             assert contrast(palette[text], palette[background]) >= 4.5, (text, background)

@@ -2,7 +2,7 @@
 
 from structlog.testing import capture_logs
 
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.observe.problems import Problems
 
 
@@ -34,7 +34,7 @@ def test_a_problem_is_logged_once_with_object_field_and_fix():
 def test_a_warning_is_logged_as_one():
     problems = Problems()
     with capture_logs() as logs:
-        problems.replace("x", [problem("a", severity=Severity.WARNING)])
+        problems.replace("x", [problem("a", severity=Level.WARNING)])
     assert [entry["log_level"] for entry in logs] == ["warning"]
 
 

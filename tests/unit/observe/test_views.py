@@ -103,7 +103,7 @@ async def test_the_tables_lead_to_the_views():
 async def test_a_name_shows_each_clusters_share_and_the_hops_of_a_call():
     weights = service("reviews", GLOBAL, annotations={"peering.peerd.io/weights": "east=25,west=75"})
     document = await Rig(weights, OURS).show({"name": NAME})
-    assert document.find(class_="summary good")
+    assert document.find(class_="summary ok")
     _, east, west = items(document, "clusters", "tr")
     assert ("25%" in east, "75%" in west) == (True, True)
     assert "the call enters at 198.51.100.20:15008" in str(items(document, "call"))

@@ -2,11 +2,11 @@
 
 import msgspec
 
+from peerd.model.diagnostic import Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.routing import Effect, Reason
 from peerd.operate.check.calls import calls
 from peerd.operate.check.catalogue import Check
-from peerd.operate.check.findings import Level
 from tests.support.builders.checked_facts import cluster, mesh, one, problems, replica
 
 WEST = ServingCluster("west", "istio-system/west", 2)

@@ -2,10 +2,10 @@
 
 import pytest
 
+from peerd.model.diagnostic import Level
 from peerd.model.resource import AUTHORIZATION
 from peerd.operate.check import components
 from peerd.operate.check.facts import UnknownError
-from peerd.operate.check.findings import Level
 from tests.support.builders.checked_facts import (
     HOURS_AGO,
     SECONDS_AGO,

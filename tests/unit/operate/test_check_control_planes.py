@@ -2,9 +2,9 @@
 
 import pytest
 
+from peerd.model.diagnostic import Level
 from peerd.operate.check import certificates, control_planes
 from peerd.operate.check.facts import UnknownError
-from peerd.operate.check.findings import Level
 from tests.support.builders.checked_facts import cluster, mesh, metadata, one, overview, problems, replica
 
 REFUSED = {

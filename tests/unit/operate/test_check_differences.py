@@ -3,10 +3,10 @@
 import msgspec
 
 from peerd import limits
+from peerd.model.diagnostic import Level
 from peerd.observe import differences as page
 from peerd.operate.check import report
 from peerd.operate.check.differences import differences
-from peerd.operate.check.findings import Level
 from tests.support.builders import checked_facts
 from tests.support.builders.checked_facts import mesh, one, problems, replica
 from tests.support.rigs.compared import (

@@ -3,10 +3,10 @@
 import msgspec
 import pytest
 
+from peerd.model.diagnostic import Level
 from peerd.operate.check import links
 from peerd.operate.check.catalogue import CHECKS
 from peerd.operate.check.facts import UnknownError
-from peerd.operate.check.findings import Level
 from peerd.publish.service_conditions import FEDERATED
 from tests.support.builders.checked_facts import (
     HOURS_AGO,

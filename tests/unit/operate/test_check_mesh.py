@@ -3,8 +3,8 @@
 import pytest
 
 from peerd.identity import ca_create
+from peerd.model.diagnostic import Level
 from peerd.operate.check import certificates, networks
-from peerd.operate.check.findings import Level
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders.checked_facts import (
     NOW,

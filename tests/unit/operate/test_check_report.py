@@ -3,10 +3,10 @@
 import re
 from pathlib import Path
 
+from peerd.model.diagnostic import Level
 from peerd.operate.check import report
 from peerd.operate.check.catalogue import CHECKS, IDS, MESH_CHECKS
 from peerd.operate.check.facts import ClusterFacts
-from peerd.operate.check.findings import Level
 from tests.support.builders.checked_facts import NOW, cluster, mesh, peer_row, replica
 
 LOST = replica("east", peers=[peer_row("istio-system/west", "west", "stale", reason="no heartbeat")])

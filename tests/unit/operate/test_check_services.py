@@ -2,8 +2,8 @@
 
 import pytest
 
+from peerd.model.diagnostic import Level
 from peerd.operate.check import services
-from peerd.operate.check.findings import Level
 from peerd.operate.check.policies import policy as check_policies
 from tests.support.builders.checked_facts import (
     cluster,
@@ -79,7 +79,7 @@ def test_a_bad_condition_names_object_field_and_fix(bad, field, fix):
     [
         ([FEDERATED, condition("peering.peerd.io/Reachable", "False", "m", "NoEndpoints")], Level.WARNING),
         ([FEDERATED, condition("peering.peerd.io/Routed", "False", "m", "NoEndpoints")], Level.WARNING),
-        ([FEDERATED, condition("peering.peerd.io/Reachable", "False", "m", "OnlyElsewhere")], Level.INFO),
+        ([FEDERATED, condition("peering.peerd.io/Reachable", "False", "m", "OnlyElsewhere")], Level.OK),
         ([FEDERATED, condition("peering.peerd.io/Reachable", "Unknown", "m", "Waiting")], Level.UNKNOWN),
         ([condition("peering.peerd.io/Problem", "True", "it is a label", "NotAsMeant")], Level.WARNING),
     ],

@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
+from peerd.model.diagnostic import Level
 from peerd.operate.check import report
 from peerd.operate.check.catalogue import IDS
-from peerd.operate.check.findings import Level
 from tests.support.builders.checked_facts import (
     ROOT,
     SECONDS_AGO,

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from peerd.cli.main import main
 from peerd.derive.labels import MACHINE
 from peerd.kube.client import KubeClient
+from peerd.model.diagnostic import Level
 from peerd.operate import proxy_status
 from peerd.operate.check import components, control_planes
-from peerd.operate.check.findings import Level
 from peerd.operate.check.gather import without_tenants
 from peerd.operate.control_plane import find_replicas, running_replicas
 from peerd.operate.errors import NotDoneError

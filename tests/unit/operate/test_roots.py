@@ -5,9 +5,9 @@ from types import SimpleNamespace
 import pytest
 
 from peerd.identity.rotation import Urgency, before_removal, before_signing
+from peerd.model.diagnostic import Level
 from peerd.operate import roots
 from peerd.operate.check.certificates import roots as check
-from peerd.operate.check.findings import Level
 from peerd.operate.control_plane import PageError
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders.checked_facts import NOW, ROOT, cluster, mesh, overview, replica

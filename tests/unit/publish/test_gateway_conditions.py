@@ -5,7 +5,7 @@ from pathlib import Path as FilePath
 
 import pytest
 
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.kube.gateway import Gateway, GatewayAddressField, GatewayClass, GatewayClassSpec, GatewaySpec
 from peerd.model.kube.meta import ObjectMeta
 from peerd.peering.core.session import PeerState
@@ -96,7 +96,7 @@ def test_a_gateway_to_this_cluster_itself_is_only_accepted():
 
 def test_an_invalid_gateway_says_why():
     wrong = Diagnostic("Gateway/a/west", "spec.addresses", "has no address", "add one")
-    odd = Diagnostic("Gateway/a/west", "spec.listeners", "is odd", "mend it", Severity.WARNING)
+    odd = Diagnostic("Gateway/a/west", "spec.listeners", "is odd", "mend it", Level.WARNING)
     status = conditions(None, diagnostics=(odd, wrong), of=gateway())
     assert short(status[gw.ACCEPTED]) == "False, Invalid"
     assert status[gw.ACCEPTED].message == "spec.addresses: has no address; add one"
@@ -109,7 +109,7 @@ def test_an_invalid_gateway_says_why():
 
 
 def test_a_warning_alone_leaves_the_gateway_accepted():
-    odd = Diagnostic("Gateway/a/west", "spec.listeners", "is odd", "mend it", Severity.WARNING)
+    odd = Diagnostic("Gateway/a/west", "spec.listeners", "is odd", "mend it", Level.WARNING)
     by_type = conditions(PeerFacts(PeerState.LIVE, synced=True), diagnostics=(odd,))
     assert short(by_type[gw.ACCEPTED]) == "True, Accepted"
     assert short(by_type[PROBLEM]) == "True, NotAsMeant"

@@ -7,7 +7,7 @@ import pytest
 
 from peerd.kube.client import KubeClient
 from peerd.kube.writer import Writer
-from peerd.model.diagnostic import Diagnostic, Severity
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecord
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
@@ -241,7 +241,7 @@ async def test_a_problem_is_shown_in_the_status_of_services_and_our_gateways(rig
     """Other objects get Events."""
 
     def problem(place):
-        return Diagnostic(place, "spec.ports", "is odd", "mend it", Severity.WARNING)
+        return Diagnostic(place, "spec.ports", "is odd", "mend it", Level.WARNING)
 
     rig.gateway()
     rig.service()

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from peerd.model.diagnostic import Severity
+from peerd.model.diagnostic import Level
 from peerd.model.kube.istio import PolicyRule
 from peerd.sources.base import SourceError
 from peerd.sources.directory import DirectorySource
@@ -245,7 +245,7 @@ async def test_an_unknown_kind_is_reported_once(directory):
     async with running(directory) as sink:
         assert list(sink.objects) == ["Namespace/one"]
         (problem,) = [problem for reported in sink.problems.values() for problem in reported]
-        assert problem.severity is Severity.WARNING
+        assert problem.severity is Level.WARNING
         assert (problem.object, problem.where) == ("Deployment/n/d1", f"{directory.root}/a.yaml")
 
 
