@@ -19,7 +19,7 @@ from peerd.cli.manifests import directory_option, show_file, wait_option
 from peerd.cli.parameters import InputFile, Text, choice
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
-from peerd.model.audience import IMPORTERS
+from peerd.model.keys import IMPORTERS
 from peerd.operate.card import Card, read_card
 from peerd.operate.clusters import Cluster
 from peerd.operate.files import files

@@ -19,8 +19,9 @@ from peerd.cli.contexts import (
 from peerd.cli.parameters import Duration, Text, choice
 from peerd.cli.terminal import fail, say, say_json, say_table
 from peerd.model import forms
+from peerd.model.keys import TEST_RUN
 from peerd.operate.connectivity import report
-from peerd.operate.connectivity.objects import NAMESPACE_LABELS, RUN
+from peerd.operate.connectivity.objects import NAMESPACE_LABELS
 from peerd.operate.connectivity.run import Run, Wanted
 
 _EXAMPLES = """\b
@@ -92,7 +93,7 @@ def test(
     for key, equals, value in parts:
         if not (key and equals):
             fail(f"--label {key}{equals}{value}: is not a label; write KEY=VALUE")
-        if key in {RUN, *NAMESPACE_LABELS}:
+        if key in {TEST_RUN, *NAMESPACE_LABELS}:
             fail(f"--label {key}: the test sets this label itself; leave it out")
     name = namespace or f"peerd-test-{secrets.token_hex(3)}"
     wanted = Wanted(name, {key: value for key, _, value in parts}, patience)

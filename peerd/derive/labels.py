@@ -4,31 +4,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
-
-NETWORK = "topology.istio.io/network"
-CLUSTER = "topology.istio.io/cluster"
-REGION = "topology.kubernetes.io/region"
-ZONE = "topology.kubernetes.io/zone"
-SUBZONE = "topology.istio.io/subzone"
-REVISION = "istio.io/rev"
-DATAPLANE_MODE = "istio.io/dataplane-mode"
-TUNNEL = "networking.istio.io/tunnel"
-TLS_MODE = "security.istio.io/tlsMode"
-AUTO_ALLOCATE = "networking.istio.io/enable-autoallocate-ip"
-WORKLOAD_NAME = "service.istio.io/workload-name"
-USE_WAYPOINT = "istio.io/use-waypoint"
-USE_WAYPOINT_NAMESPACE = "istio.io/use-waypoint-namespace"
-CANARY = "istio.io/use-waypoint-canary"
-CANARY_NAMESPACE = "istio.io/use-waypoint-canary-namespace"
-WAYPOINT_FOR = "istio.io/waypoint-for"
-INGRESS_USE_WAYPOINT = "istio.io/ingress-use-waypoint"
-GATEWAY_NAME = "gateway.networking.k8s.io/gateway-name"
-GATEWAY_MANAGED = "gateway.istio.io/managed"
-EXPOSE_ISTIOD = "istio.io/expose-istiod"
-GATEWAY_PORT = "networking.istio.io/gatewayPort"
-MACHINE = "peerd.io/machine"
-SLICE_SERVICE = "kubernetes.io/service-name"
-SLICE_MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
+from peerd.model.keys import REVISION, TLS_MODE, TUNNEL
 
 _CANONICAL_NAME = ("service.istio.io/canonical-name", "app.kubernetes.io/name", "app")
 _CANONICAL_REVISION = ("service.istio.io/canonical-revision", "app.kubernetes.io/version", "version")

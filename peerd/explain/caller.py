@@ -1,6 +1,5 @@
 """The first hop: is the caller in the mesh?"""
 
-from peerd.derive.labels import DATAPLANE_MODE
 from peerd.derive.local.pod_facts import pod_uid
 from peerd.explain.facts import Call, Tree, dig
 from peerd.explain.hops import Hop, Result, Step
@@ -8,6 +7,7 @@ from peerd.explain.records import identity_of
 from peerd.explain.view import View
 from peerd.model.address import NetworkMode, TunnelProtocol, Workload
 from peerd.model.identity import SpiffeId
+from peerd.model.keys import DATAPLANE_MODE
 from peerd.model.record import Record
 
 NO_ZTUNNEL_FIX = "see the Pods of the DaemonSet ztunnel, and whether it tolerates the node's taints"

@@ -18,11 +18,10 @@ from peerd.model.authorization import Authorization
 from peerd.model.changes import AllocationChange, Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GENERATED_KINDS, is_generated
-from peerd.model.keys import SCOPE
+from peerd.model.keys import ENTRY_CLUSTERS, ENTRY_SERVICE, SCOPE
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
-from peerd.publish.generated_manifests import CLUSTERS, SERVICE
 from peerd.publish.service_conditions import FEDERATED, NO_WAY, ROUTED
 from peerd.sources.decode import DecodeError, decode_checked
 from peerd.xds.core.address import address_payload
@@ -118,7 +117,7 @@ def _with_generated(
     """Add the names that only peerd's ServiceEntries show: those of other clusters, or of another domain."""
     for entry in _generated(objects):
         namespace, hosts = entry["metadata"]["namespace"], dig(entry, "spec", "hosts")
-        name = (dig(entry, "metadata", "annotations", SERVICE) or "").rpartition("/")[2]
+        name = (dig(entry, "metadata", "annotations", ENTRY_SERVICE) or "").rpartition("/")[2]
         for host in hosts:
             texts = (
                 each["value"] for each in dig(entry, "status", "addresses") or () if each.get("host") == host
@@ -153,7 +152,7 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
     entry = next(
         (each for each in _generated(view.objects) if service.hostname in dig(each, "spec", "hosts")), None
     )
-    exporters = _names(dig(entry, "metadata", "annotations", CLUSTERS) or "")
+    exporters = _names(dig(entry, "metadata", "annotations", ENTRY_CLUSTERS) or "")
     status, federated = condition(tree, ROUTED), condition(tree, FEDERATED).get("message", "")
     if status and (entry is not None or service.hostname in federated):
         exporters = exporters or _names(", ".join(_EXPORTERS.findall(federated)))

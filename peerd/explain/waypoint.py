@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from fractions import Fraction
 
-from peerd.derive import labels
 from peerd.explain.facts import Tree, dig
 from peerd.explain.hops import Hop, Result, Step, listed
 from peerd.explain.records import key_of
 from peerd.explain.view import View
+from peerd.model import keys
 from peerd.model.address import GatewayAddress, Service, Workload
 
 ROUTE_KINDS = ("HTTPRoute", "GRPCRoute")
@@ -25,27 +25,25 @@ def pods(view: View, caller: Workload | None, address: GatewayAddress) -> list[W
 
 def down(view: View, address: GatewayAddress, share: Fraction) -> Hop:
     text = f"the waypoint {key_of(address).partition('/')[2]} has no ready Pod"
-    fix = f"repair it, or remove the label {labels.USE_WAYPOINT}"
+    fix = f"repair it, or remove the label {keys.USE_WAYPOINT}"
     return view.hop(Step.WAYPOINT, Result.FAILED, text, fix, share)
 
 
 def without_waypoint(service: Service, view: View, share: Fraction) -> Hop:
     """Return the hop of a service to which ztunnels go directly."""
     tree = view.service_object(service)
-    name = None if tree is None else view.inherited(tree, "labels", labels.USE_WAYPOINT)
+    name = None if tree is None else view.inherited(tree, "labels", keys.USE_WAYPOINT)
     if tree is not None and name not in {None, "none"} and view.from_objects:
-        namespace = view.inherited(tree, "labels", labels.USE_WAYPOINT_NAMESPACE) or service.namespace
+        namespace = view.inherited(tree, "labels", keys.USE_WAYPOINT_NAMESPACE) or service.namespace
         if not view.objects.has("Gateway", namespace):
             text = f"the Service names the waypoint {namespace}/{name}, and you may not list Gateways there"
             return view.hop(Step.WAYPOINT, Result.UNKNOWN, text, "let an operator run this command", share)
     for problem in view.served.problems_of(f"Service/{service.namespace}/{service.name}"):
-        if problem.field == f"metadata.labels[{labels.USE_WAYPOINT}]":
+        if problem.field == f"metadata.labels[{keys.USE_WAYPOINT}]":
             return view.hop(Step.WAYPOINT, Result.WARNING, problem.message, problem.fix, share)
     if idle := list(_policies(view, {("Service", service.namespace, service.name)})):
         text = f"there is no waypoint, so nothing enforces AuthorizationPolicy {listed(idle)}"
-        return view.hop(
-            Step.WAYPOINT, Result.WARNING, text, f"label the Service {labels.USE_WAYPOINT}", share
-        )
+        return view.hop(Step.WAYPOINT, Result.WARNING, text, f"label the Service {keys.USE_WAYPOINT}", share)
     return view.hop(Step.WAYPOINT, Result.OK, "none", share=share)
 
 
@@ -62,7 +60,7 @@ def routes_of(service: Service, view: View) -> list[str]:
 
 def waypoint_policies(service: Service | None, pod: Workload, view: View, share: Fraction) -> Iterator[Hop]:
     """Yield a hop if there are, or may be, policies that only the waypoint with this *pod* can judge."""
-    name = dig(view.pod(pod), "metadata", "labels", labels.GATEWAY_NAME) or pod.canonical_name
+    name = dig(view.pod(pod), "metadata", "labels", keys.GATEWAY_NAME) or pod.canonical_name
     targets = {
         ("Gateway", pod.namespace, name),
         ("GatewayClass", view.objects.system_namespace, "istio-waypoint"),

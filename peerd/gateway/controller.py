@@ -14,7 +14,7 @@ import structlog
 
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.imports.network_gateways import gateway_service_account
-from peerd.gateway.manifests import REPLICAS_LEFT, RESOURCES, Installation, ParameterError, workloads
+from peerd.gateway.manifests import RESOURCES, Installation, ParameterError, workloads
 from peerd.gateway.parameters import read
 from peerd.identity.trusted_domains import Entry
 from peerd.kube.base import ApiError, ApiUnreachableError
@@ -25,6 +25,7 @@ from peerd.kube.pace import keep_working
 from peerd.kube.resources import AUTOSCALER, CONFIG_MAP, DEPLOYMENT, SERVICE, Resource
 from peerd.kube.writer import Writer
 from peerd.model.address import parse_number
+from peerd.model.keys import REPLICAS_LEFT
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.publish.gateway_conditions import GatewayFacts, service_addresses

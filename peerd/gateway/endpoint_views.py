@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 from weakref import WeakValueDictionary
 
-from peerd.derive import labels
 from peerd.derive.gateways.gateway_endpoints import ranked
 from peerd.derive.local.pod_facts import node_locality
 from peerd.gateway.envoy_clusters import encode_endpoints
+from peerd.model import keys
 from peerd.model.address import Locality, parse_locality
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.gateway_config import PLACE, GatewayEndpoints, GatewayLocation
@@ -31,7 +31,7 @@ class GatewayPlaces:
                 continue
             value = change.object
             if change.kind == "Pod":
-                if isinstance(value, Pod) and labels.GATEWAY_NAME in value.metadata.labels:
+                if isinstance(value, Pod) and keys.GATEWAY_NAME in value.metadata.labels:
                     self._pods[change.key] = value.spec.node_name
                 else:
                     self._pods.pop(change.key, None)

@@ -13,7 +13,6 @@ import types
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from peerd.derive import labels
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account
@@ -22,9 +21,10 @@ from peerd.identity.trusted_domains import Entry, approved_roots, joined, pod_la
 from peerd.kube import resources
 from peerd.kube.objects import Ref
 from peerd.limits import GATEWAY_TRUST_BYTES, hit
+from peerd.model import keys
 from peerd.model.gateway_config import HEALTH_PORT, READY_PATH, STATS_PORT, envoy_command
-from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE
-from peerd.model.keys import SERVICE_TYPE
+from peerd.model.generated import GENERATED_VALUE
+from peerd.model.keys import GENERATED_LABEL, REPLICAS_LEFT, SERVICE_TYPE
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
 
@@ -49,8 +49,6 @@ PARAMETERS = {
 MANAGED = "istio.io-eastwest-controller"
 """Marks the Service of an east-west gateway, which never has a waypoint (wire-contract §4.5)."""
 
-REPLICAS_LEFT = "peering.peerd.io/replicas"
-"""Annotation of a Deployment: the number of replicas when its autoscaler was turned off."""
 
 _REPLICAS = 2
 _USER = 65_532
@@ -229,7 +227,7 @@ def _furnished(gateway: Gateway, tree: dict[str, Any]) -> dict[str, Any]:
 
 
 def _selector(gateway: Gateway) -> dict[str, str]:
-    return {labels.GATEWAY_NAME: gateway.metadata.name}
+    return {keys.GATEWAY_NAME: gateway.metadata.name}
 
 
 def _metadata(gateway: Gateway, name: str) -> dict[str, Any]:
@@ -244,7 +242,7 @@ def _metadata(gateway: Gateway, name: str) -> dict[str, Any]:
     metadata: dict[str, Any] = {
         "name": name,
         "namespace": meta.namespace,
-        "labels": {**_selector(gateway), labels.GATEWAY_MANAGED: MANAGED, GENERATED_LABEL: GENERATED_VALUE},
+        "labels": {**_selector(gateway), keys.GATEWAY_MANAGED: MANAGED, GENERATED_LABEL: GENERATED_VALUE},
     }
     # When the Gateway is deleted, Kubernetes deletes these objects too, even if peerd is not running.
     return metadata | ({"ownerReferences": [owner]} if meta.uid else {})
@@ -307,7 +305,7 @@ def _deployment(
 ) -> dict[str, Any]:
     meta = gateway.metadata
     selector = _selector(gateway)
-    network = {labels.NETWORK: meta.labels[labels.NETWORK]} if labels.NETWORK in meta.labels else {}
+    network = {keys.NETWORK: meta.labels[keys.NETWORK]} if keys.NETWORK in meta.labels else {}
     mounts = [
         {"name": "gateway", "mountPath": _DIRECTORY},
         {"name": "token", "mountPath": "/var/run/secrets/tokens", "readOnly": True},
@@ -365,7 +363,7 @@ def _deployment(
                 "whenUnsatisfiable": "ScheduleAnyway",
                 "labelSelector": {"matchLabels": selector},
             }
-            for key in (labels.ZONE, "kubernetes.io/hostname")
+            for key in (keys.ZONE, "kubernetes.io/hostname")
         ],
         "initContainers": [{"name": "identity", **companion, "args": [*arguments, "--once"]}],
         "containers": [envoy, {"name": "companion", **companion, "args": arguments}],

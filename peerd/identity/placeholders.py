@@ -3,15 +3,16 @@
 import math
 from collections.abc import Callable, Collection, Iterable
 
-from peerd.derive import labels
 from peerd.identity import ca_checks, pem, x509_builder
 from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.certificate_signer import MAX_TTL_FOR_OTHERS, Additions
-from peerd.identity.trusted_domains import LIST_LABEL, Entry, TrustedDomains, created, pod_labels
+from peerd.identity.trusted_domains import Entry, TrustedDomains, created, pod_labels
+from peerd.model import keys
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import ListedDomain
 from peerd.model.identity import placeholder
+from peerd.model.keys import DOMAINS_HASH
 from peerd.model.kube.core import Pod
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.problems.identity import IdentityProblem
@@ -54,8 +55,8 @@ class ProxyAges:
                 continue
             if (namespace, pod.spec.service_account_name) in self._accounts:
                 self._pods[change.key] = _Proxy(created(pod.metadata))
-            elif name := pod.metadata.labels.get(labels.GATEWAY_NAME):
-                label = pod.metadata.labels.get(LIST_LABEL, "")
+            elif name := pod.metadata.labels.get(keys.GATEWAY_NAME):
+                label = pod.metadata.labels.get(DOMAINS_HASH, "")
                 self._pods[change.key] = _Proxy(created(pod.metadata), f"{namespace}/{name}", label)
 
     def listed(self, entries: Collection[Entry], now: float) -> tuple[ListedDomain, ...]:
@@ -63,7 +64,7 @@ class ProxyAges:
         ztunnel = gateway = math.inf  # when the oldest Pod was made
         if any(now < each.since + RENEWAL_SECONDS for each in entries):
             # A gateway is not replaced if an entry is deleted and made again. Its label shows that it has it.
-            current = pod_labels(self._domains.entries).get(LIST_LABEL)
+            current = pod_labels(self._domains.entries).get(DOMAINS_HASH)
             for pod in self._pods.values():
                 if not pod.gateway:
                     ztunnel = min(ztunnel, pod.made)

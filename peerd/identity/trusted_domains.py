@@ -18,13 +18,12 @@ from peerd.limits import TRUSTED_DOMAINS, hit
 from peerd.model import forms
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import DOMAIN_LABEL, DOMAINS_HASH
 from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import ObjectMeta
 from peerd.model.problems.identity import IdentityProblem
-from peerd.model.trust_domains import LABEL, NAME_KEY, ROOTS_KEY
+from peerd.model.trust_domains import NAME_KEY, ROOTS_KEY
 from peerd.transport.tls import TlsMaterial, TlsSource, public_key_sha256
-
-LIST_LABEL = "peerd.io/trusted-domains"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +64,7 @@ class TrustedDomains:
             if change.key.namespace != self._namespace:
                 continue
             value = change.object
-            if isinstance(value, ConfigMap) and value.metadata.labels.get(LABEL) == "true":
+            if isinstance(value, ConfigMap) and value.metadata.labels.get(DOMAIN_LABEL) == "true":
                 self._read[change.key.name] = _read(value)
             else:
                 self._read.pop(change.key.name, None)
@@ -136,7 +135,7 @@ def under_own_roots(entries: Iterable[Entry]) -> tuple[str, ...]:
 def pod_labels(entries: Iterable[Entry]) -> dict[str, str]:
     """Return the labels by which the Pods of a gateway show that they were started with *entries*."""
     text = " ".join(sorted(f"{each.name}={each.key_sha256}" for each in entries))
-    return {LIST_LABEL: sha256(text.encode()).hexdigest()[:16]} if text else {}
+    return {DOMAINS_HASH: sha256(text.encode()).hexdigest()[:16]} if text else {}
 
 
 def joined(*roots: Mapping[str, bytes]) -> dict[str, bytes]:

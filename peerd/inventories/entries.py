@@ -8,17 +8,9 @@ import xxhash
 from msgspec.structs import replace
 
 from peerd.model.generated import argo_cd_annotations
+from peerd.model.keys import INVENTORY_LABEL, SEAL_LABEL
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry, WorkloadSelector
 from peerd.model.kube.meta import KubeObject, ObjectKey
-
-INVENTORY_LABEL = "peerd.io/inventory"
-"""Its value is the name of the inventory."""
-
-SERVICE_LABEL = "peerd.io/service"
-"""Its value is the service that an instance or a task names in its tag."""
-
-SEAL_LABEL = "peerd.io/inventory-seal"
-"""A hash of the entry's namespace and name. So a user's copy of an entry is not taken for the inventory's."""
 
 Entry = ServiceEntry | WorkloadEntry
 Key = tuple[str, ObjectKey]

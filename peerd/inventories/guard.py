@@ -11,16 +11,22 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
-from peerd.derive.generated.names import ENTRY_LABEL, LOCAL_ENTRY_LABEL
 from peerd.derive.names.clusterset import DOMAIN as CLUSTERSET
 from peerd.derive.workloads.workload_entries import merged_labels
-from peerd.inventories.entries import INVENTORY_LABEL, SERVICE_LABEL, Entry, Key, inventory_of
+from peerd.inventories.entries import Entry, Key, inventory_of
 from peerd.inventories.settings import Namespaces
 from peerd.model import forms
 from peerd.model.changes import ObjectChange
 from peerd.model.federation import DEFAULT_DOMAIN
-from peerd.model.generated import GENERATED_LABEL, GENERATED_PREFIX
-from peerd.model.keys import REDIRECTION
+from peerd.model.generated import GENERATED_PREFIX
+from peerd.model.keys import (
+    ENTRY_LABEL,
+    GENERATED_LABEL,
+    INVENTORY_LABEL,
+    LOCAL_ENTRY_LABEL,
+    REDIRECTION,
+    SERVICE_LABEL,
+)
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import Segment, ServiceEntry, WorkloadEntry, WorkloadEntrySpec
 from peerd.model.kube.meta import KubeObject, ObjectKey

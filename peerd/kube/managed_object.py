@@ -23,7 +23,8 @@ import msgspec
 from peerd.kube.drift import drift, removal_patch
 from peerd.kube.objects import LiveObject, Ref, live_object
 from peerd.kube.resources import DEPLOYMENT
-from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE
+from peerd.model.generated import GENERATED_VALUE
+from peerd.model.keys import GENERATED_LABEL
 from peerd.model.record import Record
 
 _ECHO_SECONDS = 30.0  # how long a watch may take to report a write of peerd

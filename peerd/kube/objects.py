@@ -6,7 +6,8 @@ from typing import Any, TypeVar
 
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import Resource
-from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE, is_generated
+from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE, is_generated
+from peerd.model.keys import GENERATED_LABEL
 from peerd.model.record import Record
 
 SortKey = tuple[str, str, str, str]

@@ -5,7 +5,6 @@ import msgspec
 from peerd.model.address import Workload
 from peerd.model.record import Record
 
-IMPORTERS = "peering.peerd.io/importers"
 EVERYBODY, NOBODY = "*", "none"
 
 

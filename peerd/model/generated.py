@@ -5,10 +5,8 @@ from typing import Any
 
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedPort
+from peerd.model.keys import GENERATED_LABEL
 from peerd.model.record import Record
-
-GENERATED_LABEL = "peerd.io/generated"
-"""The label of every generated object. Uninstalling deletes by it."""
 
 GENERATED_VALUE = "true"
 

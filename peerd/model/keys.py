@@ -199,8 +199,8 @@ INVENTORY_LABEL = _label("peerd.io/inventory")
 SERVICE_LABEL = _label("peerd.io/service")  # the service that an instance or a task names in its tag
 SEAL_LABEL = _label("peerd.io/inventory-seal")  # a hash of the entry's name, so that a copy is recognised
 MACHINE = _mark("peerd.io/machine", "WorkloadEntry", "Service", "ServiceEntry", place=LABELS)
-TRUSTED_DOMAIN = _mark("peerd.io/trusted-domain", "ConfigMap", place=LABELS)
-TRUSTED_DOMAINS = _mark("peerd.io/trusted-domains", "ConfigMap", place=LABELS)
+DOMAIN_LABEL = _mark("peerd.io/trusted-domain", "ConfigMap", place=LABELS)
+DOMAINS_HASH = _label("peerd.io/trusted-domains")  # on a Pod: the list that it was started with
 TEST_RUN = _label("peerd.io/test")
 FOR_TESTS = _label("peerd.io/for-tests")
 ENTRY_SERVICE = _mark("peering.peerd.io/service", "ServiceEntry")

@@ -9,9 +9,6 @@ from peerd.model.printable import moment
 from peerd.model.record import Record
 from peerd.model.routing import Reason
 
-LABEL = "peerd.io/trusted-domain"
-"""A ConfigMap of the system namespace with this label, set to `true`, is an entry of the list."""
-
 NAME_KEY, ROOTS_KEY = "trustDomain", "roots"
 
 CALLS_WORK_FROM = "calls work from"

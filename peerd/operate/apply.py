@@ -6,10 +6,10 @@ Objects that a deployment tool owns are skipped.
 from collections.abc import Callable, Mapping, Sequence
 
 from peerd.kube.resources import GATEWAY, Resource
+from peerd.model.keys import PREFERRED_SERVICE_TYPE
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError, refusals_of
-from peerd.operate.manifests import PREFERRED_TYPE
 from peerd.operate.trees import NAMESPACE, Tree, key_of
 
 MANAGER = "peerd-cli"
@@ -121,7 +121,7 @@ def _needed_changes(before: Tree, manifest: Tree) -> tuple[str, ...]:
     NodePort needs no data port, because the chart writes none.
     """
     wanted, present = _facts(manifest), _facts(before)
-    if wanted.get(f"annotation {PREFERRED_TYPE}") == "nodeport":
+    if wanted.get(f"annotation {PREFERRED_SERVICE_TYPE}") == "nodeport":
         wanted.pop("port of cross-network", None)
     if set(present.get("address", "").split(_AND)) & set(wanted.get("address", "").split(_AND)):
         wanted.pop("address", None)

@@ -1,8 +1,8 @@
 """Read the card of a running cluster."""
 
-from peerd.derive import labels
 from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES
 from peerd.kube.resources import GATEWAY
+from peerd.model import keys
 from peerd.model.identity import parse_spiffe_id
 from peerd.operate import manifests
 from peerd.operate.card import Address, Card, CertificatesCard, ControlPlane, GatewayCard
@@ -46,8 +46,8 @@ async def describe(cluster: Cluster, overview: Overview) -> Card:
         cluster=overview.cluster,
         network=overview.network,
         trust_domain=overview.trust_domain,
-        region=marks.get(labels.REGION, ""),
-        zone=marks.get(labels.ZONE, ""),
+        region=marks.get(keys.REGION, ""),
+        zone=marks.get(keys.ZONE, ""),
         control_plane=ControlPlane(identity.namespace, identity.service_account),
         gateway=GatewayCard(
             namespace=entrance.namespace,

@@ -4,10 +4,11 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from peerd.derive import labels
 from peerd.derive.imports.network_gateways import EAST_WEST_CLASS
 from peerd.kube.base import FORBIDDEN, ApiError
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, resource_of
+from peerd.model import keys
+from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube import kinds
 from peerd.operate import manifests
 from peerd.operate.apply import apply_gateway
@@ -15,7 +16,6 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview, read_overview
 from peerd.operate.trees import NAMESPACE, Tree, conditions, key_of
-from peerd.publish.link_manifests import TRUST_DOMAIN
 
 NODE = resource_of(kinds.NODE)
 DEFAULT_NAMESPACE = "istio-eastwest"
@@ -36,7 +36,7 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
     if not overview.network:
         raise NotDoneError(
             f"context {cluster.context}: Namespace {system} does not name the cluster's network; run"
-            f" kubectl {cluster.option} label namespace {system} {labels.NETWORK}=NAME"
+            f" kubectl {cluster.option} label namespace {system} {keys.NETWORK}=NAME"
         )
     if await cluster.client.get(GATEWAY_CLASS, "", EAST_WEST_CLASS) is None:
         raise NotDoneError(
@@ -57,7 +57,7 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
         service_type=service_type or (manifests.service_type(present) if present else "") or "loadbalancer",
     )
     if present is not None:
-        manifests.correct(gateway, present, {TRUST_DOMAIN: overview.trust_domain})
+        manifests.correct(gateway, present, {TRUST_DOMAIN.name: overview.trust_domain})
     exists = present is not None or await cluster.client.get(NAMESPACE, "", namespace) is not None
     return overview, [gateway] if exists else [manifests.namespace(namespace), gateway]
 
@@ -93,7 +93,7 @@ def choose_namespace(overview: Overview, wanted: str, context: str) -> str:
 def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
     """Return the region and the zone that all *nodes* share. A value that they do not share is empty."""
     marks = [node["metadata"].get("labels") or {} for node in nodes]
-    regions, zones = ({each.get(name, "") for each in marks} for name in (labels.REGION, labels.ZONE))
+    regions, zones = ({each.get(name, "") for each in marks} for name in (keys.REGION, keys.ZONE))
     region = regions.pop() if len(regions) == 1 else ""
     return region, zones.pop() if region and len(zones) == 1 else ""
 

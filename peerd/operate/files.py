@@ -4,15 +4,15 @@ import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from peerd.derive import labels
 from peerd.derive.imports.entrances import XDS_LISTENER, XDS_PORT
+from peerd.model import keys
+from peerd.model.keys import GATEWAY_ACCOUNT, PREFERRED_SERVICE_TYPE, TRUST_DOMAIN
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.clusters import Cluster
 from peerd.operate.link import PlannedLink
 from peerd.operate.links import Link, Side
-from peerd.operate.manifests import PREFERRED_TYPE
-from peerd.publish.link_manifests import ACCOUNT, TRUST_DOMAIN, gateway, object_name
+from peerd.publish.link_manifests import gateway, object_name
 
 _DEFAULT_ACCOUNT = "istio-eastwest"
 
@@ -96,23 +96,23 @@ def item(tree: Mapping[str, Any]) -> dict[str, Any]:
         for name, value in (metadata.get("annotations") or {}).items()
         if name.startswith(("gateway.istio.io/", "peering.", "solo.io/"))
     }
-    account = notes.pop(ACCOUNT, "")
+    account = notes.pop(GATEWAY_ACCOUNT.name, "")
     if not account:
-        notes[ACCOUNT] = ""  # without this, the chart would write its default service account
+        notes[GATEWAY_ACCOUNT.name] = ""  # without this, the chart would write its default service account
     address = (spec.get("addresses") or [{}])[0]
     ports = (each["port"] for each in spec.get("listeners") or () if each["name"] == XDS_LISTENER)
     port = next(ports, XDS_PORT)
     entry = {
         "name": metadata["name"],
-        "cluster": marks.get(labels.CLUSTER, ""),
-        "network": marks.get(labels.NETWORK, ""),
+        "cluster": marks.get(keys.CLUSTER, ""),
+        "network": marks.get(keys.NETWORK, ""),
         "addressType": address.get("type", "IPAddress"),
         "address": address.get("value", ""),
-        "preferredDataplaneServiceType": notes.pop(PREFERRED_TYPE, ""),
+        "preferredDataplaneServiceType": notes.pop(PREFERRED_SERVICE_TYPE.name, ""),
         "nodeport": port if port != XDS_PORT else 0,
-        "trustDomain": notes.pop(TRUST_DOMAIN, ""),
-        "region": marks.get(labels.REGION, ""),
-        "zone": marks.get(labels.ZONE, ""),
+        "trustDomain": notes.pop(TRUST_DOMAIN.name, ""),
+        "region": marks.get(keys.REGION, ""),
+        "zone": marks.get(keys.ZONE, ""),
         "serviceAccount": account if account != _DEFAULT_ACCOUNT else "",
         "annotations": notes,
     }

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 
 from peerd.kube.resources import GATEWAY
+from peerd.model.keys import ISSUER
 from peerd.model.record import Record
 from peerd.model.trust_domains import CALLS_WORK_FROM
 from peerd.operate import manifests
@@ -17,7 +18,7 @@ from peerd.operate.links import Side, read_sides
 from peerd.operate.trees import NAMESPACE, Tree, conditions, key_of
 from peerd.operate.trust import Addition, Consent, add, check_consent, of_card, of_overview, plan_trust
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
-from peerd.publish.link_manifests import ISSUER, link_name
+from peerd.publish.link_manifests import link_name
 
 _LOOK_SECONDS = 1.0
 _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
@@ -97,7 +98,7 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
         )
     if present is not None:
         namespace, name = present.namespace, present.name
-        pinned = ISSUER in (present.tree["metadata"].get("annotations") or {})
+        pinned = ISSUER.name in (present.tree["metadata"].get("annotations") or {})
     else:
         namespace, name = choose_namespace(side, card, wanted.namespace), link_name(card.cluster)
         pinned = False

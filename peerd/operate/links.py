@@ -2,10 +2,11 @@
 
 from collections.abc import Iterable, Mapping
 
-from peerd.derive import labels
 from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.kube.resources import GATEWAY
-from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE, LINK_PREFIX
+from peerd.model import keys
+from peerd.model.generated import GENERATED_VALUE, LINK_PREFIX
+from peerd.model.keys import GENERATED_LABEL
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import read_page, running_replicas
@@ -69,7 +70,7 @@ def find_links(gateways: Iterable[Tree], rows: Mapping[str, dict[str, Tree]]) ->
     for tree in gateways:
         if tree["spec"]["gatewayClassName"] == REMOTE_CLASS:
             own_rows = rows.get(key_of(tree), {})
-            cluster = label(tree, labels.CLUSTER) or next((row["cluster"] for row in own_rows.values()), "")
+            cluster = label(tree, keys.CLUSTER) or next((row["cluster"] for row in own_rows.values()), "")
             links.append(Link(tree, cluster, own_rows))
     return tuple(links)
 

@@ -4,28 +4,24 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from peerd.derive import labels
 from peerd.derive.imports.entrances import XDS_PORT
 from peerd.derive.imports.network_gateways import EAST_WEST_CLASS
+from peerd.model import keys
 from peerd.model.federation import DataPlaneAddress, Member
 from peerd.model.identity import parse_spiffe_id
+from peerd.model.keys import (
+    GATEWAY_ACCOUNT,
+    PEER_ACCOUNT,
+    PEER_NAMESPACE,
+    PREFERRED_SERVICE_TYPE,
+    SERVICE_TYPE,
+    TRUST_DOMAIN,
+)
 from peerd.operate.card import Card
 from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview
 from peerd.operate.trees import Tree, annotation
-from peerd.publish.link_manifests import (
-    ACCOUNT,
-    CONTROL_ACCOUNT,
-    CONTROL_NAMESPACE,
-    TRUST_DOMAIN,
-    gateway,
-    link,
-    listeners,
-    valid_labels,
-)
-
-SERVICE_TYPE = "peering.solo.io/data-plane-service-type"
-PREFERRED_TYPE = "peering.solo.io/preferred-data-plane-service-type"
+from peerd.publish.link_manifests import gateway, link, listeners, valid_labels
 
 
 def namespace(name: str) -> dict[str, Any]:
@@ -38,19 +34,19 @@ def east_west_gateway(
     """*service_type* is `loadbalancer`, `nodeport` or `clusterip`."""
     marks = valid_labels(
         {
-            labels.EXPOSE_ISTIOD: str(XDS_PORT),
-            labels.CLUSTER: cluster,
-            labels.NETWORK: network,
-            labels.REGION: region,
-            labels.ZONE: zone,
+            keys.EXPOSE_ISTIOD: str(XDS_PORT),
+            keys.CLUSTER: cluster,
+            keys.NETWORK: network,
+            keys.REGION: region,
+            keys.ZONE: zone,
         }
     )
-    metadata = {"labels": marks, "annotations": {SERVICE_TYPE: service_type}}
+    metadata = {"labels": marks, "annotations": {SERVICE_TYPE.name: service_type}}
     return gateway(name, where, metadata, {"gatewayClassName": EAST_WEST_CLASS, "listeners": listeners()})
 
 
 def service_type(tree: Tree) -> str:
-    return annotation(tree, SERVICE_TYPE).lower()
+    return annotation(tree, SERVICE_TYPE.name).lower()
 
 
 def remote_gateway(name: str, where: str, card: Card, here: Overview, *, pin: bool) -> dict[str, Any]:
@@ -81,19 +77,19 @@ def remote_gateway(name: str, where: str, card: Card, here: Overview, *, pin: bo
         gateway_namespace=entrance.namespace,
         gateway_service_account=entrance.service_account,
     )
-    marks = {labels.REGION: card.region, labels.ZONE: card.zone}
-    notes = {PREFERRED_TYPE: "nodeport" if entrance.service_type == "nodeport" else ""}
+    marks = {keys.REGION: card.region, keys.ZONE: card.zone}
+    notes = {PREFERRED_SERVICE_TYPE.name: "nodeport" if entrance.service_type == "nodeport" else ""}
     return link(name, where, peer, parse_spiffe_id(here.identity), marks=marks, notes=notes)
 
 
 def link_annotations(card: Card) -> dict[str, str]:
     """Return the right values of the annotations that `remote_gateway` may leave out."""
     return {
-        TRUST_DOMAIN: card.trust_domain,
-        CONTROL_NAMESPACE: card.control_plane.namespace,
-        CONTROL_ACCOUNT: card.control_plane.service_account,
-        ACCOUNT: "",
-        PREFERRED_TYPE: "loadbalancer",
+        TRUST_DOMAIN.name: card.trust_domain,
+        PEER_NAMESPACE.name: card.control_plane.namespace,
+        PEER_ACCOUNT.name: card.control_plane.service_account,
+        GATEWAY_ACCOUNT.name: "",
+        PREFERRED_SERVICE_TYPE.name: "loadbalancer",
     }
 
 
@@ -101,5 +97,5 @@ def correct(manifest: Tree, present: Tree, right: Mapping[str, str]) -> None:
     """Let *manifest* overwrite what others wrote into *present*: an apply keeps all that it does not name."""
     for name, value in right.items():
         if written := annotation(present, name):
-            is_same = name == PREFERRED_TYPE and written.lower() != "nodeport"
+            is_same = name == PREFERRED_SERVICE_TYPE.name and written.lower() != "nodeport"
             manifest["metadata"]["annotations"].setdefault(name, written if is_same else value)

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from peerd.kube.resources import POD, resource_of
+from peerd.model.keys import REDIRECTION
 from peerd.model.kube import kinds
 from peerd.model.printable import some
 from peerd.model.record import Record
@@ -27,7 +28,6 @@ _LATE_SECONDS = 10.0
 
 _FLOWS = 50  # rows in the table
 _NODES_AT_ONCE = 8
-_REDIRECTION = "ambient.istio.io/redirection"
 
 
 class TypeState(Record, frozen=True):
@@ -160,7 +160,7 @@ async def expected_ztunnels(cluster: Cluster, namespaces: frozenset[str]) -> lis
     async def is_ambient(node: str) -> bool:
         async with turns:
             there = await cluster.client.list(POD, fields=f"spec.nodeName={node}")
-        return any(annotation(pod, _REDIRECTION) == "enabled" for pod in there if _is_alive(pod))
+        return any(annotation(pod, REDIRECTION.name) == "enabled" for pod in there if _is_alive(pod))
 
     others = [node for node in nodes if node not in covered]
     ambient_nodes = await asyncio.gather(*map(is_ambient, others))

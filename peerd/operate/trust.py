@@ -9,8 +9,9 @@ from cryptography import x509
 from peerd.identity.pem import PemError, read_certificates, write_certificates
 from peerd.kube.resources import CONFIG_MAP
 from peerd.model import forms
+from peerd.model.keys import DOMAIN_LABEL
 from peerd.model.record import Record
-from peerd.model.trust_domains import LABEL, NAME_KEY, ROOTS_KEY
+from peerd.model.trust_domains import NAME_KEY, ROOTS_KEY
 from peerd.operate.apply import apply
 from peerd.operate.card import Card
 from peerd.operate.errors import NotDoneError
@@ -126,7 +127,7 @@ def _manifest(namespace: str, domain: str, root: x509.Certificate | None) -> Tre
     data = {NAME_KEY: domain} | ({} if root is None else {ROOTS_KEY: write_certificates(root).decode()})
     plain = re.sub(r"[^a-z0-9]+", "-", domain.lower())[:100]
     name = f"trust-{plain}-{sha256(str(data).encode()).hexdigest()[:8]}"
-    metadata = {"name": name, "namespace": namespace, "labels": {LABEL: "true"}}
+    metadata = {"name": name, "namespace": namespace, "labels": {DOMAIN_LABEL: "true"}}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "immutable": True, "data": data}
 
 

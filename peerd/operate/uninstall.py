@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from peerd.gateway import manifests
-from peerd.inventories.entries import INVENTORY_LABEL, inventory_in
+from peerd.inventories.entries import inventory_in
 from peerd.kube.base import CONFLICT, NOT_FOUND, ApiError
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import (
@@ -31,7 +31,8 @@ from peerd.kube.resources import (
     WORKLOAD_ENTRY,
     Resource,
 )
-from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE, is_generated
+from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE, is_generated
+from peerd.model.keys import GENERATED_LABEL, INVENTORY_LABEL
 from peerd.publish.generated_manifests import RESOURCES as GENERATED_RESOURCES
 
 GENERATED = (GATEWAY, *GENERATED_RESOURCES.values(), *reversed(manifests.RESOURCES))

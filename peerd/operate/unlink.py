@@ -6,16 +6,15 @@ from typing import Any
 
 from peerd.kube.base import ApiError
 from peerd.kube.resources import GATEWAY, SERVICE_ENTRY
-from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE, is_generated
+from peerd.model.generated import GENERATED_VALUE, is_generated
+from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, TRUST_DOMAIN
 from peerd.model.record import Record
-from peerd.model.trust_domains import LABEL
 from peerd.operate.apply import owner_of
 from peerd.operate.control_plane import read_names, running_replicas
 from peerd.operate.drain import set_weight
 from peerd.operate.errors import Attempt, NotDoneError, refusals_of
 from peerd.operate.links import Link, Side
 from peerd.operate.trees import annotation
-from peerd.publish.link_manifests import TRUST_DOMAIN
 
 
 class Effect(Record, frozen=True):
@@ -144,6 +143,6 @@ async def delete_all(
             uid = link.tree["metadata"]["uid"]
             await side.cluster.client.delete(GATEWAY, link.namespace, link.name, uid=uid)
             say(f'Gateway {link} deleted in cluster "{side.name}"')
-            domain = annotation(link.tree, TRUST_DOMAIN) or side.overview.trust_domain
+            domain = annotation(link.tree, TRUST_DOMAIN.name) or side.overview.trust_domain
             if any(each.name == domain for each in side.overview.trusted_domains or ()):
-                say(f"  {domain} stays trusted until you delete its ConfigMap with the label {LABEL}")
+                say(f"  {domain} stays trusted until you delete its ConfigMap with the label {DOMAIN_LABEL}")

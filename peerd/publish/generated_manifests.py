@@ -8,7 +8,6 @@ from peerd.kube.resources import SERVICE_ENTRY, SERVICE_IMPORT, WORKLOAD_ENTRY
 from peerd.model.address import AppProtocol
 from peerd.model.federation import FederatedPort, Takeover
 from peerd.model.generated import (
-    GENERATED_LABEL,
     GENERATED_VALUE,
     Generated,
     GeneratedPort,
@@ -17,19 +16,22 @@ from peerd.model.generated import (
     GeneratedWorkloadEntry,
     argo_cd_annotations,
 )
+from peerd.model.keys import (
+    ENTRY_ALIASES,
+    ENTRY_CLUSTER,
+    ENTRY_CLUSTERS,
+    ENTRY_GATEWAY,
+    ENTRY_SERVICE,
+    ENTRY_TAKEOVER,
+    GENERATED_LABEL,
+    REDIRECTION,
+    TLS_MODE,
+)
 from peerd.publish.conditions import conditions_tree, true
 
 RESOURCES = {resource.kind: resource for resource in (SERVICE_ENTRY, WORKLOAD_ENTRY, SERVICE_IMPORT)}
 
-# Annotations.
-SERVICE = "peering.peerd.io/service"
-CLUSTER = "peering.peerd.io/cluster"
-GATEWAY = "peering.peerd.io/gateway"
-TAKEOVER = "peering.peerd.io/takeover"
-CLUSTERS = "peering.peerd.io/clusters"
-ALIASES = "solo.io/service-aliases"
-REDIRECTION = "ambient.istio.io/redirection"
-_BY_RULE, _BY_LABEL = "rule", "label"  # values of TAKEOVER
+_BY_RULE, _BY_LABEL = "rule", "label"  # values of ENTRY_TAKEOVER
 
 _KUBERNETES_DISTRIBUTIONS = frozenset({"PreferClose", "PreferSameZone", "PreferSameNode"})
 _APP_PROTOCOLS = {
@@ -37,12 +39,6 @@ _APP_PROTOCOLS = {
     AppProtocol.HTTP2: "kubernetes.io/h2c",
     AppProtocol.GRPC: "kubernetes.io/h2c",
 }
-
-_TLS_MODE = "security.istio.io/tlsMode"
-"""On a WorkloadEntry, this label says whether istiod's Envoys use Istio's older mutual TLS.
-
-Without this label, istiod assumes that every WorkloadEntry with a service account has a sidecar.
-"""
 
 
 def ref_of(key: str) -> Ref:
@@ -79,16 +75,16 @@ def import_status(generated: GeneratedServiceImport) -> dict[str, Any]:
 def recorded_takeover(tree: Mapping[str, Any]) -> tuple[str, Takeover | None]:
     """Return the service and the takeover that a generated ServiceEntry records."""
     annotations = tree["metadata"].get("annotations") or {}
-    value = annotations.get(TAKEOVER, "")
-    return annotations.get(SERVICE, ""), Takeover(by_rule=value == _BY_RULE) if value else None
+    value = annotations.get(ENTRY_TAKEOVER, "")
+    return annotations.get(ENTRY_SERVICE, ""), Takeover(by_rule=value == _BY_RULE) if value else None
 
 
 def _service_entry(entry: GeneratedServiceEntry, takeover: Takeover | None, clusters: str) -> dict[str, Any]:
     annotations = {
-        SERVICE: entry.service,
-        ALIASES: ",".join(entry.aliases),
-        TAKEOVER: "" if takeover is None else _BY_RULE if takeover.by_rule else _BY_LABEL,
-        CLUSTERS: clusters,
+        ENTRY_SERVICE: entry.service,
+        ENTRY_ALIASES: ",".join(entry.aliases),
+        ENTRY_TAKEOVER: "" if takeover is None else _BY_RULE if takeover.by_rule else _BY_LABEL,
+        ENTRY_CLUSTERS: clusters,
         **dict(entry.annotations),
     }
     spec = {
@@ -118,8 +114,8 @@ def _workload_entry(entry: GeneratedWorkloadEntry) -> dict[str, Any]:
         "ports": dict(entry.ports),
     }
     redirection = "" if entry.sidecar else "enabled"
-    annotations = {REDIRECTION: redirection, CLUSTER: entry.cluster, GATEWAY: entry.gateway}
-    tls_mode = (_TLS_MODE, "istio" if entry.sidecar or entry.bridged else "disabled")
+    annotations = {REDIRECTION.name: redirection, ENTRY_CLUSTER: entry.cluster, ENTRY_GATEWAY: entry.gateway}
+    tls_mode = (TLS_MODE, "istio" if entry.sidecar or entry.bridged else "disabled")
     return {"metadata": _metadata(entry, (*entry.labels, tls_mode), annotations), "spec": _nonempty(spec)}
 
 

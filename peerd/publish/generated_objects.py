@@ -26,17 +26,10 @@ from peerd.model.changes import GeneratedChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName, Takeover
 from peerd.model.generated import Generated, GeneratedServiceEntry, GeneratedServiceImport
+from peerd.model.keys import ENTRY_CLUSTERS, ENTRY_GATEWAY
 from peerd.model.problems.process import ProcessProblem
 from peerd.model.record import Record
-from peerd.publish.generated_manifests import (
-    CLUSTERS,
-    GATEWAY,
-    RESOURCES,
-    import_status,
-    manifest,
-    order_of,
-    ref_of,
-)
+from peerd.publish.generated_manifests import RESOURCES, import_status, manifest, order_of, ref_of
 from peerd.publish.service_conditions import list_clusters
 
 
@@ -257,11 +250,11 @@ def _live_entry(tree: Mapping[str, Any]) -> _LiveEntry:
     spec = tree.get("spec") or {}
     annotations = tree["metadata"].get("annotations") or {}
     return _LiveEntry(
-        gateway=annotations.get(GATEWAY, ""),
+        gateway=annotations.get(ENTRY_GATEWAY, ""),
         hosts=tuple(spec.get("hosts") or ()),
         ports=tuple(spec.get("ports") or ()),
         identities=tuple(spec.get("subjectAltNames") or ()),
-        clusters=annotations.get(CLUSTERS, ""),
+        clusters=annotations.get(ENTRY_CLUSTERS, ""),
     )
 
 

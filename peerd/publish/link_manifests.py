@@ -5,21 +5,23 @@ from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any
 
-from peerd.derive import labels
 from peerd.derive.imports.entrances import XDS_LISTENER, XDS_PORT
 from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.model import keys
 from peerd.model.federation import Member
-from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE, LINK_PREFIX
+from peerd.model.generated import GENERATED_VALUE, LINK_PREFIX
 from peerd.model.identity import SpiffeId
-
-ACCOUNT = "gateway.istio.io/service-account"
-TRUST_DOMAIN = "gateway.istio.io/trust-domain"
-CONTROL_NAMESPACE = "peering.peerd.io/system-namespace"
-CONTROL_ACCOUNT = "peering.peerd.io/service-account"
-ISSUER = "peering.peerd.io/issuer-sha256"
-EXPIRY = "peering.peerd.io/expire-after"
-REVISION = "peering.peerd.io/revision"
+from peerd.model.keys import (
+    EXPIRE_AFTER,
+    GATEWAY_ACCOUNT,
+    GENERATED_LABEL,
+    ISSUER,
+    LINK_REVISION,
+    PEER_ACCOUNT,
+    PEER_NAMESPACE,
+    TRUST_DOMAIN,
+)
 
 _LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 
@@ -58,17 +60,17 @@ def link(
     """
     first = peer.addresses[0]
     annotations = {
-        # ACCOUNT names a service account in the Gateway's namespace. Without this annotation, peerd uses the
+        # This names a service account in the Gateway's namespace. Without this annotation, peerd uses the
         # account and the namespace that the peer announces.
-        ACCOUNT: peer.gateway_service_account if where == peer.gateway_namespace else "",
-        TRUST_DOMAIN: peer.trust_domain,
-        CONTROL_NAMESPACE: "" if peer.namespace == own.namespace else peer.namespace,
-        CONTROL_ACCOUNT: "" if peer.service_account == own.service_account else peer.service_account,
-        ISSUER: peer.issuer,
+        GATEWAY_ACCOUNT.name: peer.gateway_service_account if where == peer.gateway_namespace else "",
+        TRUST_DOMAIN.name: peer.trust_domain,
+        PEER_NAMESPACE.name: "" if peer.namespace == own.namespace else peer.namespace,
+        PEER_ACCOUNT.name: "" if peer.service_account == own.service_account else peer.service_account,
+        ISSUER.name: peer.issuer,
         **notes,
     }
     metadata = {
-        "labels": valid_labels({labels.CLUSTER: peer.cluster, labels.NETWORK: peer.network, **marks}),
+        "labels": valid_labels({keys.CLUSTER: peer.cluster, keys.NETWORK: peer.network, **marks}),
         "annotations": {key: value for key, value in annotations.items() if value},
     }
     spec = {
@@ -100,7 +102,7 @@ def automatic_link(
 ) -> dict[str, Any]:
     """A *pending* link has no HBONE listener, so that no istiod takes it for the gateway of a network."""
     marks = {GENERATED_LABEL: GENERATED_VALUE}
-    notes = {EXPIRY: expire_after, REVISION: revision}
+    notes = {EXPIRE_AFTER.name: expire_after, LINK_REVISION: revision}
     tree = link(link_name(member.cluster), where, member, own, marks=marks, notes=notes)
     if pending:
         tree["spec"]["listeners"] = [

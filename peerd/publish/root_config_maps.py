@@ -32,7 +32,8 @@ from peerd.kube.writer import OBJECT_WRITE_SECONDS
 from peerd.limits import KUBE_WRITE_S, KUBE_WRITES, OBJECT_WRITES, hit
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.clock import Clock
-from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE
+from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE
+from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 from peerd.model.retry import TokenBucket, retry_wait

@@ -13,7 +13,8 @@ from peerd.kube.client import KubeClient
 from peerd.kube.objects import live_object
 from peerd.kube.resources import CONFIG_MAP, IMPORTS_CONFIG_MAP
 from peerd.limits import SNAPSHOT_BYTES, SNAPSHOT_FILE_BYTES, Limit
-from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE
+from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE
+from peerd.model.keys import GENERATED_LABEL
 
 _NAME = "snapshot"  # the key in the ConfigMap, and the name of the file
 

@@ -18,10 +18,10 @@ from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.messages import ObjectVersion
 from peerd.kube.reflector import Reflector, Target
 from peerd.kube.resources import CRL_CONFIG_MAP, resource_of
-from peerd.model import trust_domains
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import GENERATED_KINDS, GENERATED_LABEL, GENERATED_PREFIX, is_generated
+from peerd.model.generated import GENERATED_KINDS, GENERATED_PREFIX, is_generated
+from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL
 from peerd.model.kube.kinds import CONFIG_MAP, KINDS, POD, Kind
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.problems.sources import SourceProblem
@@ -109,7 +109,7 @@ class KubernetesSource:
             names.append(f"istio-{self._revision}")
         return (
             *(Target(versions, self._system_namespace, f"metadata.name={name}") for name in names),
-            Target(versions, self._system_namespace, label_selector=f"{trust_domains.LABEL}=true"),
+            Target(versions, self._system_namespace, label_selector=f"{DOMAIN_LABEL}=true"),
         )
 
 

@@ -5,7 +5,8 @@ import yaml
 
 from peerd.inventories.entries import manifest_of, marked
 from peerd.kube.client import KubeClient
-from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE
+from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE
+from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube.istio import WorkloadEntry, WorkloadEntrySpec
 from peerd.model.kube.meta import ObjectMeta
 from peerd.operate.uninstall import StillRunningError, Uninstall

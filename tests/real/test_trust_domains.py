@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from peerd.model.trust_domains import LABEL
+from peerd.model.keys import DOMAIN_LABEL
 from peerd.publish.conditions import DATA_PLANE
 from tests.real import sample
 from tests.real.calls import calling
@@ -77,7 +77,7 @@ def test_all_clusters_call_each_other_and_a_policy_tells_them_apart(mesh, domain
 
 
 def _entries(cluster, domain):
-    listed = cluster.items("configmap", "--selector", LABEL, namespace=SYSTEM)
+    listed = cluster.items("configmap", "--selector", DOMAIN_LABEL, namespace=SYSTEM)
     return {each["metadata"]["name"]: each for each in listed if each["data"]["trustDomain"] == domain}
 
 

@@ -29,6 +29,7 @@ from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
+from peerd.model import keys
 from peerd.model.differences import EXCUSES, NO_POLICY, Aspect, PolicyDigests, SelectorDigest
 from peerd.model.federation import FederatedService
 from peerd.model.keys import MAY_DIFFER
@@ -129,7 +130,7 @@ class Digests:
             selector = {key: value for each in infos for key, value in each.selector}
             for waypoint in ctx.find(self._waypoints, address):
                 common += self._groups.at(ctx, Place("Gateway", waypoint.namespace, waypoint.name))
-                of_pods = labels.freeze({**selector, labels.GATEWAY_NAME: waypoint.name})
+                of_pods = labels.freeze({**selector, keys.GATEWAY_NAME: waypoint.name})
                 known = Place(PODS, namespace), Place(PODS, root)  # they count as those of the service's Pods
                 groups = self._groups.surely(ctx, waypoint.namespace, of_pods)
                 common += [group for group in groups if group.place not in known]

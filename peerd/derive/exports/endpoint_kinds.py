@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum, auto
 from typing import Any, TypeVar
 
-from peerd.derive import labels
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.pod_facts import PodFacts, PodShape
 from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, takes_names
+from peerd.model import keys
 from peerd.model.address import NetworkMode, ServicePorts, Workload
 from peerd.model.record import Record
 
@@ -77,7 +77,7 @@ class EndpointKinds:
         self.templates = _by_service(engine, templates, lambda template: template.service)
 
     def _templates(self, ctx: Context, shape: PodShape, _shape: PodShape) -> tuple[Template, ...] | None:
-        mode = dict(shape.labels).get(labels.DATAPLANE_MODE, "")
+        mode = dict(shape.labels).get(keys.DATAPLANE_MODE, "")
         services = ctx.ask(self._endpoints.pod, shape).services
         return tuple(Template(entry.service, shape.declared_ports, mode) for entry in services) or None
 

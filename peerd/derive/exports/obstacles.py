@@ -3,7 +3,6 @@
 import shlex
 from collections.abc import Callable, Iterator, Sequence
 
-from peerd.derive import labels
 from peerd.derive.exports.endpoint_kinds import EndpointKinds, Outsider
 from peerd.derive.exports.refusals import Refusals
 from peerd.derive.exports.summaries import Summaries, waypoints_of
@@ -14,6 +13,7 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
+from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import some
 from peerd.model.problems.exports import ReachProblem
@@ -144,7 +144,7 @@ class Obstacles:
     # -- the way into the mesh ---------------------------------------------------------------------------
 
     def _waypoint(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
-        field = f"metadata.labels[{labels.USE_WAYPOINT}]"
+        field = f"metadata.labels[{keys.USE_WAYPOINT}]"
         if waypoints_of(scoped.info) and not self._waypoints_know_names:
             yield ReachProblem.WaypointByAddress(scoped.info.where, field, scoped.waypoint)
         elif self._summaries.is_waypoint_down(ctx, scoped.info):
@@ -160,7 +160,7 @@ class Obstacles:
     def _outsider(self, ctx: Context, scoped: ScopedService, why: Outsider, names: str) -> Diagnostic:
         if why is Outsider.POD:
             return self._outside_ambient(ctx, scoped.info, names)
-        waypoint = f"put a waypoint in front of the {scoped.info.source} ({labels.USE_WAYPOINT})"
+        waypoint = f"put a waypoint in front of the {scoped.info.source} ({keys.USE_WAYPOINT})"
         if not self._waypoints_know_names:
             waypoint = f"run peerd with --mode=split and {waypoint}"
         if why is not Outsider.SIDECAR:
@@ -177,7 +177,7 @@ class Obstacles:
         if others := sorted(modes - {"", "ambient"}):
             return ReachProblem.PodsOptedOut(*_at_selector(info), names, others[0])
         namespace = ctx.get(self._namespaces, info.object.namespace)
-        is_ambient = namespace is not None and namespace.labels.get(labels.DATAPLANE_MODE) == "ambient"
+        is_ambient = namespace is not None and namespace.labels.get(keys.DATAPLANE_MODE) == "ambient"
         if is_ambient or modes == {"ambient"}:
             return ReachProblem.PodsNotCaptured(*_at_selector(info), names)
         return ReachProblem.NamespaceOutsideMesh(*_at_selector(info), names)

@@ -6,7 +6,6 @@ because it does not come from any object that derivation reads.
 
 import msgspec
 
-from peerd.derive import labels
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.imports.draining import draining_weight
@@ -18,6 +17,7 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
 from peerd.limits import TOLD_NODES
+from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DataPlaneAddress, PeerInfo
 from peerd.model.keys import SERVICE_TYPE
@@ -86,12 +86,12 @@ class OwnPeerInfo:
 
     def _check_network(self, ctx: Context, key: str, gateway: Gateway) -> dict[str, Diagnostic]:
         """The most common configuration mistake is that the Gateway's label names the wrong network."""
-        label, network = gateway.metadata.labels.get(labels.NETWORK, ""), self._mesh.of(ctx).network
+        label, network = gateway.metadata.labels.get(keys.NETWORK, ""), self._mesh.of(ctx).network
         if not label or label == network:
             return {}
         problem = LinkProblem.GatewayNetworkDiffers(
             f"Gateway/{key}",
-            f"metadata.labels[{labels.NETWORK}]",
+            f"metadata.labels[{keys.NETWORK}]",
             label,
             network,
             self._settings.system_namespace,
@@ -144,5 +144,5 @@ class OwnPeerInfo:
 
 
 def _gateway_of(_key: str, service: Service) -> tuple[str, ...]:
-    name = service.metadata.labels.get(labels.GATEWAY_NAME)
+    name = service.metadata.labels.get(keys.GATEWAY_NAME)
     return (f"{service.metadata.namespace}/{name}",) if name else ()

@@ -6,7 +6,6 @@ our exports, and so do the endpoints of these names. Nothing else can be reached
 
 from collections.abc import Iterable, Mapping
 
-from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.combined.alias_owners import age_rank
 from peerd.derive.combined.global_services import GlobalServices
@@ -22,6 +21,7 @@ from peerd.derive.names.global_names import global_load_balancing
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, name_of
 from peerd.derive.workloads.endpoints import takes_names
+from peerd.model import keys
 from peerd.model.address import (
     GatewayAddress,
     IPFamilies,
@@ -61,7 +61,7 @@ def is_own(gateway: Gateway) -> bool:
 
 def exposed_port(gateway: Gateway) -> int | None:
     """Return the port on which other clusters reach our peer port (D37); 0 if unset, None if invalid."""
-    value = gateway.metadata.labels.get(labels.EXPOSE_ISTIOD)
+    value = gateway.metadata.labels.get(keys.EXPOSE_ISTIOD)
     if value is None:
         return 0
     return parse_number(value) or None
@@ -380,10 +380,10 @@ def _seconds(key: Key[int], gateway: Gateway) -> int:
 
 
 def _check_ports(_ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
-    where, field = name_of("Gateway", gateway), f"metadata.labels[{labels.EXPOSE_ISTIOD}]"
+    where, field = name_of("Gateway", gateway), f"metadata.labels[{keys.EXPOSE_ISTIOD}]"
     hbone, exposed = hbone_port(gateway), exposed_port(gateway)
     if exposed is None:
-        value = gateway.metadata.labels[labels.EXPOSE_ISTIOD]
+        value = gateway.metadata.labels[keys.EXPOSE_ISTIOD]
         return keyed([LinkProblem.ExposedPortInvalid(where, field, value)])
     if exposed and exposed in {hbone, sidecar_port(gateway)}:
         return keyed(

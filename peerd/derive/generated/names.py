@@ -7,12 +7,11 @@ could get the same name, forbidden characters are replaced and a hash of the ori
 import hashlib
 import re
 
+from peerd.model.keys import ENTRY_LABEL
+
 LOCAL = "svc"
 """If only some peers may serve a local host name, it gets a separate ServiceEntry with this *role* (D23)."""
 
-ENTRY_LABEL = "peering.peerd.io/entry"
-LOCAL_ENTRY_LABEL = "peering.peerd.io/entry-local"
-"""A ServiceEntry selects its WorkloadEntries by these private labels, which no other selector matches."""
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LONGEST_NAME = 253

@@ -8,14 +8,7 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.generated.names import (
-    ENTRY_LABEL,
-    LOCAL,
-    LOCAL_ENTRY_LABEL,
-    alias_label,
-    label_value,
-    service_entry_name,
-)
+from peerd.derive.generated.names import LOCAL, alias_label, label_value, service_entry_name
 from peerd.derive.generated.placement import Place, Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
@@ -26,10 +19,11 @@ from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
 from peerd.derive.routing.shares import Plan
+from peerd.model import keys
 from peerd.model.address import AppProtocol
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
-from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION
+from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION, ENTRY_LABEL, LOCAL_ENTRY_LABEL
 from peerd.model.kube.core import Service
 from peerd.model.mesh import Settings
 from peerd.model.problems.istiod import IstiodProblem
@@ -54,11 +48,11 @@ _PROTOCOLS = {
 # hosts if a port has another protocol, or none.
 _PROTOCOLS_WITH_HOST = frozenset({"HTTP", "HTTP2", "GRPC", "TLS"})
 _WAYPOINT_LABELS = (
-    labels.USE_WAYPOINT,
-    labels.USE_WAYPOINT_NAMESPACE,
-    labels.CANARY,
-    labels.CANARY_NAMESPACE,
-    labels.INGRESS_USE_WAYPOINT,
+    keys.USE_WAYPOINT,
+    keys.USE_WAYPOINT_NAMESPACE,
+    keys.CANARY,
+    keys.CANARY_NAMESPACE,
+    keys.INGRESS_USE_WAYPOINT,
 )
 
 
@@ -217,17 +211,17 @@ class GeneratedServices:
     ) -> tuple[labels.Labels, dict[str, str]]:
         """Return the labels and annotations that bind an entry to our Service's waypoint, if any (D30)."""
         if own is None or own.service.waypoint is None:
-            return ((labels.USE_WAYPOINT, "none"),), {}
+            return ((keys.USE_WAYPOINT, "none"),), {}
         service = ctx.get(self._objects, str(own.object))
         all_labels = {} if service is None else service.metadata.labels
         weight = "" if service is None else CANARY_WEIGHT.read(service.metadata)
         is_elsewhere = place.namespace != own.object.namespace
-        if is_elsewhere and labels.USE_WAYPOINT not in all_labels:
+        if is_elsewhere and keys.USE_WAYPOINT not in all_labels:
             facts = ctx.get(self._namespaces, own.object.namespace)
             all_labels = {**({} if facts is None else facts.labels), **all_labels}
         bound = {label: all_labels[label] for label in _WAYPOINT_LABELS if label in all_labels}
         if is_elsewhere:
-            bound.setdefault(labels.USE_WAYPOINT_NAMESPACE, own.object.namespace)
+            bound.setdefault(keys.USE_WAYPOINT_NAMESPACE, own.object.namespace)
         return labels.freeze(bound), {CANARY_WEIGHT.name: weight} if weight else {}
 
     def _diagnostics(self, ctx: Context, service: str, group: _Group) -> dict[str, Diagnostic]:
@@ -253,7 +247,7 @@ class GeneratedServices:
             # `spec.addresses`, istiod would erase the status, which is our record of the address (D28).
             problems.append(
                 IstiodProblem.IngressCannotUseWaypoint(
-                    where, f"metadata.labels[{labels.INGRESS_USE_WAYPOINT}]", entry.hosts[0]
+                    where, f"metadata.labels[{keys.INGRESS_USE_WAYPOINT}]", entry.hosts[0]
                 )
             )
         original = ctx.get(self._objects, service)

@@ -11,6 +11,7 @@ from peerd.derive.generated.remote_sidecars import RemoteSidecars
 from peerd.derive.generated.service_entries import GeneratedServices, Target
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.model import keys
 from peerd.model.address import IPFamilies, Locality, NamespacedHostname, Workload, WorkloadStatus, ip_text
 from peerd.model.bridge import Way
 from peerd.model.generated import GeneratedWorkloadEntry
@@ -18,7 +19,7 @@ from peerd.model.identity import parse_spiffe_id
 from peerd.model.record import Record
 
 # Only the service chooses the waypoint (decision D30), so a Namespace's label must not add a waypoint.
-_NO_WAYPOINT = (labels.USE_WAYPOINT, "none")
+_NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
 # An endpoint behind a gateway needs no address. But until istiod has resolved the gateway's host name, it
 # sends such endpoints to Envoys without the gateway's address. Envoy refuses all endpoints of a response if
 # one endpoint has no address. So we use this address. Connections to it fail at once.

@@ -7,15 +7,15 @@ from typing import TypeVar
 import msgspec
 import xxhash
 
-from peerd.derive import labels
 from peerd.derive.imports.outdated_links import Link, OutdatedLink, find_outdated
 from peerd.limits import TOLD_GATEWAYS
+from peerd.model import keys
 from peerd.model.address import is_loopback, parse_ip
 from peerd.model.federation import DataPlaneAddress, GatewayHistory, GatewayRecord, HostPort, PeerInfo
 from peerd.model.gateway_history import announced_places, host_port
 from peerd.model.gateway_record import read_record, recorded_history
-from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE, LINK_PREFIX
-from peerd.model.keys import PREFERRED_SERVICE_TYPE
+from peerd.model.generated import GENERATED_VALUE, LINK_PREFIX
+from peerd.model.keys import GENERATED_LABEL, PREFERRED_SERVICE_TYPE
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
 
@@ -43,7 +43,7 @@ def hbone_port(gateway: Gateway) -> int:
 
 def sidecar_port(gateway: Gateway) -> int:
     """Return the Gateway's port that forwards TLS to sidecars, or 0. Istio finds the port in the same way."""
-    port = gateway.metadata.labels.get(labels.GATEWAY_PORT, SIDECAR_PORT)
+    port = gateway.metadata.labels.get(keys.GATEWAY_PORT, SIDECAR_PORT)
     return next(
         (
             listener.port
@@ -119,7 +119,7 @@ def find_entrances(
     port = hbone_port(gateway)
     own = status_addresses(gateway, port) if port else ()
     dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
-    cluster = gateway.metadata.labels.get(labels.CLUSTER)
+    cluster = gateway.metadata.labels.get(keys.CLUSTER)
     recorded = recorded_entrances(gateway)
     is_old = info is None or (stale and not announced_places(info).isdisjoint(recorded.previous))
     if recorded.current and is_old:

@@ -9,7 +9,6 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from peerd.derive import labels
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
@@ -20,6 +19,7 @@ from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
+from peerd.model import keys
 from peerd.model.address import IPFamilies, Locality, ServicePorts, Workload, WorkloadStatus
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
@@ -273,9 +273,7 @@ def source_of(
     if info is None or view.freshness is Freshness.EXPIRED:
         return None
     meta = gateway.metadata
-    region, zone, subzone = (
-        meta.labels.get(label, "") for label in (labels.REGION, labels.ZONE, labels.SUBZONE)
-    )
+    region, zone, subzone = (meta.labels.get(label, "") for label in (keys.REGION, keys.ZONE, keys.SUBZONE))
     origin = Origin(
         peer=str(gateway.key),
         cluster=info.cluster,

@@ -10,7 +10,6 @@ import msgspec
 
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.labels import USE_WAYPOINT
 from peerd.derive.names.alias_templates import is_label
 from peerd.derive.names.narrow_names import narrow_hosts, narrow_name
 from peerd.derive.names.scoped_services import ScopedService
@@ -19,6 +18,7 @@ from peerd.model.address import Locality
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedService, NamedPod
+from peerd.model.keys import USE_WAYPOINT
 from peerd.model.problems.names import NarrowNameProblem
 from peerd.model.routing import WHOLE
 

@@ -7,7 +7,6 @@ prefers NodePort, the addresses that the peer announces are used (decision D15).
 
 import msgspec
 
-from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.imports.entrances import Entrances, find_entrances, is_automatic
 from peerd.derive.imports.health import LinkHealth, address_text, link_health, with_health
@@ -15,6 +14,7 @@ from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.problems import keyed
+from peerd.model import keys
 from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Workload, WorkloadType
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Freshness, GatewayHistory, NetworkGateway, PeerView
@@ -56,7 +56,7 @@ def untrusted(gateway: Gateway, settings: Settings) -> Diagnostic | None:
 
 def remote_network(gateway: Gateway, view: PeerView | None) -> str:
     """Return the network in the Gateway's label. Without that label, use the peer's announcement (D15)."""
-    network = gateway.metadata.labels.get(labels.NETWORK, "")
+    network = gateway.metadata.labels.get(keys.NETWORK, "")
     return network or ("" if view is None or view.info is None else view.info.network)
 
 
@@ -108,8 +108,8 @@ def network_gateways(
                 gateway=ObjectKey(meta.namespace, meta.name),
                 value=address.value,
                 address_from_peer=from_peer,
-                network_from_peer=is_automatic(gateway) or not meta.labels.get(labels.NETWORK),
-                cluster=meta.labels.get(labels.CLUSTER) or (info.cluster if info is not None else ""),
+                network_from_peer=is_automatic(gateway) or not meta.labels.get(keys.NETWORK),
+                cluster=meta.labels.get(keys.CLUSTER) or (info.cluster if info is not None else ""),
                 created=meta.creation_timestamp,
                 spare=is_spare,
             )

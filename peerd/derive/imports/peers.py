@@ -1,6 +1,5 @@
 """Peers to connect to, from istio-remote Gateways (decisions D14, D15)."""
 
-from peerd.derive import labels
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.entrances import XDS_LISTENER, Entrances, hbone_port, is_automatic, xds_port
 from peerd.derive.imports.network_gateways import NetworkGateways
@@ -8,6 +7,7 @@ from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed, name_of
+from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DEFAULT_DOMAIN, HostPort, PeerView, RemotePeer
 from peerd.model.gateway_history import host_port
@@ -61,12 +61,12 @@ def remote_peer(
     if not addresses or not 0 < port < 65536 or issuer is None:
         return None
     meta = gateway.metadata
-    cluster = meta.labels.get(labels.CLUSTER, "")
+    cluster = meta.labels.get(keys.CLUSTER, "")
     sent_cluster = "" if view is None or view.info is None else view.info.cluster
     return RemotePeer(
         key=gateway.key,
         cluster=cluster,
-        network=meta.labels.get(labels.NETWORK, ""),
+        network=meta.labels.get(keys.NETWORK, ""),
         addresses=addresses,
         port=port,
         trust_domain=TRUST_DOMAIN.read(meta) or trust_domain,

@@ -6,11 +6,11 @@ from typing import Any
 
 import msgspec
 
-from peerd.derive import labels
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.cluster_lists import ExportList, read_list
 from peerd.derive.local.export_to import check_export_to
 from peerd.derive.problems import keyed, name_of
+from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.keys import relevant
@@ -200,7 +200,7 @@ class Mesh:
     def _network_label(self, ctx: Context) -> str | None:
         """The system namespace's label overrides our network setting (wire-contract §4.2, decision D6)."""
         system = ctx.get(self._namespaces, self._settings.system_namespace)
-        return None if system is None else system.labels.get(labels.NETWORK)
+        return None if system is None else system.labels.get(keys.NETWORK)
 
     def _selected(self, ctx: Context, namespace: str) -> bool:
         """Whether objects of *namespace* are used.
@@ -239,7 +239,7 @@ class Mesh:
         system, network = self._settings.system_namespace, self._settings.network
         label = self._network_label(ctx)
         if label is not None and network and label != network:
-            field = f"metadata.labels[{labels.NETWORK}]"
+            field = f"metadata.labels[{keys.NETWORK}]"
             diagnostics.append(
                 MeshProblem.NetworkSettingDiffers(f"Namespace/{system}", field, label, network)
             )

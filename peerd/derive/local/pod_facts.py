@@ -8,6 +8,7 @@ from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.local.services import valid_port
 from peerd.derive.problems import name_of
+from peerd.model import keys
 from peerd.model.address import (
     Locality,
 )
@@ -23,9 +24,7 @@ _CRON_JOB = re.compile(r"(.+)-\d{8,10}", re.ASCII)
 def node_locality(node: Node) -> Locality | None:
     """Pods depend only on the locality of their Node, so the Node's heartbeats cause no derivation."""
     node_labels = node.metadata.labels
-    locality = Locality(
-        *(node_labels.get(label, "") for label in (labels.REGION, labels.ZONE, labels.SUBZONE))
-    )
+    locality = Locality(*(node_labels.get(label, "") for label in (keys.REGION, keys.ZONE, keys.SUBZONE)))
     return None if locality == Locality() else locality
 
 
@@ -95,7 +94,7 @@ def workload_name(pod: Pod) -> str:
     For a ReplicaSet, return the name of its Deployment or Rollout. For a Job, return the name of its CronJob.
     """
     meta = pod.metadata
-    override = meta.labels.get(labels.WORKLOAD_NAME)
+    override = meta.labels.get(keys.WORKLOAD_NAME)
     if override is not None:
         return override
     if meta.generate_name:

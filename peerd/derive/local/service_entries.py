@@ -22,6 +22,7 @@ from peerd.derive.local.services import (
 from peerd.derive.local.waypoints import Waypoints, binding_diagnostics
 from peerd.derive.problems import keyed, name_of
 from peerd.limits import ENTRY_PORTS
+from peerd.model import keys
 from peerd.model.address import (
     HealthPolicy,
     LoadBalancing,
@@ -59,7 +60,7 @@ def may_allocate(entry: ServiceEntry) -> bool:
     return (
         not entry.spec.addresses
         and resolution_of(entry) != "NONE"
-        and entry.metadata.labels.get(labels.AUTO_ALLOCATE, "").lower() != "false"
+        and entry.metadata.labels.get(keys.AUTO_ALLOCATE, "").lower() != "false"
     )
 
 

@@ -9,6 +9,7 @@ from peerd.derive.addresses import parse_address
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.problems import keyed, name_of
+from peerd.model import keys
 from peerd.model.address import (
     ApplicationTunnel,
     ApplicationTunnelProtocol,
@@ -58,7 +59,7 @@ class Binding(Record, frozen=True):
     waypoint: Waypoint | None = None
     problem: str = ""
     # The field that `problem` is about.
-    field: str = f"metadata.labels[{labels.USE_WAYPOINT}]"
+    field: str = f"metadata.labels[{keys.USE_WAYPOINT}]"
 
 
 _UNBOUND = Binding()
@@ -152,7 +153,7 @@ class Waypoints:
             namespace=meta.namespace,
             name=meta.name,
             address=gateway_address(gateway, self._mesh.of(ctx).network),
-            traffic=meta.labels.get(labels.WAYPOINT_FOR, class_labels.get(labels.WAYPOINT_FOR, "service")),
+            traffic=meta.labels.get(keys.WAYPOINT_FOR, class_labels.get(keys.WAYPOINT_FOR, "service")),
             attach_from=attach_from,
             attach_selector=selector,
             tunnel=tunnel,
@@ -184,13 +185,13 @@ class Waypoints:
 
     def _target(self, ctx: Context, namespace: str, object_labels: Mapping[str, str]) -> Binding:
         """Prefer the object's own label to the namespace's, even if the object names a missing waypoint."""
-        if object_labels.get(labels.USE_WAYPOINT) == "none":
+        if object_labels.get(keys.USE_WAYPOINT) == "none":
             return _UNBOUND
-        label_names = (labels.USE_WAYPOINT, labels.USE_WAYPOINT_NAMESPACE)
+        label_names = (keys.USE_WAYPOINT, keys.USE_WAYPOINT_NAMESPACE)
         name = _waypoint_name(object_labels, *label_names, namespace)
         if name is None:
             facts = ctx.get(self._namespaces, namespace)
-            if facts is None or facts.labels.get(labels.USE_WAYPOINT) == "none":
+            if facts is None or facts.labels.get(keys.USE_WAYPOINT) == "none":
                 return _UNBOUND
             name = _waypoint_name(facts.labels, *label_names, namespace)
             if name is None:
@@ -213,7 +214,7 @@ class Waypoints:
         If *private* is true, other namespaces must not see the service. Such a service cannot use a waypoint
         in another namespace.
         """
-        if service_labels.get(labels.GATEWAY_MANAGED) in MANAGED_GATEWAYS:
+        if service_labels.get(keys.GATEWAY_MANAGED) in MANAGED_GATEWAYS:
             return _UNBOUND
         binding = _if_serves(self._target(ctx, namespace, service_labels), _SERVICE_TRAFFIC, "services")
         waypoint = binding.waypoint
@@ -224,18 +225,18 @@ class Waypoints:
     def for_workload(self, ctx: Context, namespace: str, workload_labels: Mapping[str, str]) -> Binding:
         """If the namespace's waypoint is for services only, report no waypoint and no problem."""
         binding = _if_serves(self._target(ctx, namespace, workload_labels), _WORKLOAD_TRAFFIC, "workloads")
-        return binding if labels.USE_WAYPOINT in workload_labels or binding.waypoint is not None else _UNBOUND
+        return binding if keys.USE_WAYPOINT in workload_labels or binding.waypoint is not None else _UNBOUND
 
     def instance(self, ctx: Context, namespace: str, workload_labels: Mapping[str, str]) -> Waypoint | None:
         """If this workload is a replica of a waypoint, return that waypoint."""
-        name = workload_labels.get(labels.GATEWAY_NAME)
+        name = workload_labels.get(keys.GATEWAY_NAME)
         return ctx.get(self.table, f"{namespace}/{name}") if name else None
 
     def ingress(self, ctx: Context, namespace: str, service_labels: Mapping[str, str]) -> bool:
-        value = service_labels.get(labels.INGRESS_USE_WAYPOINT)
+        value = service_labels.get(keys.INGRESS_USE_WAYPOINT)
         if value is None:
             facts = ctx.get(self._namespaces, namespace)
-            value = "" if facts is None else facts.labels.get(labels.INGRESS_USE_WAYPOINT, "")
+            value = "" if facts is None else facts.labels.get(keys.INGRESS_USE_WAYPOINT, "")
         return labels.is_true(value)
 
     def weighted(
@@ -255,22 +256,22 @@ class Waypoints:
         if primary is None:
             return (), _UNBOUND
         canary_labels = service_labels
-        if labels.USE_WAYPOINT not in service_labels:
+        if keys.USE_WAYPOINT not in service_labels:
             facts = ctx.get(self._namespaces, namespace)
             if facts is not None:
                 weight = weight or CANARY_WEIGHT.text(facts)
-                if labels.CANARY not in service_labels:
+                if keys.CANARY not in service_labels:
                     canary_labels = facts.labels
-        if canary_labels.get(labels.CANARY, "") in {"", "none"}:
+        if canary_labels.get(keys.CANARY, "") in {"", "none"}:
             return (), _UNBOUND
-        name = _waypoint_name(canary_labels, labels.CANARY, labels.CANARY_NAMESPACE, namespace) or ""
+        name = _waypoint_name(canary_labels, keys.CANARY, keys.CANARY_NAMESPACE, namespace) or ""
         canary, share = self._canary(ctx, namespace, name, primary), _weight(weight)
         if share is None:
             field = CANARY_WEIGHT.field
             return (), Binding(None, f"{weight!r} is not a whole number from 0 to 100", field)
         if canary.waypoint is None or canary.waypoint.address is None or primary.address is None:
             problem = canary.problem or f"waypoint {name} or {primary} has no address yet"
-            return (), Binding(None, problem, f"metadata.labels[{labels.CANARY}]")
+            return (), Binding(None, problem, f"metadata.labels[{keys.CANARY}]")
         return (
             WeightedWaypoint(primary.address, 100 - share),
             WeightedWaypoint(canary.waypoint.address, share),

@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Iterator
 from functools import partial
 
-from peerd.derive import labels
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import NamespaceFacts
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.problems import keyed
+from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import PeerView
 from peerd.model.key import BareMetadata, Metadata
@@ -154,7 +154,7 @@ def _annotated(kind: str, meta: Metadata) -> _Annotated:
 
 
 def _cluster_of_link(_key: str, link: Gateway) -> Iterable[tuple[str, int]]:
-    return ((link.metadata.labels.get(labels.CLUSTER, ""), 1),)
+    return ((link.metadata.labels.get(keys.CLUSTER, ""), 1),)
 
 
 def _cluster_of_peer(_key: str, view: PeerView) -> Iterable[tuple[str, int]]:

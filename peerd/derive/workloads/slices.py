@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.incremental.engine import Context, Engine, Input
@@ -11,6 +10,7 @@ from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname, valid_port
 from peerd.derive.problems import keyed, name_of
+from peerd.model import keys
 from peerd.model.address import NetworkMode, Port, ServicePorts, Workload, WorkloadStatus, WorkloadType
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import Endpoint, EndpointSlice
@@ -96,7 +96,7 @@ class Slices:
 
     def _service(self, ctx: Context, slice_: EndpointSlice) -> ServiceInfo | None:
         meta = slice_.metadata
-        name = meta.labels.get(labels.SLICE_SERVICE)
+        name = meta.labels.get(keys.SLICE_SERVICE)
         if name is None or slice_.address_type == "FQDN" or not ctx.ask(self._mesh.selected, meta.namespace):
             return None
         host = hostname(name, meta.namespace, self._domain)
@@ -135,8 +135,8 @@ class Slices:
         """Yield a problem for each reference to a missing Service, port or Pod."""
         info = self._service(ctx, slice_)
         if info is None:
-            field = f"metadata.labels[{labels.SLICE_SERVICE}]"
-            name = slice_.metadata.labels.get(labels.SLICE_SERVICE)
+            field = f"metadata.labels[{keys.SLICE_SERVICE}]"
+            name = slice_.metadata.labels.get(keys.SLICE_SERVICE)
             what = "is missing" if name is None else f"there is no Service {name} with endpoints"
             yield ServiceProblem.SliceWithoutService(where, field, what)
             return
@@ -206,7 +206,7 @@ class Slices:
 
 
 def _is_made_by_kubernetes(slice_: EndpointSlice) -> bool:
-    return slice_.metadata.labels.get(labels.SLICE_MANAGED_BY, "").startswith("endpointslice")
+    return slice_.metadata.labels.get(keys.SLICE_MANAGED_BY, "").startswith("endpointslice")
 
 
 def _packed(texts: Iterable[str]) -> tuple[bytes, ...]:

@@ -13,6 +13,7 @@ from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, valid_port
 from peerd.derive.problems import keyed, name_of
 from peerd.derive.workloads.endpoints import Endpoints, entry_ports
 from peerd.limits import ENTRY_PORTS, hit
+from peerd.model import keys
 from peerd.model.address import (
     Locality,
     NetworkAddress,
@@ -134,7 +135,7 @@ class WorkloadEntries:
         problems = list(check(entry))
         routes = self._endpoints.routes(ctx, entry.metadata.namespace, merged_labels(entry))
         if routes.problem:
-            field = f"metadata.labels[{labels.USE_WAYPOINT}]"
+            field = f"metadata.labels[{keys.USE_WAYPOINT}]"
             problems.append(
                 ServiceProblem.WaypointBypassed(name_of("WorkloadEntry", entry), field, routes.problem)
             )
@@ -157,7 +158,7 @@ class WorkloadEntries:
         meta, spec = entry.metadata, entry.spec
         all_labels = merged_labels(entry)
         frozen = labels.freeze(all_labels)
-        name = REGISTRATION_GROUP.read(meta) or all_labels.get(labels.WORKLOAD_NAME, meta.name)
+        name = REGISTRATION_GROUP.read(meta) or all_labels.get(keys.WORKLOAD_NAME, meta.name)
         uid = f"{self._cluster}/networking.istio.io/WorkloadEntry/{meta.namespace}/{meta.name}"
         workload = self._workload(
             ctx,

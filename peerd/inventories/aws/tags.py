@@ -8,13 +8,11 @@ import difflib
 import re
 from collections.abc import Collection, Mapping
 
-from peerd.derive import labels
 from peerd.inventories.aws.found import Member
-from peerd.inventories.entries import SERVICE_LABEL
 from peerd.inventories.settings import Aws, Namespaces
-from peerd.model import forms
+from peerd.model import forms, keys
 from peerd.model.address import parse_number
-from peerd.model.keys import REDIRECTION
+from peerd.model.keys import REDIRECTION, SERVICE_LABEL
 from peerd.model.kube.istio import WorkloadEntry, WorkloadEntrySpec
 from peerd.model.kube.meta import ObjectMeta
 
@@ -50,7 +48,7 @@ def entry_of(member: Member, settings: Aws, namespaces: Namespaces) -> WorkloadE
         ObjectMeta(
             name=member.name,
             namespace=namespace,
-            labels={SERVICE_LABEL: service, labels.WORKLOAD_NAME: service},
+            labels={SERVICE_LABEL: service, keys.WORKLOAD_NAME: service},
             annotations={REDIRECTION.name: "enabled"} if settings.ztunnel else {},
         ),
         WorkloadEntrySpec(

@@ -140,18 +140,6 @@ class ExportProblem(Area):
         "the gateway's port for sidecars sees no certificate, so every cluster can call through it",
         "remove the gateway's TLS listener, or protect the sidecars with AuthorizationPolicies",
     )
-    ExportToOnSystemNamespace = Warn[()](
-        "has no effect here, and does not apply to other namespaces",
-        "write it on those namespaces, or write peering.peerd.io/importers here",
-    )
-    ImportersMisplaced = Warn[str](
-        "has no effect here",
-        "annotate Namespace {system_namespace}, or write peering.peerd.io/export-to here",
-    )
-    BridgeCallersInvalid = Error[str](
-        "the bridge is closed: {error}",
-        'list the callers as <namespace>/<service account>, such as "web/front,shop/*", or write "*"',
-    )
     BridgeNotGlobal = Error[()](
         "the bridge is closed: the Service is not global", "add the label solo.io/service-scope=global"
     )

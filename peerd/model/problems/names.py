@@ -61,10 +61,6 @@ class NameProblem(Area):
         "{ports} can be called only in this cluster: only TCP crosses clusters",
         "offer it over TCP too, if other clusters need it",
     )
-    ScopeOnWorkloadEntry = Warn[()](
-        "has no effect: an endpoint gets its scope from its Service or ServiceEntry",
-        "label that Service or ServiceEntry instead",
-    )
     SegmentUnusable = Error[str, str, str](
         "Segment {name} {cause}",
         "create Segment {namespace}/{name} with a domain; until then, mesh.internal is used",
@@ -156,7 +152,6 @@ class ServiceExportProblem(Area):
         "the mesh does not always send a client to the same endpoint", "do not rely on it"
     )
     NotCopiedToImports = Warn[()]("is not copied to ServiceImports", "remove it")
-    AnnotationOnExport = Warn[()]("is not read here", "move it to the Service")
     ExportOverruled = Error[()](
         "the Service has the label solo.io/service-scope=cluster, which wins", "remove the label", "Failed"
     )

@@ -10,10 +10,10 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
 
 from peerd import __version__
-from peerd.derive import labels
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.http import HttpTransport
 from peerd.kube.resources import POD
+from peerd.model import keys
 from peerd.model.documents import write_yaml
 from peerd.model.printable import json_lines, printable
 from peerd.model.urls import shown_url, without_secrets
@@ -102,7 +102,7 @@ def _objects(here: ClusterFacts) -> Iterator[tuple[str, Iterator[Tree]]]:
     services = [
         tree
         for tree in here.objects.get("services", ())
-        if label(tree, labels.GATEWAY_NAME) or FEDERATED in conditions(tree) or _is_ours(tree)
+        if label(tree, keys.GATEWAY_NAME) or FEDERATED in conditions(tree) or _is_ours(tree)
     ]
     yield "services", map(_clean, services)
     yield "daemonsets", map(_clean, filter(_is_ours, here.objects.get("daemon sets", ())))

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator
 
-from peerd.derive import labels
+from peerd.model import keys
 from peerd.model.diagnostic import Level
 from peerd.model.resource import AUTHORIZATION
 from peerd.model.ztunnel_features import ZTUNNELS, lacking, release_of
@@ -62,7 +62,7 @@ def pods(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         gateway_pods = [
             tree
             for tree in here.items("gateway pods")
-            if tree["metadata"]["namespace"] == namespace and label(tree, labels.GATEWAY_NAME) == name
+            if tree["metadata"]["namespace"] == namespace and label(tree, keys.GATEWAY_NAME) == name
         ]
         # A Gateway with `spec.addresses` may run outside of the cluster, and then has no Pods.
         if gateway_pods or not gateway["spec"].get("addresses"):

@@ -6,13 +6,13 @@ import msgspec
 
 from peerd.derive.generated.istiod_flags import istiod_flags, needed_flags
 from peerd.model.diagnostic import SNAPSHOT_FIELD, Level
+from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode
 from peerd.operate.check.facts import ClusterFacts, Mesh, containers
 from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.times import seconds_of
 from peerd.operate.trees import Tree, annotation, key_of
-from peerd.publish.generated_manifests import GATEWAY
 from peerd.sources.validation import without_nulls
 
 _LEASE_SECONDS = 60.0
@@ -168,15 +168,15 @@ def _entries(here: ClusterFacts) -> Iterator[Finding]:
     left = [
         tree
         for tree in here.items("generated workload entries")
-        if annotation(tree, GATEWAY) and annotation(tree, GATEWAY) not in gateways
+        if annotation(tree, ENTRY_GATEWAY) and annotation(tree, ENTRY_GATEWAY) not in gateways
     ]
     if left:
         yield Finding(
             Level.WARNING,
             f"{len(left)} generated WorkloadEntries belong to links that do not exist",
             f"WorkloadEntry/{key_of(left[0])}",
-            f"metadata.annotations[{GATEWAY}]",
-            reason=f"there is no Gateway {annotation(left[0], GATEWAY)}",
+            f"metadata.annotations[{ENTRY_GATEWAY}]",
+            reason=f"there is no Gateway {annotation(left[0], ENTRY_GATEWAY)}",
             fix="a running peerd deletes them; without peerd, run `peerd uninstall`",
         )
 

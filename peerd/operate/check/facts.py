@@ -10,9 +10,6 @@ from peerd.operate.links import Link, find_links
 from peerd.operate.namespaces import OPTION
 from peerd.operate.trees import Tree
 
-TRUST_DOMAIN = "gateway.istio.io/trust-domain"
-"""On a link, this annotation gives the peer's trust domain. The default is our own trust domain."""
-
 
 class UnknownError(Exception):
     """A check needs something that could not be read. The message says what is missing, and why."""

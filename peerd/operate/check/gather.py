@@ -7,13 +7,14 @@ from typing import Any
 
 import msgspec
 
-from peerd.derive import labels
 from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES, REMOTE_CLASS
 from peerd.kube import resources
 from peerd.kube.base import NOT_FOUND, UNAUTHORIZED, ApiError, ApiUnreachableError
 from peerd.kube.resources import Resource, resource_of
 from peerd.kube.rights import refused_right
-from peerd.model.generated import GENERATED_LABEL, GENERATED_VALUE
+from peerd.model import keys
+from peerd.model.generated import GENERATED_VALUE
+from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube import kinds
 from peerd.model.record import Record
 from peerd.operate.check.facts import ClusterFacts, Mesh, ReplicaFacts, UnknownError
@@ -52,8 +53,8 @@ QUERIES = {
     "istiod deployments": Query(resources.DEPLOYMENT, "app=istiod,app.kubernetes.io/name!=peerd"),
     "ztunnel pods": Query(resources.POD, "app=ztunnel"),
     "istio-cni pods": Query(resources.POD, "k8s-app=istio-cni-node"),
-    "gateway pods": Query(resources.POD, labels.GATEWAY_NAME),
-    "gateway deployments": Query(resources.DEPLOYMENT, labels.GATEWAY_NAME),
+    "gateway pods": Query(resources.POD, keys.GATEWAY_NAME),
+    "gateway deployments": Query(resources.DEPLOYMENT, keys.GATEWAY_NAME),
     "daemon sets": Query(DAEMON_SET),
     "services": Query(resources.SERVICE, anywhere=True),
     "istio-cni configuration": Query(resources.CONFIG_MAP, fields="metadata.name=istio-cni-config"),

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator
 
-from peerd.derive import labels
+from peerd.model import keys
 from peerd.model.diagnostic import Level
-from peerd.operate.check.facts import TRUST_DOMAIN, ClusterFacts, Mesh, UnknownError, variable
+from peerd.model.keys import TRUST_DOMAIN
+from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, variable
 from peerd.operate.check.findings import Finding, Line, summary
 from peerd.operate.links import Link
 from peerd.operate.trees import Tree, annotation, conditions, key_of, label
@@ -36,14 +37,14 @@ def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Findin
             fix = "name the contexts of all clusters with --contexts"
             yield Finding(Level.UNKNOWN, f"not compared with {link.peer}", link.object, fix=fix)
         return
-    written = annotation(link.tree, TRUST_DOMAIN) or here.overview("trustDomain")
+    written = annotation(link.tree, TRUST_DOMAIN.name) or here.overview("trustDomain")
     actual = peer.overview("trustDomain")
     if peer is not here and written != actual:
         yield Finding(
             Level.ERROR,
             f"the link to {link.peer} names trust domain {written}, but the peer has {actual}",
             link.object,
-            f"metadata.annotations[{TRUST_DOMAIN}]",
+            TRUST_DOMAIN.field,
             works="services that were imported before",
             fix=_set(here, link.tree, "annotate", f"{TRUST_DOMAIN}={actual}"),
         )
@@ -107,7 +108,7 @@ def _network(here: ClusterFacts) -> str:
 def _namespace_labels(here: ClusterFacts) -> dict[str, str]:
     names = here.system_namespaces
     return {
-        tree["metadata"]["name"]: label(tree, labels.NETWORK)
+        tree["metadata"]["name"]: label(tree, keys.NETWORK)
         for tree in here.items("namespaces")
         if tree["metadata"]["name"] in names
     }
@@ -125,21 +126,19 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
                 Level.ERROR,
                 f"the network of {here.name} {text}",
                 f"Namespace/{namespace}",
-                f"metadata.labels[{labels.NETWORK}]",
+                f"metadata.labels[{keys.NETWORK}]",
                 works="calls inside the cluster",
-                fix=here.kubectl(
-                    "label", "namespace", namespace, f"{labels.NETWORK}={wanted}", "--overwrite"
-                ),
+                fix=here.kubectl("label", "namespace", namespace, f"{keys.NETWORK}={wanted}", "--overwrite"),
             )
     for tree in here.gateways:
-        written = label(tree, labels.NETWORK)
+        written = label(tree, keys.NETWORK)
         if written and name and written != name:
             yield Finding(
                 Level.ERROR,
                 f"the gateway of {here.name} names network {written}, but the cluster is on {name}",
                 f"Gateway/{key_of(tree)}",
-                f"metadata.labels[{labels.NETWORK}]",
-                fix=_set(here, tree, "label", f"{labels.NETWORK}={name}"),
+                f"metadata.labels[{keys.NETWORK}]",
+                fix=_set(here, tree, "label", f"{keys.NETWORK}={name}"),
             )
     yield from _ztunnels(here, name)
 
@@ -163,10 +162,10 @@ def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
 
 def _guess(here: ClusterFacts, mesh: Mesh) -> str:
     """For a cluster that sets no network name, return the name that other clusters use for its network."""
-    names = [label(tree, labels.NETWORK) for tree in here.gateways]
+    names = [label(tree, keys.NETWORK) for tree in here.gateways]
     for other in mesh.clusters:
         if "gateways" in other.objects:
-            names += [label(link.tree, labels.NETWORK) for link in other.links if link.cluster == here.name]
+            names += [label(link.tree, keys.NETWORK) for link in other.links if link.cluster == here.name]
     return next(filter(None, names), "NAME")
 
 
@@ -175,15 +174,15 @@ def _links(here: ClusterFacts, mesh: Mesh, names: dict[str, str]) -> Iterator[Fi
         return
     for link in here.links:
         peer = mesh.find(link.cluster)
-        written = label(link.tree, labels.NETWORK)
+        written = label(link.tree, keys.NETWORK)
         name = names.get(peer.context, "") if peer is not None else ""
         if written and name and written != name:
             yield Finding(
                 Level.ERROR,
                 f"{here.name}'s link to {link.peer} names network {written}, but the peer is on {name}",
                 link.object,
-                f"metadata.labels[{labels.NETWORK}]",
+                f"metadata.labels[{keys.NETWORK}]",
                 reason="peerd refuses the peer",
                 works="services that were imported before",
-                fix=_set(here, link.tree, "label", f"{labels.NETWORK}={name}"),
+                fix=_set(here, link.tree, "label", f"{keys.NETWORK}={name}"),
             )

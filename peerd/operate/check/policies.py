@@ -9,8 +9,9 @@ from peerd.derive.policy.authorization import convert_policy
 from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.model.authorization import Action
 from peerd.model.diagnostic import Level
+from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube.istio import AuthorizationPolicy, PolicyRule, PolicySource
-from peerd.operate.check.facts import TRUST_DOMAIN, ClusterFacts, Mesh, UnknownError
+from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.check.services import exported
 from peerd.operate.trees import Tree, annotation, key_of
@@ -97,7 +98,7 @@ def _is_suffix(principal: str) -> bool:
 
 def _trust_domains(here: ClusterFacts, mesh: Mesh) -> set[str]:
     """Return the known trust domains of clusters that call this one."""
-    domains = {annotation(link.tree, TRUST_DOMAIN) for link in here.links}
+    domains = {annotation(link.tree, TRUST_DOMAIN.name) for link in here.links}
     for other in mesh.clusters:
         try:
             if other is not here and any(link.cluster == here.name for link in other.links):

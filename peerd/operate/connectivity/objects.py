@@ -5,7 +5,7 @@ from importlib.resources import files
 
 from peerd.kube import resources
 from peerd.kube.resources import Resource, resource_of
-from peerd.model.keys import SCOPE
+from peerd.model.keys import SCOPE, TEST_RUN
 from peerd.model.kube import kinds
 from peerd.operate.connectivity.plan import (
     CLIENT,
@@ -18,9 +18,6 @@ from peerd.operate.connectivity.plan import (
     Member,
 )
 from peerd.operate.trees import Tree
-
-RUN = "peerd.io/test"
-"""This label of a namespace says which run of the test has made it."""
 
 ORDERS = 8079
 """The port on which a Pod takes orders."""
@@ -35,7 +32,7 @@ _LIFE_SECONDS = 2 * 3600  # if the command is killed, its Pods end by themselves
 
 
 def namespace_object(name: str, run: str, labels: Mapping[str, str]) -> Tree:
-    return {"metadata": {"name": name, "labels": {**labels, **NAMESPACE_LABELS, RUN: run}}}
+    return {"metadata": {"name": name, "labels": {**labels, **NAMESPACE_LABELS, TEST_RUN: run}}}
 
 
 def contents(

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from peerd.kube import resources
 from peerd.kube.base import CONFLICT, FORBIDDEN, ApiError, ApiUnreachableError
+from peerd.model.keys import TEST_RUN
 from peerd.operate.apply import MANAGER
 from peerd.operate.connectivity import objects
 from peerd.operate.connectivity.plan import ROLES, Direction, Member
@@ -107,7 +108,7 @@ class Sandbox:
                 if not left:
                     raise NotDoneError(
                         f"the namespace {self.name} may be left ({explain(error) or 'no answer'}); run"
-                        f" `kubectl {self._cluster.option} delete namespace -l {objects.RUN}={self._run}`"
+                        f" `kubectl {self._cluster.option} delete namespace -l {TEST_RUN}={self._run}`"
                     ) from error
                 await asyncio.sleep(_PAUSE_SECONDS)
             else:
@@ -128,7 +129,7 @@ class Sandbox:
 
     async def _own(self) -> Tree | None:
         tree = await self._client.get(NAMESPACE, "", self.name) if self._may_exist else None
-        return tree if tree and label(tree, objects.RUN) == self._run else None
+        return tree if tree and label(tree, TEST_RUN) == self._run else None
 
 
 def _why_ended(pod: Tree) -> str:

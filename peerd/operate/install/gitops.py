@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from peerd import __version__
-from peerd.derive import labels
+from peerd.model import keys
 from peerd.model.documents import write_yaml
 from peerd.model.printable import printable
 from peerd.operate.install.description import Description, InvalidDescriptionError
@@ -50,7 +50,7 @@ def _header(wanted: Description, planned: Sequence[Release]) -> Iterator[str]:
     yield f"  kubectl apply --server-side --filename {shlex.quote(wanted.gateway_api)}"
     for name in sorted({each.namespace for each in planned} - {"kube-system"}):
         yield f"  kubectl create namespace {name}"
-    yield f"  kubectl label namespace {namespace} {labels.NETWORK}={wanted.network}"
+    yield f"  kubectl label namespace {namespace} {keys.NETWORK}={wanted.network}"
     if wanted.ca_address:
         yield f"  the CA at {wanted.ca_address}, and a certificate for peerd's Service (docs/identity.md)"
     if wanted.certificates:

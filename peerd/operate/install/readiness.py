@@ -4,7 +4,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from peerd.derive import labels
+from peerd.model import keys
 from peerd.model.record import Record
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import Release
@@ -81,7 +81,7 @@ def _gateway(gateway: Tree, image: str, trees: Sequence[Tree]) -> Iterator[Unrea
         tree
         for tree in trees
         if tree["kind"] == "Deployment"
-        and tree["metadata"].get("labels", {}).get(labels.GATEWAY_NAME) == gateway["metadata"]["name"]
+        and tree["metadata"].get("labels", {}).get(keys.GATEWAY_NAME) == gateway["metadata"]["name"]
         and any(each["image"] == image for each in _pod(tree)["containers"])
     ]
     if not deployments:

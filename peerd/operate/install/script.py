@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from peerd import __version__
-from peerd.derive import labels
+from peerd.model import keys
 from peerd.model.documents import write_yaml
 from peerd.model.record import Record
 from peerd.operate.install.description import GATEWAY_API, OLDER_GATEWAY_API, Description
@@ -61,7 +61,7 @@ def steps(wanted: Description, tools: Tools) -> Iterator[Step]:
     apply = f"{tools.kubectl} apply --server-side"
     namespaces: dict[str, dict[str, Any]] = {each.namespace: {} for each in planned}
     namespaces.pop("kube-system", None)
-    namespaces[wanted.namespace] = {"labels": {labels.NETWORK: wanted.network}}
+    namespaces[wanted.namespace] = {"labels": {keys.NETWORK: wanted.network}}
     force = " --force-conflicts" if wanted.takes_ownership else ""
     for name, metadata in namespaces.items():
         tree = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, **metadata}}

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from peerd.derive import labels
 from peerd.kube import resources
 from peerd.kube.resources import Resource
+from peerd.model import keys
 from peerd.model.keys import MACHINES
 from peerd.model.record import Record
 from peerd.operate.trees import NAMESPACE, Tree
@@ -55,7 +55,7 @@ def read_machine(entry: Tree) -> Machine:
     meta, spec = entry["metadata"], entry.get("spec") or {}
     return Machine(
         meta["namespace"],
-        meta["labels"][labels.MACHINE],
+        meta["labels"][keys.MACHINE],
         spec.get("address", ""),
         spec.get("serviceAccount", ""),
         spec.get("network", ""),
@@ -92,7 +92,7 @@ def objects_of(machine: Machine, domain: str, peerd: tuple[str, str]) -> Iterato
 
 
 def _metadata(machine: Machine, name: str) -> Tree:
-    return {"name": name, "namespace": machine.namespace, "labels": {labels.MACHINE: machine.name}}
+    return {"name": name, "namespace": machine.namespace, "labels": {keys.MACHINE: machine.name}}
 
 
 def _workload_entry(machine: Machine) -> Tree:
@@ -129,5 +129,5 @@ def _service_entry(machine: Machine, domain: str) -> Tree:
         return {"metadata": {**metadata, "annotations": _IN_MESH}, "spec": spec}
     return {
         "metadata": metadata,
-        "spec": {**spec, "workloadSelector": {"labels": {labels.MACHINE: machine.name}}},
+        "spec": {**spec, "workloadSelector": {"labels": {keys.MACHINE: machine.name}}},
     }

@@ -7,13 +7,12 @@ from pathlib import Path
 
 import msgspec
 
-from peerd.derive import labels
 from peerd.identity.machines import TOKEN_SECONDS
 from peerd.kube import resources
 from peerd.kube.base import FORBIDDEN, ApiError
 from peerd.kube.client import request_token
 from peerd.kube.resources import SERVICE, SERVICE_ACCOUNT, Resource
-from peerd.model import forms
+from peerd.model import forms, keys
 from peerd.model.generated import is_generated
 from peerd.model.keys import MACHINES
 from peerd.operate.apply import MANAGER, apply, owner_of
@@ -82,7 +81,7 @@ async def generate(cluster: Cluster, machine: Machine) -> tuple[list[Tree], list
     shared = {NAMESPACE}
     account = await cluster.client.get(SERVICE_ACCOUNT, namespace, machine.account)
     # Kubernetes creates the account `default` in every namespace, for Pods.
-    if machine.account == "default" or (account and label(account, labels.MACHINE) != machine.name):
+    if machine.account == "default" or (account and label(account, keys.MACHINE) != machine.name):
         shared.add(SERVICE_ACCOUNT)
         notes.append(f"ServiceAccount {namespace}/{machine.account} is left out: it is not this machine's.")
     own = [(kind, tree) for kind, tree in objects if kind not in shared]
@@ -137,7 +136,7 @@ async def table(cluster: Cluster) -> list[list[str]]:
         *(read_page(cluster, replica, "syncz") for replica in await find_replicas(cluster))
     )
     connected = {row["proxy"] for page in pages for row in page}
-    entries = await cluster.client.list(resources.WORKLOAD_ENTRY, labels=labels.MACHINE)
+    entries = await cluster.client.list(resources.WORKLOAD_ENTRY, labels=keys.MACHINE)
     machines = await _machines(cluster, entries)
     return [
         ["NAME", "ADDRESS", "NETWORK", "ACCOUNT", "CONNECTED"],
@@ -174,7 +173,7 @@ async def remove(cluster: Cluster, namespace: str, name: str, say: Callable[[str
         accounts = [
             account
             for tree in await cluster.client.list(resources.WORKLOAD_ENTRY, namespace)
-            if label(tree, labels.MACHINE) != name
+            if label(tree, keys.MACHINE) != name
             and not is_generated(tree["metadata"])
             and (account := (tree.get("spec") or {}).get("serviceAccount"))
         ]
@@ -225,7 +224,7 @@ async def _machines(cluster: Cluster, entries: list[Tree]) -> list[Machine]:
 
 
 async def _objects(cluster: Cluster, resource: Resource, namespace: str, name: str) -> list[Tree]:
-    return await cluster.client.list(resource, namespace, labels=f"{labels.MACHINE}={name}")
+    return await cluster.client.list(resource, namespace, labels=f"{keys.MACHINE}={name}")
 
 
 async def _delete(cluster: Cluster, resource: Resource, tree: Tree, say: Callable[[str], None]) -> None:
@@ -290,7 +289,7 @@ async def check_names(cluster: Cluster, machine: Machine, objects: Iterable[tupl
         names.append((SERVICE, machine.name))
     for resource, name in names:
         for tree in await cluster.client.list(resource, machine.namespace, fields=f"metadata.name={name}"):
-            if label(tree, labels.MACHINE) != machine.name:
+            if label(tree, keys.MACHINE) != machine.name:
                 raise NotDoneError(
                     f"{resource.kind} {machine.namespace}/{name} exists, and is not this machine's; give the"
                     " machine another name"
@@ -304,13 +303,11 @@ async def check_address(cluster: Cluster, machine: Machine, network: str) -> Non
     directly at its address.
     """
     try:
-        entries = await cluster.client.list(resources.WORKLOAD_ENTRY, labels=labels.MACHINE)
+        entries = await cluster.client.list(resources.WORKLOAD_ENTRY, labels=keys.MACHINE)
     except ApiError as error:
         if error.status != FORBIDDEN:
             raise
-        entries = await cluster.client.list(
-            resources.WORKLOAD_ENTRY, machine.namespace, labels=labels.MACHINE
-        )
+        entries = await cluster.client.list(resources.WORKLOAD_ENTRY, machine.namespace, labels=keys.MACHINE)
     alike = [tree for tree in entries if read_machine(tree).address == machine.address]
     for other in await _machines(cluster, alike):
         is_near = (other.network or network) == (machine.network or network)

@@ -2,10 +2,10 @@
 
 import pytest
 
-from peerd.derive.generated.names import ENTRY_LABEL, LOCAL_ENTRY_LABEL
 from peerd.model.changes import IstiodChange, TakeoverChange
 from peerd.model.federation import Takeover
 from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.keys import ENTRY_LABEL, LOCAL_ENTRY_LABEL
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import Seen, sent_by_istiod
 from tests.support.rigs.clusters import (

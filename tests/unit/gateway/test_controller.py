@@ -7,11 +7,11 @@ from random import Random
 import msgspec
 
 from peerd.gateway.controller import GatewayController
-from peerd.gateway.manifests import REPLICAS_LEFT
 from peerd.kube.base import Response
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.writer import Writer
+from peerd.model.keys import REPLICAS_LEFT
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from tests.simulation.loop import SimClock

@@ -7,9 +7,9 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 from peerd.cli.main import main
-from peerd.derive.labels import MACHINE
 from peerd.kube.client import KubeClient
 from peerd.model.diagnostic import Level
+from peerd.model.keys import MACHINE
 from peerd.operate import proxy_status
 from peerd.operate.check import components, control_planes
 from peerd.operate.check.gather import without_tenants

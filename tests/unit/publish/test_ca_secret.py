@@ -13,7 +13,7 @@ from peerd.identity.ca_bundle import BundleError
 from peerd.identity.ca_watch import follow
 from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.resources import OPERATOR_CA, SELF_SIGNED_CA
-from peerd.model.generated import GENERATED_LABEL
+from peerd.model.keys import GENERATED_LABEL
 from peerd.publish.ca_secret import _changed, open_ca
 from tests.support.builders.cas import NOW, Turned, self_signed_files
 from tests.support.builders.kube_objects import kube_object

@@ -3,7 +3,7 @@
 from peerd.limits import GENERATED_BYTES, hits
 from peerd.model.federation import FederatedName
 from peerd.model.generated import GeneratedPort
-from peerd.publish.generated_manifests import CLUSTERS
+from peerd.model.keys import ENTRY_CLUSTERS
 from tests.support.builders.generated_objects import (
     NOBODY,
     NORTH,
@@ -171,7 +171,7 @@ def name(*clusters, own=False, others=None, host="reviews.shop.mesh.internal"):
 
 def clusters(rig):
     entry = rig.api.get("serviceentries", "shop", "autogen.shop.reviews")
-    return entry["metadata"]["annotations"].get(CLUSTERS)
+    return entry["metadata"]["annotations"].get(ENTRY_CLUSTERS)
 
 
 async def test_a_name_without_a_service_names_its_clusters():

@@ -13,7 +13,7 @@ from peerd.kube.base import Response
 from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.resources import CRL_CONFIG_MAP, ROOTS_CONFIG_MAP
 from peerd.model.changes import ObjectChange
-from peerd.model.generated import GENERATED_LABEL
+from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.publish import root_config_maps

@@ -8,7 +8,8 @@ import pytest
 
 from peerd.model.changes import GeneratedChange
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import FIELD_MANAGER, GENERATED_LABEL, GENERATED_VALUE
+from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE
+from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import ObjectKey
 from peerd.sources.kubernetes import Batcher, KubernetesSource
