@@ -249,7 +249,7 @@ class ServeConfig(Record, frozen=True):
     envoy_image: Annotated[
         str,
         Setting(
-            "IMAGE", "The image of an unmodified Envoy for the gateways, 1.32 or newer.", form=forms.IMAGE
+            "IMAGE", "The image of an unmodified Envoy for the gateways, 1.36 or newer.", form=forms.IMAGE
         ),
     ] = "envoyproxy/envoy:distroless-v1.40-latest"
     http_addr: Annotated[
