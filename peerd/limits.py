@@ -161,7 +161,7 @@ PROBED_SERVICES = Limit("probed_services", 20, "services/s",
     "Up to 80 pairs of a service and a peer are probed every 4 s.")
 PROBE_CONNECTIONS = Limit("probe_connections", 4, "connections/s",
     "Probes of single services wait, and a check ends after three attempts.",
-    "Counts retries and new connections of the probes of workloads, after a burst of 1,000.")
+    "Counts retries and new connections, after a burst of 500. Peers and services each have this budget.")
 PROBE_FRAMES = Limit("probe_frames", 100, "frames",
     "The probe ends without a result.",
     "A handshake through a gateway needs about five HTTP/2 frames.")

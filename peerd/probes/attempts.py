@@ -32,6 +32,7 @@ class Dialling:
     resolve_announced: Resolve  # refuses addresses of our own cluster
     gateways: Callable[[ObjectKey], Sequence[tuple[str, int, str]]]  # those of a link that get calls
     budget: TokenBucket  # for retries, and for new connections to gateways
+    free: int  # so many attempts of each check take nothing from the budget
 
 
 class WorkloadCheck:
@@ -84,7 +85,7 @@ class WorkloadCheck:
     async def _ask_endpoint(self, target: Target, endpoint: Workload) -> str:
         ip, account = ip_text(endpoint.addresses[0]), endpoint.service_account or "default"
         identity = SpiffeId(endpoint.trust_domain or "cluster.local", endpoint.namespace, account)
-        self._arrive(target, is_extra=self._made > _ALWAYS)
+        self._arrive(target, is_extra=self._made > 1)
         try:
             await self._dialling.resolve_announced(ip)
         except OSError as error:
@@ -116,7 +117,7 @@ class WorkloadCheck:
     def _arrive(self, target: Target, *, is_extra: bool) -> None:
         self._arrived += 1
         self._group.note_attempt(target)
-        if is_extra and self._has_budget():
+        if is_extra and self._made > self._dialling.free and self._has_budget():
             self._dialling.budget.take(self._dialling.clock.monotonic())
 
     def _has_budget(self) -> bool:

@@ -6,6 +6,7 @@ from enum import Enum
 from itertools import cycle, islice
 
 import msgspec
+import xxhash
 
 from peerd.model.address import Workload
 from peerd.model.kube.meta import ObjectKey
@@ -90,16 +91,13 @@ class Group:
         target.answered, self._answered, self._answering = target.asked, self._attempts, target
 
     def candidates(self) -> Iterator[Target]:
-        """Yield the service that answered last. Then namespaces take turns, because a policy may close one.
-
-        Those that are likely to answer come first, and then those that have not been asked for longest.
-        """
+        """Yield the service that answered last. Then namespaces take turns, because one may be closed."""
         if self._answering is not None and self._answering in self.targets:
             yield self._answering
         namespaces = [
             sorted(each, key=lambda one: (not one.answers, one.asked)) for each in self.namespaces()
         ]
-        namespaces.sort(key=lambda each: (not each[0].answers, max(one.asked for one in each)))
+        namespaces.sort(key=_turn_of)
         yield from map(next, cycle(map(cycle, namespaces)))
 
     def is_silent(self) -> bool:
@@ -127,6 +125,16 @@ class Group:
             own = None if target.checks is None else target.checks.health
             if (health := max(common, own or Health.GOOD)) is not Health.GOOD:
                 yield target.name, health
+
+
+def _turn_of(namespace: list[Target]) -> tuple[int, int]:
+    """Namespaces that answer come first, and then those that have not been asked for longest.
+
+    The first are shuffled, because the namespaces of one tenant often have similar names.
+    """
+    if namespace[0].answers:
+        return 0, xxhash.xxh32_intdigest(namespace[0].namespace.encode())
+    return 1, max(each.asked for each in namespace)
 
 
 class FairQueue:

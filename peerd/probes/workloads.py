@@ -63,13 +63,18 @@ class WorkloadProber:
         self._queued = asyncio.Event()
 
     def start(self, probe: Probe, resolve_announced: Resolve) -> None:
-        def dialling() -> Dialling:
+        def dialling(free: int) -> Dialling:
             budget = TokenBucket(PROBE_CONNECTIONS.value, _BURST, self._clock.monotonic())
             return Dialling(
-                probe, self._clock, resolve_announced, lambda key: self._results(key).entrances(), budget
+                probe,
+                self._clock,
+                resolve_announced,
+                lambda key: self._results(key).entrances(),
+                budget,
+                free,
             )
 
-        self._for_groups, self._for_services = dialling(), dialling()
+        self._for_groups, self._for_services = dialling(free=2), dialling(free=0)
         self._tasks.start(self, self._serve_queues)
 
     # -- what is checked ---------------------------------------------------------------------------------

@@ -161,7 +161,8 @@ async def test_the_cost_of_many_peers_with_broken_services_has_a_limit(rig):
     rig.workloads = {name: [REFUSE] for name in names}
     rig.tunnels.clear()
     await asyncio.sleep(60)
-    assert len(rig.tunnels) < 2_500
+    steady = PROBED_SERVICES.value + 3 * PROBED_PEERS.value + 2 * PROBE_CONNECTIONS.value
+    assert len(rig.tunnels) < 1_000 + 60 * steady
     assert all(hits(limit) > count for limit, count in zip(limits, before, strict=True))
 
 
