@@ -3,9 +3,9 @@
 import click
 
 from peerd.cli.contexts import contexts_option, kubeconfig_option, run_each, system_namespace_option
-from peerd.cli.manifests import yaml_text
 from peerd.cli.parameters import choice
 from peerd.cli.terminal import say_json
+from peerd.model.documents import write_yaml
 from peerd.operate.card import write_card
 from peerd.operate.clusters import Cluster
 from peerd.operate.describe import describe
@@ -29,6 +29,6 @@ def card(*, kubeconfig: str, contexts: tuple[str, ...], output: str) -> None:
         if output == "json":
             say_json(tree)
         else:
-            click.echo(yaml_text([tree]), nl=False)
+            click.echo(write_yaml([tree]), nl=False)
 
     run_each(kubeconfig, contexts, one)

@@ -8,10 +8,10 @@ from typing import Any
 import click
 
 from peerd.cli.contexts import contexts_option, kubeconfig_option, run_each, system_namespace_option
-from peerd.cli.manifests import yaml_text
 from peerd.cli.parameters import Address, CommaList, IpAddresses, Text, UserPath
 from peerd.cli.terminal import fail, say, say_table
 from peerd.model import forms
+from peerd.model.documents import write_yaml
 from peerd.operate.clusters import Cluster
 from peerd.operate.machines import work
 from peerd.operate.machines.objects import Machine, Port
@@ -128,7 +128,7 @@ def add(
             trees, notes = await work.generate(cluster, wanted)
             for note in notes:
                 say(f"# {note}")
-            click.echo(yaml_text(trees), nl=False)
+            click.echo(write_yaml(trees), nl=False)
         else:
             await work.add(cluster, wanted, folder or Path(name), say, control_plane=control_plane)
 

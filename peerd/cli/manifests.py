@@ -1,6 +1,6 @@
 """Print manifests, or write them into files."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -27,10 +27,6 @@ def wait_option(what: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
     return click.option("--wait", "patience", default="2m", type=Duration(), help=text)
 
 
-def yaml_text(trees: Iterable[Mapping[str, Any]]) -> str:
-    return write_yaml(trees)
-
-
 def show_file(file: File, directory: Path | None = None) -> None:
     """Print the command that uses *file*. Print the content too, or write it into *directory*."""
     if directory is None:
@@ -42,10 +38,10 @@ def show_file(file: File, directory: Path | None = None) -> None:
         for command in file.before:
             say(f"# First run: {command}")
         say(f"# Cluster {file.cluster}: {file.command} FILE")
-        click.echo(yaml_text(file.content), nl=False)
+        click.echo(write_yaml(file.content), nl=False)
         return
     directory.mkdir(parents=True, exist_ok=True)
     path = directory / file.name
-    path.write_text(yaml_text(file.content))
+    path.write_text(write_yaml(file.content))
     for command in (*file.before, f"{file.command} {path}"):
         say(command)

@@ -3,22 +3,19 @@
 from collections.abc import Iterable
 from typing import Any
 
-import aiohttp
 import msgspec
 
 from peerd.kube.resources import POD
-from peerd.limits import API_ANSWER_BYTES, hit
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.namespaces import OPTION, peerd_namespaces
-from peerd.operate.port_forward import PortForward
-from peerd.operate.trees import Tree, conditions, label
+from peerd.operate.port_forward import PortForward, RequestError
+from peerd.operate.trees import Tree, is_ready, label
 
 _SELECTOR = "app.kubernetes.io/name=peerd"
 _HTTP_PORT_NAME = "http-monitoring"
 _HTTP_PORT = 15014
-_SECONDS = 30.0
 
 
 class PageError(Exception):
@@ -66,7 +63,7 @@ def _replica(tree: Tree) -> Replica:
         namespace=metadata["namespace"],
         name=metadata["name"],
         revision=label(tree, "istio.io/rev"),
-        ready=(conditions(tree).get("Ready") or {}).get("status") == "True",
+        ready=is_ready(tree),
         port=next(
             (port["containerPort"] for port in ports if port.get("name") == _HTTP_PORT_NAME), _HTTP_PORT
         ),
@@ -91,19 +88,11 @@ async def read_from_pod(
     cluster: Cluster, namespace: str, pod: str, port: int, path: str, /, **query: str
 ) -> bytes:
     """Return the answer to an HTTP GET through a port-forward; raises PageError."""
-    async with (
-        PortForward(cluster.credentials, namespace, pod, port) as forward,
-        aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=_SECONDS)) as session,
-    ):
-        where = f"Pod/{namespace}/{pod} {path}"
+    async with PortForward(cluster.credentials, namespace, pod, port) as forward:
         try:
-            async with session.get(f"http://127.0.0.1:{forward.port}{path}", params=query) as response:
-                body = await _read_all(response, where)
-        except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            raise PageError(f"{where}: {forward.error or str(error) or type(error).__name__}") from error
-        if response.status != 200:
-            raise PageError(f"{where}: {response.status} {body[:500].decode(errors='replace').strip()}")
-        return body
+            return await forward.request("GET", path, params=query)
+        except RequestError as error:
+            raise PageError(f"Pod/{namespace}/{pod} {path}: {error}") from error
 
 
 async def read_names(
@@ -118,13 +107,3 @@ async def read_names(
         after = page["next"]
         if not after:
             return names
-
-
-async def _read_all(response: aiohttp.ClientResponse, where: str) -> bytes:
-    body = bytearray()
-    async for piece in response.content.iter_any():
-        body += piece
-        if len(body) > API_ANSWER_BYTES.value:
-            hit(API_ANSWER_BYTES)
-            raise PageError(f"{where}: has more than {API_ANSWER_BYTES.value} bytes")
-    return bytes(body)

@@ -3,16 +3,13 @@
 import asyncio
 from collections.abc import Callable
 
-import aiohttp
-
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import Replica, find_replicas, running_replicas
 from peerd.operate.errors import NotDoneError
-from peerd.operate.port_forward import PortForward
+from peerd.operate.port_forward import PortForward, RequestError
 
 _CHECK_SECONDS = 5.0
-_ANSWER_SECONDS = 30.0
 
 
 async def forward_page(
@@ -37,29 +34,21 @@ async def forward_page(
             port = forward.port
             if not address:
                 address = f"http://127.0.0.1:{port}/"
-                await _check(forward, address, replica)
+                await _check(forward, replica)
                 opened(address)
             tell(f"{address} shows Pod {replica.namespace}/{replica.name} of {cluster.context}")
             replica = await _successor(cluster, replica)
 
 
-async def _check(forward: PortForward, address: str, replica: Replica) -> None:
+async def _check(forward: PortForward, replica: Replica) -> None:
     """Request the page once. If that fails, report why: a browser would only show a closed connection."""
     where = f"Pod {replica.namespace}/{replica.name}"
     try:
-        async with (
-            aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=_ANSWER_SECONDS)) as session,
-            session.get(address) as response,
-        ):
-            if response.status == 200:
-                return
-            text = (await response.content.read(500)).decode(errors="replace").strip()
-    except (aiohttp.ClientError, TimeoutError, OSError) as error:
-        reason = forward.error or str(error) or type(error).__name__
-        raise NotDoneError(f"{where}: the page cannot be reached: {reason}") from error
-    if response.status == 404:
-        raise NotDoneError(f"{where}: this version of peerd has no status page; upgrade it")
-    raise NotDoneError(f"{where}: {response.status} {text}")
+        await forward.request("GET", "/")
+    except RequestError as error:
+        if error.status == 404:
+            raise NotDoneError(f"{where}: this version of peerd has no status page; upgrade it") from error
+        raise NotDoneError(f"{where}: the page cannot be reached: {error}") from error
 
 
 async def _successor(cluster: Cluster, replica: Replica) -> Replica:

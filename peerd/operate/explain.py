@@ -23,7 +23,7 @@ from peerd.operate.control_plane import PageError, find_replicas, read_page, sea
 from peerd.operate.errors import explain as explain_error
 from peerd.operate.namespaces import component_namespaces, peerd_namespaces
 from peerd.operate.port_forward import is_listening
-from peerd.operate.trees import NAMESPACE, Tree, conditions
+from peerd.operate.trees import NAMESPACE, Tree, is_ready
 
 _POLICIES = [resource_of(kind) for kind in (kinds.AUTHORIZATION_POLICY, kinds.PEER_AUTHENTICATION)]
 _FOR_CAUSES = [
@@ -169,7 +169,6 @@ async def _components(cluster: Cluster) -> tuple[frozenset[str] | None, bool | N
         of_operators(resources.POD, labels="app=ztunnel"),
         of_operators(resources.CONFIG_MAP, fields="metadata.name=istio-cni-config"),
     )
-    ready = (pod for pod in ztunnels if (conditions(pod).get("Ready") or {}).get("status") == "True")
     captures = [str(dig(tree, "data", "AMBIENT_DNS_CAPTURE")).lower() == "true" for tree in settings]
-    nodes = frozenset(dig(pod, "spec", "nodeName") for pod in ready)
+    nodes = frozenset(dig(pod, "spec", "nodeName") for pod in ztunnels if is_ready(pod))
     return nodes if ztunnels else None, any(captures) if captures else None

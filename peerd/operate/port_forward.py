@@ -7,14 +7,14 @@ number.
 
 import asyncio
 from collections.abc import AsyncIterator
-from types import TracebackType
-from typing import Self
+from typing import Any, Self
 
 import aiohttp
 
 from peerd.kube.base import ApiUnreachableError
 from peerd.kube.http import Credentials
 from peerd.kube.resources import POD
+from peerd.limits import API_ANSWER_BYTES, hit
 from peerd.transport.tasks import first_of
 from peerd.transport.tcp_server import TcpServer
 
@@ -22,6 +22,15 @@ _PROTOCOL = "v4.channel.k8s.io"
 _DATA, _ERRORS = 0, 1
 _PIECE = 64 * 1024
 _REFUSAL_SECONDS = 2.0
+_CONNECTIONS = 8  # to one Pod; each is a connection through the API server
+
+
+class RequestError(Exception):
+    """An HTTP request to a Pod failed. `status` is 0 if there was no answer."""
+
+    def __init__(self, reason: str, status: int = 0) -> None:
+        super().__init__(reason)
+        self.status = status
 
 
 async def is_listening(credentials: Credentials, namespace: str, pod: str, port: int) -> bool | None:
@@ -75,12 +84,31 @@ class PortForward:
 
     async def __aenter__(self) -> Self:
         _, self.port = await self._server.start("127.0.0.1", self.port)
+        self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(limit=_CONNECTIONS))
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_error: object) -> None:
+        await self._session.close()
         await self._server.close()
+
+    async def request(self, method: str, path: str, seconds: float = 30.0, **options: Any) -> bytes:
+        """Return the body of an HTTP answer with status 200. Raises RequestError."""
+        url, limit, body = f"http://127.0.0.1:{self.port}{path}", API_ANSWER_BYTES, bytearray()
+        timeout = aiohttp.ClientTimeout(sock_read=seconds)
+        try:
+            async with self._session.request(method, url, timeout=timeout, **options) as response:
+                async for piece in response.content.iter_any():
+                    body += piece
+                    if len(body) > limit.value:
+                        hit(limit)
+                        raise RequestError(f"has more than {limit.value} bytes")
+        except TimeoutError as error:
+            raise RequestError(self.error or f"no answer within {seconds:.0f} s") from error
+        except (aiohttp.ClientError, OSError) as error:
+            raise RequestError(self.error or str(error) or type(error).__name__) from error
+        if (status := response.status) != 200:
+            raise RequestError(f"{status} {body[:500].decode(errors='replace').strip()}", status)
+        return bytes(body)
 
     async def _connect(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

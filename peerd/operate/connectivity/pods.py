@@ -4,19 +4,17 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Protocol
 
-import aiohttp
 import msgspec
 
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.connectivity.objects import ORDERS
-from peerd.operate.port_forward import PortForward
+from peerd.operate.port_forward import PortForward, RequestError
 
 SILENT_SECONDS = 5.0
 """A call fails if nothing moves for this long."""
 
 _ORDER_SECONDS = 120.0  # enough for the large transfer at about 1 Mbit/s
-_CONNECTIONS = 8  # to one Pod; each is a connection through the API server
 
 
 class NoContactError(Exception):
@@ -46,10 +44,9 @@ class Pod(Protocol):
 
 
 class _ForwardedPod:
-    def __init__(self, name: str, forward: PortForward, session: aiohttp.ClientSession) -> None:
+    def __init__(self, name: str, forward: PortForward) -> None:
         self._name = name
         self._forward = forward
-        self._session = session
 
     async def call(self, host: str, port: int, size: int = 1) -> Answer:
         return await self._order("call", host=host, port=port, size=size, patience=SILENT_SECONDS)
@@ -59,23 +56,13 @@ class _ForwardedPod:
 
     async def _order(self, what: str, **order: object) -> Answer:
         try:
-            async with self._session.post(
-                f"http://127.0.0.1:{self._forward.port}/{what}", json=order
-            ) as response:
-                return msgspec.json.decode(await response.read(), type=Answer)
-        except TimeoutError as error:
-            raise NoContactError(f"{self._name} has not finished in {_ORDER_SECONDS:.0f} s") from error
-        except (aiohttp.ClientError, OSError, msgspec.DecodeError) as error:
-            raise NoContactError(f"{self._name} takes no orders: {self._forward.error or error}") from error
+            body = await self._forward.request("POST", f"/{what}", _ORDER_SECONDS, json=order)
+            return msgspec.json.decode(body, type=Answer)
+        except (RequestError, msgspec.DecodeError) as error:
+            raise NoContactError(f"{self._name} takes no orders: {error}") from error
 
 
 @asynccontextmanager
 async def reach(cluster: Cluster, namespace: str, name: str) -> AsyncIterator[Pod]:
-    async with (
-        PortForward(cluster.credentials, namespace, name, ORDERS) as forward,
-        aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(limit=_CONNECTIONS),
-            timeout=aiohttp.ClientTimeout(sock_read=_ORDER_SECONDS),
-        ) as session,
-    ):
-        yield _ForwardedPod(f"Pod {namespace}/{name} in context {cluster.context}", forward, session)
+    async with PortForward(cluster.credentials, namespace, name, ORDERS) as forward:
+        yield _ForwardedPod(f"Pod {namespace}/{name} in context {cluster.context}", forward)

@@ -2,7 +2,6 @@
 
 import shlex
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 import msgspec
 
@@ -12,8 +11,7 @@ from peerd.model.documents import write_yaml
 from peerd.model.printable import printable
 from peerd.operate.install.description import Description, InvalidDescriptionError
 from peerd.operate.install.releases import Release, releases
-
-Tree = dict[str, Any]
+from peerd.operate.trees import Tree
 
 _TOOLS = {"flux": "Flux", "argocd": "Argo CD"}
 # These charts' webhook starts with failurePolicy Ignore. istiod changes it to Fail when it is ready.

@@ -1,8 +1,7 @@
 """Waits until the workloads of Helm releases are ready, and says why they are not."""
 
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
 
 from peerd.model import keys
 from peerd.model.record import Record
@@ -10,8 +9,7 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import Release
 from peerd.operate.install.script import GATEWAYS
 from peerd.operate.install.tools import Tools
-
-Tree = Mapping[str, Any]
+from peerd.operate.trees import Tree, conditions
 
 _PAUSE_SECONDS = 2
 _PULL_SECONDS = 45  # the kubelet tries three times meanwhile
@@ -156,7 +154,7 @@ def _last_warning(about: Tree, trees: Sequence[Tree]) -> str:
 
 
 def _condition(tree: Tree, kind: str) -> Tree:
-    return next((each for each in tree.get("status", {}).get("conditions") or () if each["type"] == kind), {})
+    return conditions(tree).get(kind, {})
 
 
 def _pod(workload: Tree) -> Tree:
