@@ -7,7 +7,7 @@ import shutil
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import AsyncExitStack, ExitStack
 from pathlib import Path
 
 import pytest
@@ -20,6 +20,7 @@ from peerd.app.collector import freeze_objects
 from peerd.identity import ca_create
 from tests.support.apiserver import ApiServer, MissingError, find
 from tests.support.apiserver.binaries import Binaries
+from tests.support.builders.mesh_certs import Authority
 from tests.support.go_build import EVERYTHING
 
 pytest_plugins = ["tests.support.problems"]
@@ -135,6 +136,40 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
     for name in ("east", "west", "north"):
         ca_create.write_new(directory / name, ca_create.make_cluster_ca(root, name, time.time()))
     return directory
+
+
+@pytest.fixture
+async def new_peerd(tmp_path, certificates):
+    """A function that makes a cluster with a whole peerd in this process. It is closed after the test."""
+    from tests.support.rigs.peerds import Cluster  # most tests need not load all of peerd
+
+    def make(name, kind=Cluster, certificates=certificates, **settings):
+        cluster = kind(name, Path(tempfile.mkdtemp(prefix=name, dir=tmp_path)), certificates, **settings)
+        stack.push_async_callback(cluster.close)
+        return cluster
+
+    async with AsyncExitStack() as stack:
+        yield make
+
+
+@pytest.fixture
+def root():
+    """The root CA of `new_peer`."""
+    return Authority("root")
+
+
+@pytest.fixture
+async def new_peer(root):
+    """Like `new_peerd`, but the cluster has only peerd's peering."""
+    from tests.support.rigs.peering import PeeringCluster
+
+    def make(name, authority=None, **options):
+        cluster = PeeringCluster(name, authority or Authority(name, root), **options)
+        stack.push_async_callback(cluster.stop)
+        return cluster
+
+    async with AsyncExitStack() as stack:
+        yield make
 
 
 @pytest.fixture

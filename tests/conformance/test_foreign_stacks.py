@@ -18,6 +18,7 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, DEBUG_SYNCZ, DELTA_METH
 from peerd.xds.core.messages import Node, delta_request, parse_delta_request
 from tests.support.rigs.ads import receive, running_ads, stream_to
 from tests.support.rigs.delta import drop, policy, put, resource
+from tests.support.waiting import until
 
 WORLD = [put("w", b"1", aliases=("n/10.0.0.1",), groups=("node/node-a",)), policy("ns/p", b"2")]
 
@@ -181,9 +182,7 @@ async def test_envoys_protos_read_syncz_as_a_csds_client_config():
 
 
 async def settled(ads):
-    async with asyncio.timeout(30):
-        while sum(ads.registry.pushes.values()) < 2:  # noqa: ASYNC110 (a count of another task)
-            await asyncio.sleep(0.005)
+    await until(lambda: sum(ads.registry.pushes.values()) >= 2)
 
 
 def test_our_requests_are_envoy_s_to_the_byte():

@@ -34,6 +34,7 @@ from peerd.xds.debug import parse_debug_request
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.ads import running_ads
 from tests.support.rigs.delta import NODE, Driver, drop, names, policy, put, ztunnel_store
+from tests.support.waiting import until
 
 COUNTED = 20_000
 PER_STREAM = 40  # a state machine is replaced after this many requests
@@ -284,9 +285,7 @@ async def test_damaged_streams_do_not_affect_a_valid_one():
             if turn % 100 == 0:
                 ads.commit([put(f"new-{turn}")])
                 assert await take() == [f"new-{turn}"]
-        async with asyncio.timeout(30):
-            while len(ads.registry) > 1:  # noqa: ASYNC110 (no event to await)
-                await asyncio.sleep(0.01)
+        await until(lambda: len(ads.registry) <= 1)
         assert len(ads.registry) == 1
         assert set(statuses) <= {"INVALID_ARGUMENT", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION"}
         await good.cancel()

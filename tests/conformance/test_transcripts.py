@@ -29,6 +29,7 @@ from peerd.xds.debug import parse_debug_request
 from tests.support.oracles.golden import input_of
 from tests.support.rigs.ads import SOON, receive, running_ads, stream_to
 from tests.support.rigs.delta import drop, put, resource
+from tests.support.waiting import until
 
 RECORDED = Path(__file__).parent / "transcripts"
 # Two resources differ between the recording and peerd's answers. Only the recording has the API server's own
@@ -113,13 +114,6 @@ async def nothing_more(ads):
 async def status(ads):
     (connection,) = ads.registry
     return {view.type_url: view for view in connection.views()}
-
-
-async def until(condition):
-    """Wait for something that the server does after the client's last message."""
-    async with asyncio.timeout(SOON):
-        while not condition():  # noqa: ASYNC110 (the server's state has no event a test could await)
-            await asyncio.sleep(0.005)
 
 
 async def test_wildcard_a_ztunnel_connects_is_updated_refuses_and_reconnects():

@@ -14,7 +14,7 @@ from peerd.transport.tasks import stop_listening
 from tests.e2e.test_gateway_traffic import SIDECAR, clusters, revocation_list, tls
 from tests.support.builders import kube_objects, manifests
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, HBONE_PORT
-from tests.support.rigs.peerds import PATIENCE
+from tests.support.waiting import PATIENCE, until
 
 __all__ = ["clusters"]
 
@@ -26,10 +26,8 @@ def write(cluster, name, pod, callers):
     cluster.write(name, f"{json.dumps(kube_objects.service(name, labels, annotations=notes))}\n---\n{pod}")
 
 
-async def until(call, expected):
-    async with asyncio.timeout(PATIENCE):
-        while await call() != expected:  # noqa: ASYNC110 (no event shows that Envoy is configured)
-            await asyncio.sleep(0.1)
+async def until_answer(call, expected):
+    await until(call, lambda answer: answer == expected, pause=0.1)
 
 
 class Bridged:
@@ -105,7 +103,7 @@ async def test_a_bridge_admits_only_listed_callers_and_leads_only_to_its_namespa
     ways = (bridged.to_sidecar, bridged.from_sidecar, partial(bridged.from_sidecar, port=HBONE_PORT))
     stranger = east.material("front-2", namespace="web")
     for call in ways:
-        await until(partial(call, east.front), GATEWAY_IDENTITY)
+        await until_answer(partial(call, east.front), GATEWAY_IDENTITY)
         assert await call(east.material("any", namespace="batch")) == GATEWAY_IDENTITY
         assert await call(stranger) == REFUSED
         assert await call(east.material("any", namespace="batch-2")) == REFUSED
@@ -123,13 +121,13 @@ async def test_a_bridge_admits_only_listed_callers_and_leads_only_to_its_namespa
 
     bridged.admit("*")
     for call in ways:
-        await until(partial(call, stranger), GATEWAY_IDENTITY)
+        await until_answer(partial(call, stranger), GATEWAY_IDENTITY)
     west.write("revoked", revocation_list(east))
     for call in ways:
-        await until(partial(call, east.front), REFUSED)
-        await until(partial(call, north.front), GATEWAY_IDENTITY)
+        await until_answer(partial(call, east.front), REFUSED)
+        await until_answer(partial(call, north.front), GATEWAY_IDENTITY)
         assert await call(east.front) == REFUSED
 
     bridged.admit("")
     for call in ways:
-        await until(partial(call, north.front), REFUSED)
+        await until_answer(partial(call, north.front), REFUSED)

@@ -16,8 +16,8 @@ from peerd.transport.tls import TlsMaterial
 from tests.support.builders.identities import material
 from tests.support.rigs.envoys import StaticEnvoy, identity_of, make_ca, settings
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster, GatewayReplica
-from tests.support.rigs.peerds import PATIENCE
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import PATIENCE, until
 
 HOST = "reviews.shop.mesh.internal"
 NAME = f"{HOST}:80"
@@ -26,18 +26,15 @@ FRONT = "spiffe://cluster.local/ns/web/sa/front"
 
 
 @pytest.fixture
-async def west(tmp_path, certificates):
-    cluster = GatewayCluster("west", tmp_path / "west", certificates, address_block())
-    try:
-        cluster.own_gateway(1)
-        await cluster.deploy("reviews", 10)
-        for number in range(5):
-            cluster.service(f"other-{number}", 20, first=20 * number + 1)
-        await cluster.start()
-        await cluster.replica(1)
-        yield cluster
-    finally:
-        await cluster.close()
+async def west(new_peerd):
+    cluster = new_peerd("west", GatewayCluster)
+    cluster.own_gateway(1)
+    await cluster.deploy("reviews", 10)
+    for number in range(5):
+        cluster.service(f"other-{number}", 20, first=20 * number + 1)
+    await cluster.start()
+    await cluster.replica(1)
+    return cluster
 
 
 @asynccontextmanager
@@ -55,17 +52,7 @@ async def answered(cluster):
 
 
 async def until_answered(cluster, wanted):
-    last: object = None
-    try:
-        async with asyncio.timeout(PATIENCE):
-            while last != wanted:
-                try:
-                    last = await answered(cluster)
-                except (HboneError, OSError) as error:
-                    last = error
-                    await asyncio.sleep(0.05)
-    except TimeoutError:
-        raise AssertionError(f"{last!r} is not {wanted!r}") from None
+    await until(lambda: answered(cluster), lambda seen: seen == wanted, retry=(HboneError, OSError))
 
 
 async def until_connected(cluster):
@@ -196,13 +183,7 @@ async def test_a_root_that_was_taken_away_admits_nobody_any_more(tmp_path):
         given = settings(tmp_path, block=gateway.block)
         assert write_secrets(given, identity_of(new, given))
         after = material(new, FRONT)
-        async with asyncio.timeout(PATIENCE):
-            while True:
-                try:
-                    await shown(gateway, after)
-                    break
-                except (HboneError, OSError):
-                    await asyncio.sleep(0.02)
+        await until(lambda: shown(gateway, after), retry=(HboneError, OSError))
         # This caller shows a certificate from the old root. It trusts the new root, so that only the gateway
         # can refuse the handshake.
         stranger = TlsMaterial(before.certificate_chain, before.private_key, after.roots)

@@ -19,9 +19,9 @@ from tests.support.builders import identities, manifests
 from tests.support.builders.cas import revocations
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.gateways import GatewayCluster
-from tests.support.rigs.peerds import PATIENCE
 from tests.support.rigs.plain_tunnels import Pod, as_sidecar, connected, echo, echoes
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import PATIENCE
 
 SERVICES = ("web", "pay", "old")
 

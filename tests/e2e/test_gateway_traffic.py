@@ -23,21 +23,14 @@ from tests.support.rigs.gateways import (
     PEERS_PORT,
     GatewayCluster,
 )
-from tests.support.rigs.peerds import PATIENCE
-from tests.support.rigs.ports import address_block
+from tests.support.waiting import PATIENCE, cancel, until
 
 HOST = "reviews.shop.mesh.internal"
 
 
 @pytest.fixture
-async def clusters(tmp_path, certificates):
-    pair = [
-        GatewayCluster(name, tmp_path / name, certificates, address_block())
-        for name in ("east", "west", "north")
-    ]
-    yield pair
-    for cluster in pair:
-        await cluster.close()
+async def clusters(new_peerd):
+    return [new_peerd(name, GatewayCluster) for name in ("east", "west", "north")]
 
 
 async def joined(east, *others):
@@ -69,17 +62,7 @@ async def until_capacity(east, count):
 
 async def until_answered(east, by, host=HOST):
     """Wait for an answer that begins with *by*. Other answers and refusals may come first."""
-    last = ""
-    try:
-        async with asyncio.timeout(PATIENCE):
-            while not last.startswith(by):
-                try:
-                    last = await east.request(host)
-                except HboneError as error:
-                    last = f"error: {error}"
-    except TimeoutError:
-        raise AssertionError(f"{host} is not answered by {by}: {last}") from None
-    return last
+    return await until(lambda: east.request(host), lambda seen: seen.startswith(by), retry=HboneError)
 
 
 async def test_a_request_arrives_at_the_right_pod_and_the_answer_returns(clusters):
@@ -181,9 +164,7 @@ async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_pat
         return reply.decode()
 
     sni = "outbound_.80_._.legacy.shop.mesh.internal"
-    async with asyncio.timeout(PATIENCE):
-        while not (reply := await call(sni)):  # noqa: ASYNC110 (no event shows that Envoy is configured)
-            await asyncio.sleep(0.1)
+    reply = await until(lambda: call(sni), pause=0.1)
     assert reply == "hello spiffe://cluster.local/ns/web/sa/front"
     for other in ("outbound_.81_._.legacy.shop.mesh.internal", "admin", "peerd-xds", "peerd-peers"):
         assert not await call(other)
@@ -333,8 +314,7 @@ class Load:
             await self._changed.wait_for(lambda: self.done >= count)
 
     async def stop(self):
-        self._ticking.cancel()
-        await asyncio.gather(self._ticking, return_exceptions=True)
+        await cancel(self._ticking)
         await asyncio.gather(*self._tasks)
 
     async def _tick(self):
@@ -386,9 +366,7 @@ class LoadBalancer:
             await stop_listening(server)
         self._stopped = True
         tasks = [*self._tasks, *([self._probing] if self._probing else [])]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel(*tasks)
 
     async def _probe(self):
         while True:

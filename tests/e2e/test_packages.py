@@ -7,7 +7,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 import zipfile
 from pathlib import Path
 from urllib.request import Request, urlopen
@@ -18,6 +17,7 @@ from tests.support.rigs.broken_serve import until_gone
 from tests.support.rigs.documented import commands
 from tests.support.rigs.ports import unused_ports
 from tests.support.rigs.pythons import NEWEST, ROOT, installed, pythons
+from tests.support.waiting import eventually
 
 PYTHONS = pythons()
 NEWEST_PYTHON = max(PYTHONS, key=lambda each: int(each.partition(".")[2]))
@@ -79,8 +79,7 @@ def test_the_wheel_starts(version, wheel, tmp_path):
     with log.open("wb") as file:
         process = subprocess.Popen([peerd, "serve", *flags], cwd=tmp_path, stdout=file, stderr=file)
     try:
-        while process.poll() is None and '"ready"' not in log.read_text():
-            time.sleep(0.05)
+        eventually(lambda: process.poll() is not None or '"ready"' in log.read_text())
         assert process.poll() is None, log.read_text()
         with urlopen(f"http://{http}/ready", timeout=60) as answer:
             assert answer.status == 200

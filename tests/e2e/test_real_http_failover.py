@@ -41,6 +41,7 @@ from tests.support.builders import kube_objects
 from tests.support.rigs.installed.ambient import Ambient
 from tests.support.rigs.installed.istio_proxies import IstioProxy
 from tests.support.rigs.installed.istiod import Istio
+from tests.support.waiting import eventually
 
 __all__ = ["pytestmark"]
 
@@ -59,13 +60,6 @@ def rule_for(name, **policy):
     rule = documented("DestinationRule", name)
     rule["spec"]["trafficPolicy"] |= policy
     return rule
-
-
-def until(look, what):
-    end = time.monotonic() + 180
-    while not look():
-        assert time.monotonic() < end, f"timed out waiting for: {what}"
-        time.sleep(0.5)
 
 
 class Mesh:
@@ -115,17 +109,19 @@ class Mesh:
 
     def wait_for_hosts(self, name, count, proxies=()):
         for proxy in proxies or self.proxies:
-            until(lambda proxy=proxy: len(proxy.hosts(name)) == count, f"Envoy has {count} hosts for {name}")
-            until(lambda proxy=proxy: proxy.call(name)[0].endswith(" 200"), f"{name} answers")
+            eventually(
+                lambda proxy=proxy: len(proxy.hosts(name)) == count, f"Envoy has {count} hosts for {name}"
+            )
+            eventually(lambda proxy=proxy: proxy.call(name)[0].endswith(" 200"), f"{name} answers")
 
     def apply_rule(self, rule, proxies=(), cluster="east"):
         apply(self.shells[cluster], yaml.safe_dump(rule))
         for proxy in proxies or self.proxies:
-            until(partial(proxy.has_rule, rule["metadata"]["name"]), "Envoy has the rule")
+            eventually(partial(proxy.has_rule, rule["metadata"]["name"]), "Envoy has the rule")
 
     def apply_route(self, name, cluster="east"):
         apply(self.shells[cluster], yaml.safe_dump(documented("VirtualService", name)))
-        until(partial(self.waypoints[cluster].has_route, name), "the waypoint has the route")
+        eventually(partial(self.waypoints[cluster].has_route, name), "the waypoint has the route")
 
     def expect(self, name, expected, proxies=()):
         """Count the answers to 40 requests through each proxy."""
@@ -202,7 +198,7 @@ def test_requests_leave_our_failing_pod_and_return_after_the_ejection(mesh):
     mesh.expect("reviews", {"east 503": 5, "west 200": 35})
     pods["east"].answer_with(200)
     for proxy in mesh.proxies:
-        until(lambda proxy=proxy: proxy.call("reviews") != ["west 200"], "the ejection ends")
+        eventually(lambda proxy=proxy: proxy.call("reviews") != ["west 200"], "the ejection ends")
         print(f"requests return after {time.monotonic() - began:.1f} s")
         assert time.monotonic() - began > 30
     mesh.expect("reviews", {"east 200": 40})
@@ -224,7 +220,7 @@ def test_the_documented_mistakes_make_the_rule_do_nothing(mesh):
 def test_requests_leave_one_of_two_other_clusters_and_fail_when_both_are_ejected(mesh):
     """West has a waypoint too."""
     pods = mesh.serve("far", "west", "north", waypoints=("east", "west"))
-    until(partial(mesh.waypoints["west"].hosts, "far"), "west's waypoint knows the name")
+    eventually(partial(mesh.waypoints["west"].hosts, "far"), "west's waypoint knows the name")
     mesh.wait_for_hosts("far", 2)
     mesh.apply_rule(rule_for("far"))
     pods["west"].answer_with(503)
@@ -262,16 +258,18 @@ def test_a_dead_cluster_is_replaced_as_the_next_in_line(mesh):
     mesh.wait_for_hosts("line", 2)
     mesh.apply_rule(rule_for("line"))
     for proxy in mesh.proxies:
-        until(lambda proxy=proxy: GATEWAYS["west"] in str(proxy.hosts("line")), "west is next in line")
+        eventually(lambda proxy=proxy: GATEWAYS["west"] in str(proxy.hosts("line")), "west is next in line")
     pods["east"].answer_with(503)
     mesh.expect("line", {"east 503": 5, "west 200": 35})
     east = mesh.nodes["east"].cluster
     with mesh.nodes["west"].cluster.network.cut_off():
         for proxy in mesh.proxies:
-            until(lambda proxy=proxy: GATEWAYS["west"] not in str(proxy.hosts("line")), "west is left out")
-            until(lambda proxy=proxy: proxy.call("line") == ["north 200"], "north answers")
+            eventually(
+                lambda proxy=proxy: GATEWAYS["west"] not in str(proxy.hosts("line")), "west is left out"
+            )
+            eventually(lambda proxy=proxy: proxy.call("line") == ["north 200"], "north answers")
     east.until(partial(is_well, east, "istio-remote-peer-west"), "west is back")
-    until(lambda: GATEWAYS["west"] in str(mesh.ingress.hosts("line")), "west is next in line again")
+    eventually(lambda: GATEWAYS["west"] in str(mesh.ingress.hosts("line")), "west is next in line again")
 
 
 def test_weights_among_other_clusters_hold_whatever_their_zones(mesh):
@@ -283,7 +281,7 @@ def test_weights_among_other_clusters_hold_whatever_their_zones(mesh):
         west.api.admin.create(kube_objects.kube_object("Node", zone, labels=place))
         west.api.admin.create(kube_objects.pod(f"zones-{zone}", "zones", west.network.join()[1], node=zone))
     entries = partial(mesh.shells["east"].run, "kubectl get workloadentries --namespace shop")
-    until(lambda: entries().count("autogen.west.shop.zones.") == 3, "east knows west's zones")
+    eventually(lambda: entries().count("autogen.west.shop.zones.") == 3, "east knows west's zones")
     mesh.wait_for_hosts("zones", 2)
     mesh.apply_rule(rule_for("zones"))
     mesh.expect_halves("zones", "west", "north")
@@ -305,17 +303,17 @@ def test_shares_with_our_pods_need_istiods_preference_turned_off(mesh, name, ste
     def priorities():
         return {host.get("priority", 0) for host in mesh.ingress.hosts(name)}
 
-    until(lambda: priorities() == {0}, "the calls are split")
+    eventually(lambda: priorities() == {0}, "the calls are split")
     mesh.apply_rule(rule_for(name), ingress)
     mesh.expect(name, {"east 200": 40}, ingress)
     with mesh.configured(localityLbSetting={"enabled": False}):
-        until(lambda: priorities() == {0}, "istiod prefers no locality")
+        eventually(lambda: priorities() == {0}, "istiod prefers no locality")
         mesh.expect_halves(name, "east", "west", ingress)
         pods["east"].answer_with(503)
         mesh.expect(name, {"east 503": 5, "west 200": 35}, ingress)
         annotations = "peering.peerd.io/weights- peering.peerd.io/min-ready-"
         mesh.shells["east"].run(f"kubectl annotate service {name} --namespace shop {annotations}")
-        until(lambda: priorities() == {0, 1}, "without shares, our network is still preferred")
+        eventually(lambda: priorities() == {0, 1}, "without shares, our network is still preferred")
 
 
 def test_retries_hide_the_errors(mesh):
@@ -326,7 +324,7 @@ def test_retries_hide_the_errors(mesh):
     mesh.apply_route("retry")
     retries = documented("VirtualService", "retry")["spec"]["http"][-1]["retries"]
     with mesh.configured(defaultHttpRetryPolicy=retries):
-        until(mesh.ingress.retries_elsewhere, "the ingress gateway has the retries")
+        eventually(mesh.ingress.retries_elsewhere, "the ingress gateway has the retries")
         pods["east"].answer_with(503)
         mesh.expect("retry", {"west 200": 40})
 
@@ -337,10 +335,10 @@ def test_an_ingress_cannot_call_a_global_name_through_our_waypoint_and_the_servi
     mesh.wait_for_hosts("twice", 2)
     shell = mesh.shells["east"]
     shell.run("kubectl label service twice -n shop istio.io/ingress-use-waypoint=true")
-    until(lambda: len(mesh.ingress.hosts("twice")) == 1, "the ingress gateway knows only the waypoint")
+    eventually(lambda: len(mesh.ingress.hosts("twice")) == 1, "the ingress gateway knows only the waypoint")
     assert {answer[-3:] for answer in mesh.ingress.call("twice", 5)} == {"503"}
     status = partial(shell.run, "kubectl get service twice -n shop --output json")
-    until(lambda: "ingress gateways cannot call" in status(), "the Service has the warning")
+    eventually(lambda: "ingress gateways cannot call" in status(), "the Service has the warning")
 
 
 @pytest.mark.parametrize("name", ["guarded", "circle"])

@@ -9,7 +9,6 @@ Envoy instead of Istio's build of Envoy.
 import asyncio
 import os
 import re
-import time
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -24,6 +23,7 @@ from tests.support.go_build import module_directory
 from tests.support.rigs.installed import outside
 from tests.support.rigs.installed.ambient import Ambient, wait_until
 from tests.support.rigs.installed.istiod import Istio
+from tests.support.waiting import eventually
 
 __all__ = ["clusters"]
 
@@ -304,13 +304,6 @@ def _weigh(mode, meshes, installed):
     )
     if mode == "split":
         front.expect_shares(url, {"plain in east": 90, "plain in west": 10})
-
-
-def eventually(look, what):
-    end = time.monotonic() + 90
-    while not look():
-        assert time.monotonic() < end, f"timed out waiting for: {what}"
-        time.sleep(0.3)
 
 
 def goes_through_waypoint(mesh, call, name):

@@ -30,6 +30,7 @@ from tests.e2e.test_real_ztunnel import _STAY
 from tests.support.rigs.installed.ambient import wait_until
 from tests.support.rigs.installed.machine import Machine
 from tests.support.rigs.installed.network import Internet, ip
+from tests.support.waiting import eventually
 
 ZTUNNEL = os.environ.get("PEERD_TEST_ZTUNNEL", "")
 pytestmark = [
@@ -161,8 +162,7 @@ def test_a_renewed_token_goes_on_without_a_dropped_connection(site, tmp_path):
     files.mkdir()
     (files / "stay.py").write_text(_STAY)
     staying = legacy.begin(f"{sys.executable} {files}/stay.py {host} {files}")
-    while not (files / "begun").exists():
-        time.sleep(0.1)
+    eventually((files / "begun").exists)
     site.token("legacy", "shop/legacy")
     time.sleep(max(0.0, until - time.monotonic()))
     site.stop()

@@ -18,13 +18,13 @@ from tests.e2e.test_real_istiod import (
     WITHOUT_PODS,
     apply,
     condition,
-    eventually,
     goes_through_waypoint,
     pytestmark,
     waypoint,
     with_istiod,
 )
 from tests.support.rigs.installed import outside
+from tests.support.waiting import eventually
 
 __all__ = ["clusters", "pytestmark"]
 

@@ -14,6 +14,7 @@ from tests.e2e.test_installed import clusters, install_with_helm
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.prometheus import Recording, check_traffic
 from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.waiting import until
 
 __all__ = ["clusters"]
 
@@ -94,8 +95,7 @@ async def test_a_drained_cluster_keeps_its_open_connections(two_api_servers, clu
         await answers("reviews in west")
         command = (sys.executable, "-c", _STAY, host, str(tmp_path))
         staying = asyncio.ensure_future(asyncio.to_thread(partial(front.run, *command, seconds=300)))
-        while not (tmp_path / "begun").exists():  # noqa: ASYNC110 (the file is the only signal)
-            await asyncio.sleep(0.1)
+        await until((tmp_path / "begun").exists)
         gateway = "gateways.gateway.networking.k8s.io istio-eastwest --namespace istio-system"
         there.run(f"kubectl annotate {gateway} solo.io/draining-weight=100")
         own = in_the_east.serve("reviews", **{"solo.io/service-scope": "global"})

@@ -3,8 +3,8 @@
 import msgspec
 
 from tests.support.rigs.gateways import GatewayCluster
-from tests.support.rigs.peerds import PATIENCE
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import PATIENCE
 
 
 class Probing(GatewayCluster):

@@ -1,6 +1,5 @@
 """Closed connections are freed without the garbage collector, because full collections are very rare."""
 
-import asyncio
 import gc
 from collections import Counter
 from contextlib import suppress
@@ -16,6 +15,7 @@ from peerd.xds.core.messages import Node, delta_request
 from tests.support.builders.mesh_certs import Authority
 from tests.support.rigs.ads import running_ads
 from tests.support.rigs.peering import PeeringCluster, service
+from tests.support.waiting import until
 
 NODE = Node("ztunnel~10.0.0.1~z.istio-system~istio-system.svc.cluster.local", "", {})
 LARGE = {"DeltaServer", "Http2Connection", "Http2Stream", "PeerSession", "TlsConnection"}
@@ -35,11 +35,7 @@ def alive():
 
 
 async def all_freed():
-    with suppress(TimeoutError):
-        async with asyncio.timeout(30):
-            while alive():  # noqa: ASYNC110 (no event to await)
-                await asyncio.sleep(0.02)
-    assert not alive()
+    await until(alive, lambda found: not found)
 
 
 @pytest.mark.parametrize("ending", ["the client leaves", "a bad request", "the server drains"])

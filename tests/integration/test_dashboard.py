@@ -11,18 +11,17 @@ import pytest
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.kubelet import Kubelet, peerd_pod
 from tests.support.oracles.html_page import read_page
-from tests.support.rigs.peerds import Cluster
-from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 
 COMMAND = (sys.executable, "-m", "peerd.cli.main", "dashboard")
 NAMESPACE = kube_object("Namespace", "istio-system")
 
 
 @pytest.fixture
-async def kubelet(api_server, tmp_path, certificates):
+async def kubelet(api_server, new_peerd):
     """Run peerd-0 and peerd-1. They belong to different clusters, so that a test can tell them apart."""
     api_server.admin.create(NAMESPACE)
-    replicas = [Cluster(name, tmp_path / name, certificates, unused_ports(1)[0]) for name in ("east", "west")]
+    replicas = [new_peerd(name) for name in ("east", "west")]
     for replica in replicas:
         await replica.start()
     ports = {
@@ -31,8 +30,6 @@ async def kubelet(api_server, tmp_path, certificates):
     }
     async with Kubelet(api_server, ports) as server:
         yield server
-    for replica in replicas:
-        await replica.close()
 
 
 async def run(api_server, *options, **environment):
@@ -62,9 +59,7 @@ async def test_a_browser_opens_the_page_and_keeps_it_when_the_pod_is_replaced(ap
     line = (await process.stdout.readline()).decode()
     address = line.split()[0]
     assert "Pod istio-system/peerd-0" in line
-    async with asyncio.timeout(60):
-        while not seen.exists():  # noqa: ASYNC110 (another process writes it)
-            await asyncio.sleep(0.05)
+    await until(seen.exists)
     assert seen.read_text().strip() == address
     assert await shown(address) == "Cluster east"
 

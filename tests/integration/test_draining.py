@@ -8,8 +8,7 @@ import pytest
 
 from peerd.peering.core.session import PeerState
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
-from tests.support.rigs.peerds import PATIENCE, Cluster
-from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import PATIENCE
 
 HOST = "reviews.shop.mesh.internal"
 _GATEWAY = """\
@@ -26,18 +25,13 @@ spec:
 
 
 @pytest.fixture
-async def clusters(tmp_path, certificates):
+async def clusters(new_peerd):
     """East links to west and north, which each have twenty Pods of `reviews`."""
-    by_name = {
-        name: Cluster(name, tmp_path / name, certificates, port)
-        for name, port in zip(("east", "west", "north"), unused_ports(3), strict=True)
-    }
+    by_name = {name: new_peerd(name) for name in ("east", "west", "north")}
     for name in ("west", "north"):
         by_name[name].service("reviews", 20)
         by_name["east"].link(name, by_name[name].peer_port)
-    yield by_name
-    for cluster in by_name.values():
-        await cluster.close()
+    return by_name
 
 
 def connections(client, count=10_000):

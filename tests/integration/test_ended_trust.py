@@ -5,7 +5,6 @@ import time
 from contextlib import suppress
 from types import SimpleNamespace
 
-import msgspec
 import pytest
 from cryptography import x509
 
@@ -22,9 +21,10 @@ from peerd.xds.core.messages import Node, delta_request, parse_delta_response
 from tests.support.builders import cas
 from tests.support.builders.identities import START, cluster_bundle, material, new_root
 from tests.support.builders.mesh_certs import Authority
-from tests.support.rigs.peerds import PATIENCE, Cluster
-from tests.support.rigs.peering import PeeringCluster, TestTls
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.peering import TestTls
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import PATIENCE
 
 GATEWAY = """\
 apiVersion: gateway.networking.k8s.io/v1
@@ -47,10 +47,8 @@ class East(Cluster):
         self.theirs = cluster_bundle(self.other, "west")
         peer_port, self.gateway_port = unused_ports(2)
         super().__init__("east", directory / "cluster", directory, peer_port)
+        self.settings["gateway_addr"] = f"127.0.0.1:{self.gateway_port}"
         self.write("gateway", GATEWAY)
-
-    def config(self):
-        return msgspec.structs.replace(super().config(), gateway_addr=f"127.0.0.1:{self.gateway_port}")
 
     def issue(self, account, ca=None):
         roots = load_bundle(self.ca, time.time()).roots_pem
@@ -81,17 +79,16 @@ async def east(tmp_path, monkeypatch):
 
 
 @pytest.fixture
-async def west(east):
+async def west(east, new_peer):
     """West never checks its open connections, so only east can end them."""
-    peer = PeeringCluster("west", Authority("unused"))
+    peer = new_peer("west", Authority("unused"))
     peer.tls.material = east.issue("peerd")
     await peer.start()
     east.link("west", split_address(peer.address)[1])
     await east.until_peer("west", live)
     peer.to_east = peer.link(f"127.0.0.1:{east.peer_port}")
     await peer.until(lambda: live(peer.row(peer.to_east)))
-    yield peer
-    await peer.stop()
+    return peer
 
 
 def live(row):

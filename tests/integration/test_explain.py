@@ -1,7 +1,7 @@
 """`peerd explain` with real API servers and peerds, as an operator and as a developer with few rights."""
 
-import asyncio
 import json
+from functools import partial
 
 import pytest
 import pytest_asyncio
@@ -12,6 +12,7 @@ from tests.support.rigs.checked_pair import CheckedPair
 from tests.support.rigs.documented import ROOT, commands
 from tests.support.rigs.operated import peerd
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -59,20 +60,16 @@ async def pair(module_api_servers, tmp_path_factory):
         await pair.close()
 
 
-async def explain(pair, *words, until, code):
-    """Run the command until it says the words *until*, because peerd needs a moment for new objects."""
-    async with asyncio.timeout(60):
-        while True:
-            done = await peerd("explain", *words, "--from", "shop/client", config=pair.kubeconfig, code=None)
-            if until in done.output:
-                assert done.exit_code == code, done.output
-                return done.output
-            print(done.output, done.exception)  # pytest shows it after a timeout
-            await asyncio.sleep(1)
+async def explain(pair, *words, says, code):
+    """Run the command until it says the words *says*, because peerd needs a moment for new objects."""
+    run = partial(peerd, "explain", *words, "--from", "shop/client", config=pair.kubeconfig, code=None)
+    done = await until(run, lambda done: print(done.output) or says in done.output, pause=1)
+    assert done.exit_code == code, done.output
+    return done.output
 
 
 async def test_an_operator_follows_the_call_as_far_as_the_contexts_reach(pair):
-    output = await explain(pair, WEST_ONLY, "--contexts", "west,east", "-o", "json", until="denies", code=1)
+    output = await explain(pair, WEST_ONLY, "--contexts", "west,east", "-o", "json", says="denies", code=1)
     report = json.loads(output)
     assert [hop["hop"] for hop in report["hops"]] == [
         "caller",
@@ -84,14 +81,14 @@ async def test_an_operator_follows_the_call_as_far_as_the_contexts_reach(pair):
         "policy",
     ]
     assert (report["cause"]["cluster"], report["notes"]) == ("west", [])
-    await explain(pair, f"http://{WEST_ONLY.upper()}./path", until="Nothing that is known stops", code=0)
-    await explain(pair, WEST_ONLY, "--contexts", "east,gone", until="gone could not be reached", code=3)
+    await explain(pair, f"http://{WEST_ONLY.upper()}./path", says="Nothing that is known stops", code=0)
+    await explain(pair, WEST_ONLY, "--contexts", "east,gone", says="gone could not be reached", code=3)
 
 
 async def test_the_example_of_the_manual(pair):
     """The addresses differ, and this Pod declares no port."""
     (command,) = commands("docs/explain.md", "Follow a call")
-    await explain(pair, WEST_ONLY, "--contexts", "east,west", until="denies", code=1)
+    await explain(pair, WEST_ONLY, "--contexts", "east,west", says="denies", code=1)
     output = (await peerd(*command.split()[1:], config=pair.kubeconfig, code=1)).output
     page = (ROOT / "docs/explain.md").read_text()
     assert [line.split()[1] for line in output.splitlines() if line not in page] == [
@@ -104,19 +101,19 @@ async def test_the_example_of_the_manual(pair):
 
 async def test_a_test_connection_finds_that_nothing_listens(pair):
     words = "deaf.shop.mesh.internal:80", "--contexts", "east,west"
-    await explain(pair, *words, until="nothing listens on port 8080 of deaf-1", code=1)
-    await explain(pair, *words, "--no-connect", until="not known whether a program listens", code=0)
+    await explain(pair, *words, says="nothing listens on port 8080 of deaf-1", code=1)
+    await explain(pair, *words, "--no-connect", says="not known whether a program listens", code=0)
 
 
 async def test_a_developer_gets_the_cause_from_the_own_namespace_alone(pair):
     mark = pair.east.api.audit.mark()
     output = await explain(
-        pair, WEST_ONLY, "--contexts", "dev-east,dev-west", until="shop/closed denies", code=1
+        pair, WEST_ONLY, "--contexts", "dev-east,dev-west", says="shop/closed denies", code=1
     )
     assert "because you may not ask peerd" in output
-    await explain(pair, "both.shop.mesh.internal", "--context", "dev-east", until=" go to ", code=0)
-    await explain(pair, "bot.shop.mesh.internal", "--context", "dev-east", until="you mean both.shop", code=1)
-    await explain(pair, f"istiod.{SYSTEM}.svc", "--context", "dev-east", until="you may not list", code=0)
+    await explain(pair, "both.shop.mesh.internal", "--context", "dev-east", says=" go to ", code=0)
+    await explain(pair, "bot.shop.mesh.internal", "--context", "dev-east", says="you mean both.shop", code=1)
+    await explain(pair, f"istiod.{SYSTEM}.svc", "--context", "dev-east", says="you may not list", code=0)
     requests = pair.east.api.audit.requests("system:serviceaccount:shop:developer", since=mark)
     assert {each.verb for each in requests} == {"get", "list"}
 

@@ -3,7 +3,6 @@
 import asyncio
 import time
 
-import msgspec
 import pytest
 import yaml
 
@@ -16,18 +15,12 @@ from peerd.peering.core.session import PeerState
 from tests.support.builders import cas, manifests
 from tests.support.builders.identities import START, new_root
 from tests.support.builders.kube_objects import SYSTEM
-from tests.support.rigs.peerds import PATIENCE, Cluster
+from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import PATIENCE, until
 
 
 class Changed(Cluster):
-    def __init__(self, name, root, certificates, **settings):
-        super().__init__(name, root, certificates, unused_ports(1)[0])
-        self.settings = settings
-
-    def config(self):
-        return msgspec.structs.replace(super().config(), **self.settings)
-
     def token_file(self, namespace, account):
         file = self.root / f"{account}.token"
         file.write_text(local_tokens.service_account_token(self._issuer, namespace, account, time.time()))
@@ -38,7 +31,7 @@ class Changed(Cluster):
 
 
 @pytest.fixture
-async def mesh(tmp_path):
+async def mesh(tmp_path, new_peerd):
     """Return the CA of east, east and west. None of them runs yet."""
     root, certs = new_root(), tmp_path / "certs"
     ca_create.write_new(certs, ca_create.root_files(root))
@@ -50,10 +43,10 @@ async def mesh(tmp_path):
         tmp_path / "xds", {"tls.crt": served.certificate_chain, "tls.key": served.private_key}
     )
     address = f"127.0.0.1:{unused_ports(1)[0]}"
-    ca = Changed("east", tmp_path / "ca", certs, xds_addr=address)
-    east = Changed(
+    ca = new_peerd("east", Changed, certs, xds_addr=address)
+    east = new_peerd(
         "east",
-        tmp_path / "east",
+        Changed,
         certs,
         ca_dir="",
         ca_addr=address,
@@ -61,16 +54,7 @@ async def mesh(tmp_path):
         istiod_token_file=ca.token_file(SYSTEM, "peerd"),
         istiod_root_file=str(certs / "root-cert.pem"),
     )
-    clusters = ca, east, Changed("west", tmp_path / "west", certs)
-    yield clusters
-    for each in clusters:
-        await each.close()
-
-
-async def until(look):
-    async with asyncio.timeout(PATIENCE):
-        while not look():  # noqa: ASYNC110 (peerd has no event for this)
-            await asyncio.sleep(0.05)
+    return ca, east, new_peerd("west", Changed, certs)
 
 
 async def test_peerd_waits_for_its_ca_and_outlives_it(mesh):

@@ -2,11 +2,11 @@
 
 import subprocess
 import sys
-import time
 
 import pytest
 
 from tests.support.rigs.namespaces import ON_A_DISK_OF_ITS_OWN, alone, beside, can_be_alone, can_mount
+from tests.support.waiting import eventually
 
 # A script that waits until each port answers over IPv4 and IPv6, and then prints the answer of /ready.
 REACH = """
@@ -43,8 +43,7 @@ def test_peerd_starts_with_its_default_addresses(tmp_path, ipv6):
     with (tmp_path / "log").open("wb") as log:
         peerd = subprocess.Popen(alone(command), stdout=log, stderr=log)
     try:
-        while peerd.poll() is None and "started" not in (tmp_path / "log").read_text():
-            time.sleep(0.05)
+        eventually(lambda: peerd.poll() is not None or "started" in (tmp_path / "log").read_text())
         assert peerd.poll() is None, (tmp_path / "log").read_text()
         answer = subprocess.run(
             beside(peerd.pid, [sys.executable, "-c", reach]), capture_output=True, text=True, check=False

@@ -19,6 +19,7 @@ from tests.support.builders.identities import cluster_bundle, material, new_root
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import until
 
 NAME = "reviews.shop.mesh.internal:80"
 DEAD = "dead.shop.mesh.internal:80"
@@ -93,9 +94,7 @@ async def test_a_lookalike_trust_domain_is_refused(gateway):
     for number, name in enumerate(LOOK_LIKE_OURS, 1):
         san = x509_builder.uri_san(name) if name else x509.DNSName("cluster.local")
         assert await answer(gateway, certified(gateway, san), CONNECT) == 0, name
-        async with asyncio.timeout(60):
-            while gateway.log.read_text("utf-8").count("no_trust_bundle") < number:  # noqa: ASYNC110 (no event)
-                await asyncio.sleep(0.05)
+        await until(lambda number=number: gateway.log.read_text("utf-8").count("no_trust_bundle") >= number)
     assert await answer(gateway, certified(gateway, x509_builder.uri_san(FRONT)), CONNECT) == 200
 
 

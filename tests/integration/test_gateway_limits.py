@@ -19,6 +19,7 @@ from tests.support.rigs import plain_tunnels
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import cancel, until
 
 HOST = "reviews.shop.mesh.internal"
 NAME = f"{HOST}:80"
@@ -155,8 +156,7 @@ async def test_an_old_connection_takes_no_new_tunnels(tmp_path, monkeypatch):
     lower(monkeypatch, limits, "GATEWAY_CONNECTION_AGE_S", 2)
     async with running(tmp_path) as gateway, connected(gateway) as http, asyncio.timeout(60):
         await gateway.until_counted("envoy_http_downstream_cx_max_duration_reached")
-        while not http.leaving:  # noqa: ASYNC110 (no event)
-            await asyncio.sleep(0.02)
+        await until(lambda: http.leaving)
 
 
 async def test_the_longest_trust_domain_fits_into_a_pattern(tmp_path):
@@ -225,8 +225,7 @@ async def test_tunnels_to_one_name_are_bounded(tmp_path, monkeypatch):
         await gateway.until_counted("envoy_cluster_upstream_rq_pending_active")
         with pytest.raises(RefusedError) as refused:
             await http.connect(NAME, {})
-        waiting.cancel()
-        await asyncio.gather(waiting, return_exceptions=True)
+        await cancel(waiting)
         await gateway.until_counted("envoy_cluster_upstream_rq_pending_overflow")
         assert refused.value.status == 503
 

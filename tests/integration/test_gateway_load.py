@@ -15,7 +15,6 @@ from peerd.model.gateway_config import SIDECAR_CLUSTERS
 from peerd.transport.tls import client_context
 from tests.support.builders.identities import material
 from tests.support.rigs.envoys import StaticEnvoy
-from tests.support.rigs.peerds import PATIENCE
 from tests.support.rigs.plain_tunnels import (
     WINDOW,
     Crowd,
@@ -29,6 +28,7 @@ from tests.support.rigs.plain_tunnels import (
     passes,
 )
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import PATIENCE, until
 
 WEB, STORE, BOTH = (f"{name}.shop.mesh.internal:80" for name in ("web", "store", "both"))
 SNI = "outbound_.80_._.web.shop.mesh.internal"
@@ -58,9 +58,7 @@ class Site:
         return Crowd(self.gateway.hbone, client_context(self.front))
 
     async def until_passing(self):
-        async with asyncio.timeout(PATIENCE):
-            while not await passes(self.gateway.hbone, self.front, WEB):  # noqa: ASYNC110 (no event)
-                await asyncio.sleep(0.1)
+        await until(lambda: passes(self.gateway.hbone, self.front, WEB))
 
 
 @pytest.fixture
@@ -70,12 +68,6 @@ async def site(tmp_path):
     made = Site(tmp_path)
     async with made.web:
         yield made
-
-
-async def until(holds):
-    async with asyncio.timeout(PATIENCE):
-        while not holds():  # noqa: ASYNC110 (no event)
-            await asyncio.sleep(0.02)
 
 
 async def test_stalled_downloads_are_reset_and_other_tunnels_stay(site):

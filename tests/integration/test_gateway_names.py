@@ -9,8 +9,7 @@ from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError
 from tests.support.builders.neighbours import waypoint_manifests
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster
-from tests.support.rigs.peerds import PATIENCE
-from tests.support.rigs.ports import address_block
+from tests.support.waiting import PATIENCE
 
 HOST = "reviews.shop.mesh.acme"
 ALIAS = "reviews.shop.acme.example"
@@ -31,23 +30,20 @@ metadata:
 
 
 @pytest.fixture
-async def west(tmp_path, certificates):
-    cluster = GatewayCluster("west", tmp_path / "west", certificates, address_block())
-    try:
-        await cluster.deploy("reviews", 10)
-        labelled = (cluster.manifests / "reviews.yaml").read_text("utf-8")
-        scope = "solo.io/service-scope: global"
-        cluster.write("reviews", labelled.replace(scope, f"{scope}, istio.io/use-waypoint: gate"))
-        cluster.write("gate", waypoint_manifests("gate", f"{cluster.block}.20"))
-        cluster.write("system", SYSTEM)
-        cluster.write("segment", SEGMENT % "")
-        await cluster.receive("gate", 20, [f"{HOST}:80", f"{ALIAS}:80", f"{HOST}:81"], account="gate")
-        cluster.own_gateway(1)
-        await cluster.start()
-        await cluster.replica(1)
-        yield cluster
-    finally:
-        await cluster.close()
+async def west(new_peerd):
+    cluster = new_peerd("west", GatewayCluster)
+    await cluster.deploy("reviews", 10)
+    labelled = (cluster.manifests / "reviews.yaml").read_text("utf-8")
+    scope = "solo.io/service-scope: global"
+    cluster.write("reviews", labelled.replace(scope, f"{scope}, istio.io/use-waypoint: gate"))
+    cluster.write("gate", waypoint_manifests("gate", f"{cluster.block}.20"))
+    cluster.write("system", SYSTEM)
+    cluster.write("segment", SEGMENT % "")
+    await cluster.receive("gate", 20, [f"{HOST}:80", f"{ALIAS}:80", f"{HOST}:81"], account="gate")
+    cluster.own_gateway(1)
+    await cluster.start()
+    await cluster.replica(1)
+    return cluster
 
 
 async def until_answered(west, host, port=80):

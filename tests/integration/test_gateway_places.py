@@ -1,17 +1,12 @@
 """A real gateway prefers nearby endpoints if the Service's `trafficDistribution` asks for that (D26)."""
 
-import asyncio
-import time
-
 import pytest
 
 from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError
-from peerd.identity import ca_create
 from tests.support.builders import manifests
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster
-from tests.support.rigs.peerds import PATIENCE
-from tests.support.rigs.ports import address_block
+from tests.support.waiting import until
 
 HOSTS = ["reviews.shop.mesh.internal:80", "reviews.shop.svc.cluster.local:80"]
 REVIEWS = ("spiffe://cluster.local/ns/shop/sa/reviews",)
@@ -61,37 +56,19 @@ class West(GatewayCluster):
         return {int(each.split()[1].rpartition(b".")[2]) for each in replies}
 
     async def until(self, replica, wanted):
-        reached: set[int] = set()
-        try:
-            async with asyncio.timeout(PATIENCE):
-                while reached != wanted:
-                    try:
-                        reached = await self.answers(replica)
-                    except (HboneError, OSError):
-                        await asyncio.sleep(0.05)
-        except TimeoutError:
-            raise AssertionError(f"answered by {reached}, not {wanted}") from None
+        await until(lambda: self.answers(replica), lambda seen: seen == wanted, retry=(HboneError, OSError))
 
 
 @pytest.fixture
-async def west(tmp_path):
-    certificates = tmp_path / "certs"
-    certificates.mkdir()
-    now = time.time()
-    root = ca_create.make_root("test", now)
-    ca_create.write_new(certificates, ca_create.root_files(root))
-    ca_create.write_new(certificates / "west", ca_create.make_cluster_ca(root, "west", now))
-    cluster = West("west", tmp_path / "west", certificates, address_block())
-    try:
-        cluster.own_gateway(1, 2, 3)
-        cluster.write("nodes", nodes())
-        for number in PLACES:
-            await cluster.receive("reviews", number, HOSTS)
-        cluster.reviews("PreferClose")
-        await cluster.start()
-        yield cluster
-    finally:
-        await cluster.close()
+async def west(new_peerd):
+    cluster = new_peerd("west", West)
+    cluster.own_gateway(1, 2, 3)
+    cluster.write("nodes", nodes())
+    for number in PLACES:
+        await cluster.receive("reviews", number, HOSTS)
+    cluster.reviews("PreferClose")
+    await cluster.start()
+    return cluster
 
 
 async def test_each_gateway_prefers_what_is_near_it_and_fails_over(west):

@@ -17,25 +17,21 @@ from peerd.transport.tls import TlsMaterial
 from tests.support.builders import cas
 from tests.support.builders.identities import cluster_bundle, material, new_root
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster
-from tests.support.rigs.peerds import PATIENCE
-from tests.support.rigs.ports import address_block
+from tests.support.waiting import PATIENCE
 
 HOST = "reviews.shop.mesh.internal"
 REVIEWS = ("spiffe://cluster.local/ns/shop/sa/reviews",)
 
 
 @pytest.fixture
-async def west(tmp_path, certificates):
-    cluster = GatewayCluster("west", tmp_path / "west", certificates, address_block())
-    try:
-        cluster.own_gateway(1)
-        await cluster.deploy("reviews", 10)
-        await cluster.deploy("ratings", 20, everywhere=False)
-        await cluster.start()
-        await cluster.replica(1)
-        yield cluster
-    finally:
-        await cluster.close()
+async def west(new_peerd):
+    cluster = new_peerd("west", GatewayCluster)
+    cluster.own_gateway(1)
+    await cluster.deploy("reviews", 10)
+    await cluster.deploy("ratings", 20, everywhere=False)
+    await cluster.start()
+    await cluster.replica(1)
+    return cluster
 
 
 async def refused(west, authority_, material=None):

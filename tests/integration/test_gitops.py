@@ -1,6 +1,5 @@
 """Flux and Argo CD apply the charts again and again. A running peerd must give them nothing to correct."""
 
-import asyncio
 import re
 import time
 
@@ -16,6 +15,7 @@ from tests.integration.test_documented_commands import blocks, commands
 from tests.support import helm
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.rigs.operated import operated
+from tests.support.waiting import until
 
 (DESCRIPTION,) = [text for language, text in blocks("docs/gitops.md") if language == "yaml"]
 CLOUDS = [text for _, text in blocks("docs/load-balancers.md")]
@@ -52,9 +52,7 @@ async def test_peerd_changes_nothing_that_the_charts_set(api_server, tmp_path):
         def has_written():
             return admin.get(own) and all("observedGeneration" in str(admin.get(each)) for each in gateways)
 
-        async with asyncio.timeout(180):
-            while not has_written():  # noqa: ASYNC110 (another process writes)
-                await asyncio.sleep(0.2)
+        await until(has_written, seconds=180, pause=0.2)
         written = [entry for tree in trees for entry in admin.get(tree)["metadata"]["managedFields"]]
         assert {entry.get("subresource") for entry in written if entry["manager"] == "peerd"} == {"status"}
         # With one of these labels, a tool would take the Service for its own, and prune it.

@@ -8,12 +8,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.error
 import urllib.request
 from pathlib import Path
 
 import pytest
+
+from tests.support.waiting import eventually
 
 ROOT = Path(__file__).parents[2]
 NOBODY = 65532
@@ -158,10 +159,7 @@ def test_peerd_serves_from_a_read_only_tree(image, volume):
                 address = match[1]
                 break
         assert address, "peerd exited before it listened"
-        end = time.monotonic() + _PATIENCE
-        while _status(f"http://{address}/ready") != 200:
-            assert time.monotonic() < end, "peerd did not become ready in time"
-            time.sleep(0.1)
+        eventually(lambda: _status(f"http://{address}/ready") == 200, "peerd is ready")
     finally:
         process.terminate()
         rest = process.communicate(timeout=_PATIENCE)[0]

@@ -20,6 +20,7 @@ from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_apiserver.kinds import namespace, pod
 from tests.support.fakes.recorded_sink import RecordedSink
 from tests.support.rigs.kube_read import connect
+from tests.support.waiting import cancel, until
 
 SYSTEM = "istio-system"
 
@@ -118,9 +119,7 @@ async def test_every_namespace_gets_the_roots(api_server, transport):
         return "" if held is None else str(held["data"]["root-cert.pem"])
 
     async def until_right(name):
-        async with asyncio.timeout(60):
-            while await asyncio.to_thread(data, name) != ca.bundle.roots_text:  # noqa: ASYNC110 (polling)
-                await asyncio.sleep(0.02)
+        await until(lambda: asyncio.to_thread(data, name), lambda seen: seen == ca.bundle.roots_text)
 
     source = KubernetesSource(transport, system_namespace=SYSTEM, random=Random(1))
     async with following(source.run(Sink())), following(roots.run()):
@@ -140,5 +139,4 @@ async def following(doing):
         yield
         assert not task.done(), task
     finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        await cancel(task)

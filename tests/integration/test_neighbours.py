@@ -3,8 +3,7 @@
 import pytest
 
 from peerd.peering.core.session import PeerState
-from tests.support.rigs.peerds import PATIENCE, Cluster
-from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import PATIENCE
 
 NAME = "shop/reviews.shop.mesh.internal"
 LOCAL = "shop/reviews.shop.svc.cluster.local"
@@ -28,15 +27,11 @@ spec:
 
 
 @pytest.fixture
-async def clusters(tmp_path, certificates):
+async def clusters(new_peerd):
     """Return east and west, not yet linked or started. West has a global `reviews` with two Pods."""
-    ports = unused_ports(2)
-    east = Cluster("east", tmp_path / "east", certificates, ports[0])
-    west = Cluster("west", tmp_path / "west", certificates, ports[1])
+    east, west = new_peerd("east"), new_peerd("west")
     west.service("reviews", 2)
-    yield east, west
-    await east.close()
-    await west.close()
+    return east, west
 
 
 async def linked(east, west, network=""):

@@ -1,55 +1,26 @@
 """Kiali reads a running peerd, and peerd reads a Prometheus."""
 
 import re
-from contextlib import AsyncExitStack
 from pathlib import Path
 
-import aiohttp
-import msgspec
 from aiohttp import web
 
 from tests.support.fakes.http_server import serving
 from tests.support.oracles.html_page import read_page
-from tests.support.rigs.peerds import Cluster
-from tests.support.rigs.ports import unused_ports
 
 RECORDED = Path(__file__).parents[1] / "unit" / "observe" / "prometheus-traffic.json"
 
 
-class Watched(Cluster):
-    prometheus = ""
-    kiali = "127.0.0.1:0"
-
-    def config(self):
-        return msgspec.structs.replace(
-            super().config(), kiali_addr=self.kiali, prometheus_url=self.prometheus
-        )
-
-    async def page(self, path, flag="--http-addr"):
-        """Fetch a page over loopback, like a port-forward. Return JSON for debug pages, else text."""
-        url = f"http://{self.bound[flag]}{path}"
-        async with aiohttp.ClientSession() as session, session.get(url) as response:
-            assert response.status == 200
-            return await (response.json() if path.startswith("/debug") else response.text())
-
-
-async def test_kiali_and_the_page_have_what_they_need(tmp_path, certificates):
+async def test_kiali_and_the_page_have_what_they_need(new_peerd):
     """Kiali needs /debug/syncz, a version with three numbers, and /ready on a separate port."""
 
     async def answer(_request):
         return web.FileResponse(RECORDED)
 
-    ports = unused_ports(2)
-    east, west = (
-        Watched(name, tmp_path / name, certificates, port)
-        for name, port in zip(("east", "west"), ports, strict=True)
-    )
-    async with AsyncExitStack() as stack:
-        east.prometheus = await stack.enter_async_context(serving({"/api/v1/query": answer}))
-        for cluster in (east, west):
-            stack.push_async_callback(cluster.close)
+    async with serving({"/api/v1/query": answer}) as url:
+        east = new_peerd("east", kiali_addr="127.0.0.1:0", prometheus_url=url)
         await east.start()
-        west.kiali = east.bound["--kiali-addr"]
+        west = new_peerd("west", kiali_addr=east.bound["--kiali-addr"])
         # The chart always sets the Kiali port, so peerd must start even if that port is in use.
         await west.start()
         assert "--kiali-addr" not in west.bound

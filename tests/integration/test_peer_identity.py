@@ -10,7 +10,7 @@ from peerd.transport.tls import TlsMaterial, public_key_sha256
 from tests.support.builders import identities
 from tests.support.builders.identities import cluster_bundle, material, new_root
 from tests.support.builders.mesh_certs import PEERD, Authority
-from tests.support.rigs.peering import PeeringCluster, renamed, service
+from tests.support.rigs.peering import renamed, service
 
 WORKLOAD = "spiffe://cluster.local/ns/shop/sa/reviews"
 
@@ -33,17 +33,15 @@ def root():
 
 
 @pytest.fixture
-async def pair(root):
+async def pair(root, new_peer):
     """East dials west. Both clusters have valid certificates until a test replaces one of them."""
-    east = PeeringCluster("east", Authority("unused"))
-    west = PeeringCluster("west", Authority("unused"))
+    east = new_peer("east", Authority("unused"))
+    west = new_peer("west", Authority("unused"))
     east.tls.material = material(cluster_bundle(root, "east"))
     west.tls.material = material(cluster_bundle(root, "west"))
     await east.start()
     await west.start(service("reviews"))
-    yield east, west
-    await east.stop()
-    await west.stop()
+    return east, west
 
 
 async def _refused(east, west, **gateway):

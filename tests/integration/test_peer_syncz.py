@@ -3,7 +3,6 @@
 A peer's row shows the resource types of the peering protocol.
 """
 
-import asyncio
 from contextlib import AsyncExitStack
 
 from google.protobuf import json_format
@@ -12,9 +11,9 @@ from peerd.api.envoy import discovery_pb2 as discovery
 from peerd.model.resource import ADDRESS, DEBUG_SYNCZ, DELTA_METHOD, STATE_OF_THE_WORLD_METHOD
 from peerd.peering.core.session import PeerState
 from peerd.xds.core.messages import Node, delta_request
-from tests.support.builders.mesh_certs import Authority
 from tests.support.rigs.ads import running_ads, stream_to
-from tests.support.rigs.peering import PeeringCluster, service
+from tests.support.rigs.peering import service
+from tests.support.waiting import until
 
 
 def all_acked(west):
@@ -22,22 +21,19 @@ def all_acked(west):
     return all(status.sent and status.sent == status.acked for status in peer.types)
 
 
-async def test_syncz_names_each_peer_that_is_served_and_what_it_has_of_each_type():
-    root = Authority("root")
+async def test_syncz_names_each_peer_that_is_served_and_what_it_has_of_each_type(new_peer):
     async with running_ads() as ads, AsyncExitStack() as stack:
-        west = PeeringCluster("west", Authority("west", root), registry=ads.registry)
+        west = new_peer("west", registry=ads.registry)
         ztunnel = await stack.enter_async_context(stream_to(ads.address, DELTA_METHOD))
         node = Node("ztunnel~10.0.0.1~z.istio-system~istio-system.svc.cluster.local", "", {})
         await ztunnel.send(delta_request(ADDRESS, subscribe=("*",), node=node))
         await ztunnel.receive()
-        east = PeeringCluster("east", Authority("east", root), instance="peerd-0123abcd")
+        east = new_peer("east", instance="peerd-0123abcd")
         await west.start(service("reviews", 3))
         await east.start()
         key = east.link(west)
         await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
-        async with asyncio.timeout(60):
-            while not all_acked(west):  # noqa: ASYNC110 (no event reports that the ACKs arrived)
-                await asyncio.sleep(0.01)
+        await until(lambda: all_acked(west))
         async with stream_to(ads.address, STATE_OF_THE_WORLD_METHOD) as stream:
             await stream.send(discovery.DiscoveryRequest(type_url=DEBUG_SYNCZ).SerializeToString())
             answer = discovery.DiscoveryResponse.FromString(await stream.receive() or b"")
@@ -55,5 +51,3 @@ async def test_syncz_names_each_peer_that_is_served_and_what_it_has_of_each_type
         for config in configs.values():
             assert config["config_status"] == "SYNCED"
             assert config.keys() == proxy["generic_xds_configs"][0].keys(), "peers have a ztunnel's fields"
-        await east.stop()
-        await west.stop()

@@ -21,32 +21,14 @@ from peerd.xds.core.messages import delta_request
 from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.stepping import SteppedTime
 from tests.support.rigs.peering import PeeringCluster, renamed, service
+from tests.support.waiting import until
 
 Pair = tuple[PeeringCluster, PeeringCluster]
 
 
 @pytest.fixture
-def root():
-    return Authority("root")
-
-
-@pytest.fixture
-async def cluster(root):
-    """Makes clusters under one root, and stops them after the test."""
-    clusters: list[PeeringCluster] = []
-
-    def make(name, authority=None, **options):
-        clusters.append(PeeringCluster(name, authority or Authority(name, root), **options))
-        return clusters[-1]
-
-    yield make
-    for each in clusters:
-        await each.stop()
-
-
-@pytest.fixture
-async def pair(cluster):
-    east, west = cluster("east"), cluster("west")
+async def pair(new_peer):
+    east, west = new_peer("east"), new_peer("west")
     await east.start()
     await west.start(service("reviews", 3), service("ratings"))
     return east, west
@@ -72,14 +54,14 @@ async def test_changes_and_removals_follow(pair):
     await east.until(lambda: east.imports[key] == {"shop/reviews": service("reviews", 9)})
 
 
-async def test_a_change_waits_until_the_previous_round_is_published(cluster):
+async def test_a_change_waits_until_the_previous_round_is_published(new_peer):
     publishing, published = asyncio.Event(), asyncio.Event()
 
     async def derived():
         publishing.set()
         await published.wait()
 
-    east, west, north = cluster("east", derived=derived), cluster("west"), cluster("north")
+    east, west, north = new_peer("east", derived=derived), new_peer("west"), new_peer("north")
     await east.start()
     for peer in (west, north):
         await peer.start(service("reviews"))
@@ -99,14 +81,14 @@ async def change(east, west, key, healthy):
     await east.until(lambda: east.imports[key]["shop/reviews"] == changed)
 
 
-async def test_each_single_change_needs_only_the_batch_of_its_round(cluster, monkeypatch):
+async def test_each_single_change_needs_only_the_batch_of_its_round(new_peer, monkeypatch):
     monkeypatch.setattr("peerd.peering.rounds.PEER_ROUND_MS", SimpleNamespace(value=0))
     batches = []
 
     async def derived():
         batches.append(east.imports[key]["shop/reviews"].capacity[0].healthy)
 
-    east, west = cluster("east", derived=derived), cluster("west")
+    east, west = new_peer("east", derived=derived), new_peer("west")
     await east.start()
     await west.start(service("reviews"))
     key = east.link(west)
@@ -124,10 +106,10 @@ async def test_a_peer_info_update_for_the_same_cluster_keeps_the_peer_live(pair)
     assert east.row(key).status.state is PeerState.LIVE
 
 
-async def test_after_missed_changes_only_the_difference_is_sent(root, cluster):
-    east = cluster("east")
+async def test_after_missed_changes_only_the_difference_is_sent(root, new_peer):
+    east = new_peer("east")
     authority = Authority("west", root)
-    one, two = (cluster("west", authority) for _ in range(2))
+    one, two = (new_peer("west", authority) for _ in range(2))
     await east.start()
     await one.start(*(service(f"s{number}") for number in range(200)))
     await two.start(*(service(f"s{number}", 2 if number == 7 else 1) for number in range(1, 200)))
@@ -145,15 +127,13 @@ async def test_after_missed_changes_only_the_difference_is_sent(root, cluster):
     assert east.row(key).traffic.received_bytes < 2_000
 
 
-async def test_a_peer_whose_sources_are_not_complete_is_never_in_sync(cluster):
-    east, west = cluster("east"), cluster("west")
+async def test_a_peer_whose_sources_are_not_complete_is_never_in_sync(new_peer):
+    east, west = new_peer("east"), new_peer("west")
     await east.start()
     await west.start(service("reviews"), synced=False)
     key = east.link(west)
     # West answers heartbeats, so the link is up, but west has sent no resources yet.
-    async with asyncio.timeout(30):
-        while not any(peer.last_heartbeat for peer in west.service.inbound()):  # noqa: ASYNC110 (no event)
-            await asyncio.sleep(0.01)
+    await until(lambda: any(peer.last_heartbeat for peer in west.service.inbound()))
     assert east.row(key).status.state is PeerState.SYNCING
     assert east.row(key).counts.freshness is Freshness.STALE
     assert key not in east.imports
@@ -187,8 +167,8 @@ async def test_invalid_resources_are_refused_one_by_one(pair):
     assert east.row(key).status.state is PeerState.LIVE
 
 
-async def test_services_of_a_segment_are_shown_to_that_segment_only(cluster):
-    east, west = cluster("east"), cluster("west")
+async def test_services_of_a_segment_are_shown_to_that_segment_only(new_peer):
+    east, west = new_peer("east"), new_peer("west")
     west.info = renamed(west.info, segment="blue", segment_domain="blue.internal")
     here = service("shared", global_host="shared.shop.blue.internal")
     secret = service("secret", global_host="secret.shop.blue.internal", scope=FederationScope.SEGMENT)
@@ -233,11 +213,11 @@ async def test_a_peer_cannot_see_another_segment_by_claiming_it(pair):
     await east.until(lambda: "shop/secret" in east.imports[key], "what was known is known no more")
 
 
-async def test_heartbeats_of_another_issuer_keep_no_session_alive(cluster):
+async def test_heartbeats_of_another_issuer_keep_no_session_alive(new_peer):
     """Anybody can copy a peer's cluster name and instance name, but not its certificate (D14)."""
-    east = cluster("east")
-    mallory = cluster("mallory")
-    west = cluster("west")
+    east = new_peer("east")
+    mallory = new_peer("mallory")
+    west = new_peer("west")
     await west.start(service("reviews"))
     metadata = Hello("east", "peerd-east").metadata()
     ours, theirs = east.connect(*_target(west)), mallory.connect(*_target(west))
@@ -280,9 +260,9 @@ async def test_a_refusal_ends_when_the_gateway_is_corrected(pair):
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
 
 
-async def test_a_certificate_of_another_root_is_refused_with_the_reason(root, cluster):
-    east = cluster("east", Authority("east", Authority("another root")))
-    west = cluster("west")
+async def test_a_certificate_of_another_root_is_refused_with_the_reason(root, new_peer):
+    east = new_peer("east", Authority("east", Authority("another root")))
+    west = new_peer("west")
     await east.start()
     await west.start()
     key = east.link(west)
@@ -290,21 +270,21 @@ async def test_a_certificate_of_another_root_is_refused_with_the_reason(root, cl
     assert "which this cluster does not trust" in east.row(key).status.last_error
 
 
-async def test_our_certificate_refused_by_the_peer_is_named_as_the_likely_cause(root, cluster):
-    east = cluster("east", Authority("east", Authority("another root")))
+async def test_our_certificate_refused_by_the_peer_is_named_as_the_likely_cause(root, new_peer):
+    east = new_peer("east", Authority("east", Authority("another root")))
     east.tls.material = east.authority.leaf(roots=root.pem)
-    west = cluster("west")
+    west = new_peer("west")
     await east.start()
     await west.start()
     key = east.link(west)
     await east.until(lambda: "refused our certificate" in east.row(key).status.last_error)
 
 
-async def test_a_refusal_names_the_presented_identity(cluster):
+async def test_a_refusal_names_the_presented_identity(new_peer):
     """The side that refuses also logs which identities it would accept."""
-    east = cluster("east")
+    east = new_peer("east")
     east.tls.material = east.authority.leaf("spiffe://cluster.local/ns/shop/sa/reviews")
-    west = cluster("west")
+    west = new_peer("west")
     await east.start()
     await west.start()
     key = east.link(west)
@@ -327,9 +307,9 @@ async def test_a_gateway_that_leads_back_to_us_is_self_and_dialled_no_more(pair)
     assert not east.imports.get(key)
 
 
-async def test_two_clusters_of_one_name_are_refused_not_merged(root, cluster):
-    east = cluster("east")
-    twin = cluster("east", Authority("twin", root), lineage="another")
+async def test_two_clusters_of_one_name_are_refused_not_merged(root, new_peer):
+    east = new_peer("east")
+    twin = new_peer("east", Authority("twin", root), lineage="another")
     await east.start()
     await twin.start(service("reviews"))
     key = east.link(twin.address)
@@ -371,9 +351,9 @@ async def test_the_second_of_two_addresses_is_tried(pair):
     assert calls == ["127.0.0.2", "127.0.0.1"]
 
 
-async def test_a_name_is_resolved_anew_for_each_dial(cluster):
+async def test_a_name_is_resolved_anew_for_each_dial(new_peer):
     """The peer has moved: its old address is dead, and its DNS name now resolves to the new address."""
-    east, west = cluster("east"), cluster("west")
+    east, west = new_peer("east"), new_peer("west")
     answers = [["127.0.0.9"], ["127.0.0.1"]]
 
     async def resolve(name):
@@ -404,9 +384,9 @@ async def test_the_newest_stream_of_an_instance_wins_and_other_instances_stay_co
     await channel.close()
 
 
-async def test_an_instance_is_not_displaced_by_a_certificate_of_another_issuer(pair, root, cluster):
+async def test_an_instance_is_not_displaced_by_a_certificate_of_another_issuer(pair, root, new_peer):
     east, west, key = await linked(pair)
-    thief = cluster("east", Authority("thief", root))
+    thief = new_peer("east", Authority("thief", root))
     channel = thief.connect(*_target(west))
     stream = await channel.open(DELTA_METHOD, Hello("east", "peerd-east").metadata())
     with pytest.raises(StreamClosed) as closed:
@@ -427,11 +407,11 @@ async def test_incompatible_versions_are_refused_with_the_versions_of_both_sides
     await channel.close()
 
 
-async def test_heartbeats_alone_keep_a_peer_live(cluster):
+async def test_heartbeats_alone_keep_a_peer_live(new_peer):
     """The client does not read its data stream for a long time. The link ends only when heartbeats stop."""
     rules, clock = HeartbeatRules(4.0, 12.0), SteppedTime()
-    west = cluster("west", rules=rules, clock=clock)
-    east = cluster("east")
+    west = new_peer("west", rules=rules, clock=clock)
+    east = new_peer("east")
     fat = tuple(f"spiffe://cluster.local/ns/shop/sa/{'x' * 50}{n}" for n in range(100))
     await west.start(*(service(f"s{number}", identities=fat) for number in range(400)))
     channel = east.connect(*_target(west))
@@ -456,16 +436,16 @@ async def test_heartbeats_alone_keep_a_peer_live(cluster):
     await channel.close()
 
 
-async def test_imports_survive_a_restart_and_are_there_before_any_peer_answers(root, cluster, tmp_path):
+async def test_imports_survive_a_restart_and_are_there_before_any_peer_answers(root, new_peer, tmp_path):
     """The restored imports are input to the first derivation (D13, D22).
 
     When the link resumes, the peer does not send these imports again.
     """
     authority = Authority("east", root)
-    west = cluster("west")
+    west = new_peer("west")
     await west.start(service("reviews", 3))
     journal = ImportJournal(tmp_path / "imports")
-    east = cluster("east", authority, storage=journal)
+    east = new_peer("east", authority, storage=journal)
     await east.start()
     key = east.link(west)
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
@@ -474,7 +454,7 @@ async def test_imports_survive_a_restart_and_are_there_before_any_peer_answers(r
     journal.close()
 
     journal = ImportJournal(tmp_path / "imports")
-    again = cluster("east", authority, storage=journal)
+    again = new_peer("east", authority, storage=journal)
     again.importer.restore(journal.load())
     restored = again.importer.restored_changes(again.clock.time())
     assert ImportChange(key, "shop/reviews", service("reviews", 3)) in restored
@@ -501,7 +481,7 @@ def _target(cluster):
     return remote.addresses[0], remote.port
 
 
-async def test_few_imports_of_a_large_peer_wait_for_derivation_at_a_time(cluster):
+async def test_few_imports_of_a_large_peer_wait_for_derivation_at_a_time(new_peer):
     """Each batch has only a few of the peer's changes, even in the first sync, so other work can run."""
     handed_on: list[int] = []
 
@@ -509,8 +489,8 @@ async def test_few_imports_of_a_large_peer_wait_for_derivation_at_a_time(cluster
         handed_on.append(len(east.changes) - sum(handed_on))
         await asyncio.sleep(0)
 
-    east = cluster("east", derived=derived)
-    west = cluster("west")
+    east = new_peer("east", derived=derived)
+    west = new_peer("west")
     names = [f"s{number}" for number in range(1000)]
     await west.start(*(service(name) for name in names))
     await east.start()
@@ -523,18 +503,16 @@ async def test_few_imports_of_a_large_peer_wait_for_derivation_at_a_time(cluster
     assert max(handed_on) <= IMPORT_BATCH + 4, "the 4 extra changes describe the peer itself"
 
 
-async def test_large_messages_wait_for_each_other_but_small_ones_do_not(cluster, monkeypatch):
+async def test_large_messages_wait_for_each_other_but_small_ones_do_not(new_peer, monkeypatch):
     monkeypatch.setattr("peerd.peering.dialer.PEER_SYNCS", PEER_SYNCS._replace(value=1))
     derived, before = asyncio.Event(), hits(PEER_SYNCS)
-    east, keys = cluster("east", derived=derived.wait), []
+    east, keys = new_peer("east", derived=derived.wait), []
     await east.start()
     for name, size in (("first", 100), ("second", 100), ("small", 1)):
-        peer = cluster(name)
+        peer = new_peer(name)
         await peer.start(*(service(f"s{number}") for number in range(size)))
         keys.append(east.link(peer))
-    async with asyncio.timeout(30):
-        while hits(PEER_SYNCS) == before:  # noqa: ASYNC110 (no event)
-            await asyncio.sleep(0.01)
+    await until(lambda: hits(PEER_SYNCS) != before)
     await east.until(lambda: east.row(keys[2]).status.state is PeerState.LIVE)
     derived.set()
     await east.until(lambda: [len(east.imports.get(key, ())) for key in keys] == [100, 100, 1])

@@ -188,9 +188,9 @@ async def test_rotated_certificates_of_both_sides_are_taken_up_by_the_next_dial(
     await healed(link)
 
 
-async def test_a_rebuilt_peer_replaces_its_old_services(link):
+async def test_a_rebuilt_peer_replaces_its_old_services(link, new_peer):
     """The rebuilt peer has the same address and identity, but a new lineage."""
-    other = PeeringCluster("west", link.west.authority, lineage="built anew", rules=FAST)
+    other = new_peer("west", link.west.authority, lineage="built anew", rules=FAST)
     await other.start(service("s1", 3), service("fresh"))
     link.proxy.target = other.address
     link.proxy.reset()
@@ -198,12 +198,11 @@ async def test_a_rebuilt_peer_replaces_its_old_services(link):
     await link.until(PeerState.LIVE)
     assert set(link.east.imports[link.key]) == {"shop/s1", "shop/fresh"}
     assert link.east.row(link.key).counts.info.lineage == "built anew"
-    await other.stop()
 
 
-async def test_another_cluster_behind_the_gateways_address_is_refused_and_removes_nothing(link):
+async def test_another_cluster_behind_the_gateways_address_is_refused_and_removes_nothing(link, new_peer):
     root = link.east.authority.root
-    north = PeeringCluster("north", Authority("north", root), rules=FAST)
+    north = new_peer("north", Authority("north", root), rules=FAST)
     await north.start(service("other"))
     link.proxy.target = north.address
     link.proxy.reset()
@@ -212,12 +211,11 @@ async def test_another_cluster_behind_the_gateways_address_is_refused_and_remove
     assert len(link.east.imports[link.key]) == 100
     link.proxy.target = link.west.address
     await healed(link)
-    await north.stop()
 
 
-async def test_one_dead_peer_does_not_slow_a_healthy_one(link):
+async def test_one_dead_peer_does_not_slow_a_healthy_one(link, new_peer):
     root = link.east.authority.root
-    north = PeeringCluster("north", Authority("north", root), rules=FAST)
+    north = new_peer("north", Authority("north", root), rules=FAST)
     await north.start(service("n"))
     link.proxy.faults.black_hole = True
     key = link.east.link(north)
@@ -225,4 +223,3 @@ async def test_one_dead_peer_does_not_slow_a_healthy_one(link):
     await link.until(PeerState.STALE)
     await link.east.until(lambda: link.east.row(key).status.state is PeerState.LIVE, "north still")
     await healed(link)
-    await north.stop()

@@ -1,7 +1,5 @@
 """Clusters on one network exchange their endpoints, over real sockets and TLS (D19, D20, D31)."""
 
-import asyncio
-
 import pytest
 
 from peerd.model.changes import ImportedWorkloadChange
@@ -13,19 +11,19 @@ from peerd.peering.persistence import ImportJournal
 from peerd.xds.core.address import encode_address
 from tests.support.builders.mesh_certs import Authority
 from tests.support.rigs.peering import PeeringCluster, renamed, service, workload
+from tests.support.waiting import until
 
 Pair = tuple[PeeringCluster, PeeringCluster, ObjectKey]
 
 
 @pytest.fixture
-def root():
-    return Authority("root")
+def flat(new_peer):
+    def make(*arguments, **options):
+        cluster = new_peer(*arguments, **options)
+        cluster.info = renamed(cluster.info, network="flat")
+        return cluster
 
-
-def flat(name, authority, **fields):
-    cluster = PeeringCluster(name, authority, **fields)
-    cluster.info = renamed(cluster.info, network="flat")
-    return cluster
+    return make
 
 
 def pod(number, *services, **fields):
@@ -33,16 +31,14 @@ def pod(number, *services, **fields):
 
 
 @pytest.fixture
-async def pair(root):
-    east, west = flat("east", Authority("east", root)), flat("west", Authority("west", root))
+async def pair(flat):
+    east, west = flat("east"), flat("west")
     await east.start()
     west.export(*((each.uid, each) for each in (pod(1), pod(2))))
     await west.start(service("reviews", 2))
     key = east.link(west)
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE, "live")
-    yield east, west, key
-    await east.stop()
-    await west.stop()
+    return east, west, key
 
 
 async def test_endpoints_of_a_peer_on_our_network_arrive_as_they_are(pair):
@@ -114,8 +110,8 @@ async def test_a_bad_workload_is_refused_by_name_and_the_rest_is_used(pair):
     assert hijack.uid in seen.error
 
 
-async def test_workloads_of_a_peer_that_is_not_on_our_network_are_refused(root):
-    east, west = PeeringCluster("east", Authority("east", root)), flat("west", Authority("west", root))
+async def test_workloads_of_a_peer_that_is_not_on_our_network_are_refused(new_peer, flat):
+    east, west = new_peer("east"), flat("west")
     await east.start()
     await west.start(service("reviews", 2))
     for view in west.service._exports._views.values():
@@ -125,13 +121,11 @@ async def test_workloads_of_a_peer_that_is_not_on_our_network_are_refused(root):
     assert east.workloads == {}
     ((_, reason),) = east.row(key).counts.refused
     assert "reached through a gateway" in reason
-    await east.stop()
-    await west.stop()
 
 
-async def test_endpoints_survive_a_restart_and_a_sync_sweeps_those_that_went_meanwhile(root, tmp_path):
+async def test_endpoints_survive_a_restart_and_a_sync_sweeps_those_that_went_meanwhile(root, tmp_path, flat):
     authority = Authority("east", root)
-    west = flat("west", Authority("west", root))
+    west = flat("west")
     west.export(*((each.uid, each) for each in (pod(1), pod(2))))
     await west.start(service("reviews", 2))
     journal = ImportJournal(tmp_path / "imports")
@@ -160,21 +154,18 @@ async def test_endpoints_survive_a_restart_and_a_sync_sweeps_those_that_went_mea
     journal.close()
 
 
-async def test_the_first_peer_on_the_network_waits_until_all_is_encoded_and_misses_nothing(root):
+async def test_the_first_peer_on_the_network_waits_until_all_is_encoded_and_misses_nothing(flat):
     """Thousands of endpoints are encoded in slices. The peer also gets changes made between two slices."""
-    east, west = flat("east", Authority("east", root)), flat("west", Authority("west", root))
+    east, west = flat("east"), flat("west")
     pods = {number: pod(number) for number in range(3000)}
     west.export(*((each.uid, each) for each in pods.values()))
     await west.start(service("reviews", 2))
     await east.start()
     key = east.link(west)
-    while west.service._exports._encoding is None:  # noqa: ASYNC110 (no event marks the start)
-        await asyncio.sleep(0)
+    await until(lambda: west.service._exports._encoding is not None, pause=0)
     assert not west.service._exports._encoding.done()
     changed = pod(2999, canonical_name="changed meanwhile")
     west.export((pod(0).uid, None), (pod(2998).uid, None), (changed.uid, changed))
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
     assert len(east.workloads[key]) == 2998
     assert east.workloads[key][changed.uid] == changed
-    await east.stop()
-    await west.stop()

@@ -13,25 +13,22 @@ from peerd.peering.core.session import PeerState
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import split_address
 from peerd.xds.core.messages import delta_request
-from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.hostile import healthy
 from tests.support.fakes.stepping import SteppedTime
-from tests.support.rigs.peering import PeeringCluster, service
+from tests.support.rigs.peering import service
 from tests.support.rigs.streams import ending
+from tests.support.waiting import until
 
 
 @pytest.fixture
-async def clusters():
+async def clusters(new_peer):
     """Return three clusters. East is an honest peer that dials west. The third cluster is not started."""
-    root = Authority("root")
-    west, east, other = (PeeringCluster(name, Authority(name, root)) for name in ("west", "east", "other"))
+    west, east, other = (new_peer(name) for name in ("west", "east", "other"))
     await west.start(service("reviews", 3))
     await east.start()
     key = east.link(west)
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
-    yield west, east, other
-    for cluster in (east, west):
-        await cluster.stop()
+    return west, east, other
 
 
 async def dial(west, other, hello):
@@ -78,12 +75,12 @@ async def test_a_dialler_with_too_long_names_is_refused_with_the_reason(clusters
     await healthy(east, west)
 
 
-async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbeats():
+async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbeats(new_peer):
     """The dialler gets only one response, and is disconnected 90 s after that response was sent."""
-    root, clock = Authority("root"), SteppedTime()
+    clock = SteppedTime()
     rules = HeartbeatRules(PEER_REST_S.value / 4, PEER_REST_S.value / 2)
-    west = PeeringCluster("west", Authority("west", root), clock=clock, rules=rules)
-    other = PeeringCluster("other", Authority("other", root))
+    west = new_peer("west", clock=clock, rules=rules)
+    other = new_peer("other")
     await west.start(service("reviews", 3))
     hello = Hello("other", "one")
     channel, stream = await dial(west, other, hello)
@@ -107,7 +104,6 @@ async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbe
     assert beat >= PEER_REST_S.value / rules.interval
     assert hits(PEER_REST_S) == before + 1
     await channel.close()
-    await west.stop()
 
 
 async def test_a_dialler_that_flaps_leaves_nothing_behind(clusters):
@@ -121,8 +117,6 @@ async def test_a_dialler_that_flaps_leaves_nothing_behind(clusters):
     for _ in range(10):
         await asyncio.gather(*(flap(number) for number in range(10)))
     await healthy(east, west)
-    async with asyncio.timeout(60):
-        while [peer.cluster for peer in west.service.inbound()] != ["east"]:  # noqa: ASYNC110 (no event)
-            await asyncio.sleep(0.01)
+    await until(lambda: [peer.cluster for peer in west.service.inbound()] == ["east"])
     key = east.gateway(west).key
     assert east.row(key).attempts == 0, "the honest peer must not lose its stream"

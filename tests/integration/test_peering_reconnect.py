@@ -7,19 +7,18 @@ at most 1 KiB of gRPC messages in each direction, whatever the number of service
 from peerd.model.changes import ImportChange
 from peerd.peering.core.session import PeerState
 from tests.support.builders.mesh_certs import Authority
-from tests.support.rigs.peering import PeeringCluster, renamed, service
+from tests.support.rigs.peering import renamed, service
 
 MOST = 1024 - 64  # with a margin for later additions
 SERVICES = 10_000
 EAST, WEST = "e" * 63, "w" * 63  # the longest allowed names; each is sent more than once
 
 
-async def test_a_reconnect_with_nothing_changed_costs_a_kibibyte_each_way():
-    root = Authority("root")
+async def test_a_reconnect_with_nothing_changed_costs_a_kibibyte_each_way(new_peer, root):
     authority = Authority(WEST, root)
-    east = PeeringCluster(EAST, Authority("east", root), instance="peerd-0123abcd")
+    east = new_peer(EAST, Authority("east", root), instance="peerd-0123abcd")
     # The replicas of a cluster share only their lineage. A restarted replica also keeps only the lineage.
-    one, two, again = (PeeringCluster(WEST, authority, instance=f"peerd-0000000{n}") for n in range(3))
+    one, two, again = (new_peer(WEST, authority, instance=f"peerd-0000000{n}") for n in range(3))
     for each in (one, two, again):
         each.info = renamed(each.info, version="v" * 40)
     exports = [service(f"s{number}", 3) for number in range(SERVICES)]
@@ -57,5 +56,3 @@ async def test_a_reconnect_with_nothing_changed_costs_a_kibibyte_each_way():
     assert list(costs) == ["the same replica", "another replica", "its restart"]
     assert all(max(each) <= MOST for each in costs.values()), costs
     assert not [change for change in east.changes if isinstance(change, ImportChange)]
-    for cluster in (east, one, two, again):
-        await cluster.stop()

@@ -17,12 +17,13 @@ from tests.support.builders.identities import material
 from tests.support.fakes.gateway_stand_in import gateway_of
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 
 GATEWAY = "spiffe://cluster.local/ns/istio-system/sa/istio-eastwest"
 
 
 class East(Cluster):
-    async def page(self, path):
+    async def ask(self, path):
         token = local_tokens.service_account_token(self._issuer, "istio-system", "default", time.time())
         headers = {"Authorization": f"Bearer {token}"}
         url = f"http://{self.bound['--http-addr']}/debug/{path}"
@@ -31,7 +32,7 @@ class East(Cluster):
             return response.status, await response.json() if response.status == 200 else text
 
     async def probe(self):
-        status, answer = await self.page("probe?gateway=istio-system/peer-west")
+        status, answer = await self.ask("probe?gateway=istio-system/peer-west")
         assert status == 200, answer
         return answer["controlPlane"], answer["dataPlane"]
 
@@ -46,15 +47,10 @@ class East(Cluster):
 
 
 @pytest.fixture
-async def pair(tmp_path, certificates):
-    ports = unused_ports(2)
-    east, west = East("east", tmp_path / "east", certificates, ports[0]), Cluster(
-        "west", tmp_path / "west", certificates, ports[1]
-    )  # fmt: skip
+async def pair(new_peerd):
+    east, west = new_peerd("east", East), new_peerd("west")
     await asyncio.gather(east.start(), west.start())
-    yield east, west
-    await east.close()
-    await west.close()
+    return east, west
 
 
 async def test_each_probe_is_a_new_dial(pair, certificates, monkeypatch):
@@ -106,7 +102,7 @@ async def test_an_unresolved_name_and_an_invalid_request_are_reported(pair):
     control, _ = await east.probe()
     assert control[0]["failed"] == "name"
     assert "cannot be resolved" in control[0]["reason"]
-    status, text = await east.page("probe?gateway=istio-system/peer-north")
+    status, text = await east.ask("probe?gateway=istio-system/peer-north")
     assert (status, "gateway=istio-system/peer-north" in text) == (400, True)
 
 
@@ -116,9 +112,9 @@ async def test_a_peer_is_dialled_once_in_five_seconds(pair, monkeypatch):
     east, west = pair
     east.link_west(west.peer_port, 15008)
     await east.until_peer("west", lambda row: row.status.state is PeerState.LIVE)
-    answers = await asyncio.gather(*[east.page("probe?gateway=istio-system/peer-west") for _ in range(5)])
+    answers = await asyncio.gather(*[east.ask("probe?gateway=istio-system/peer-west") for _ in range(5)])
     (first,) = {answer["at"] for _, answer in answers}
-    _, answer = await east.page("probe?gateway=istio-system/peer-west")
+    _, answer = await east.ask("probe?gateway=istio-system/peer-west")
     pause = dt.datetime.fromisoformat(answer["at"]) - dt.datetime.fromisoformat(first)
     assert pause >= dt.timedelta(seconds=0.99)
 
@@ -130,7 +126,7 @@ async def test_at_most_four_peers_are_dialled_at_once(pair):
         east.link(name, west.peer_port)
     await east.until_peer("e", lambda row: bool(row.status.last_error))
     before = hits(PEER_PROBES)
-    answers = await asyncio.gather(*[east.page(f"probe?gateway=istio-system/peer-{each}") for each in names])
+    answers = await asyncio.gather(*[east.ask(f"probe?gateway=istio-system/peer-{each}") for each in names])
     assert [status for status, _ in answers] == [200] * 5
     assert hits(PEER_PROBES) > before
 
@@ -140,9 +136,7 @@ async def test_peers_on_our_network_need_no_gateway(pair):
     for cluster in (east, west):
         text = (cluster.manifests / "system.yaml").read_text()
         cluster.write("system", text.replace(f"{cluster.name}-net", "flat"))
-    async with asyncio.timeout(60):
-        while {cluster.peerd.federation.info.network for cluster in pair} != {"flat"}:  # noqa: ASYNC110 (no event)
-            await asyncio.sleep(0.02)
+    await until(lambda: {cluster.peerd.federation.info.network for cluster in pair} == {"flat"})
     east.link_west(west.peer_port, 15008, network="flat")
     await east.until_peer("west", lambda row: row.status.state is PeerState.LIVE)
     control, data = await east.probe()

@@ -18,6 +18,7 @@ from tests.support.builders import manifests
 from tests.support.rigs.forked import Forked
 from tests.support.rigs.namespaces import ON_A_DISK_OF_ITS_OWN, can_mount
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 
 SERVE = [sys.executable, "-m", "peerd.cli.main", "serve"]
 HEARTBEAT = 2  # seconds; with the default of 15, a test would take minutes
@@ -101,12 +102,7 @@ class Pair:
 
     async def connect(self):
         """Connect as ztunnel does: retry until it works, and report all resources that the client has."""
-        async with asyncio.timeout(60):
-            while True:
-                try:
-                    return await self.client.connect(30)
-                except DemoError:
-                    await asyncio.sleep(0.1)
+        await until(lambda: self.client.connect(30), lambda _: True, pause=0.1, retry=DemoError)
 
     def nothing_was_removed(self):
         assert [message for message in self.client.messages if message.removed] == []
@@ -235,10 +231,4 @@ def identities(pair):
 
 async def wait_for(cluster, what, happened):
     """Wait for a condition that can be seen only in files."""
-    try:
-        async with asyncio.timeout(60):
-            while not happened():
-                cluster.check_running()
-                await asyncio.sleep(0.1)
-    except TimeoutError:
-        raise AssertionError(f"not within 60 s: {what}{last_words(cluster.log)}") from None
+    await until(lambda: happened() or cluster.check_running(), what=lambda: what + last_words(cluster.log))

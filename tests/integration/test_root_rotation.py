@@ -24,6 +24,7 @@ from tests.support.rigs.documented import commands, run_in_bash
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
 from tests.support.rigs.rotating import Workload, traffic
+from tests.support.waiting import until
 
 DAY = 86_400.0
 ADD, SIGN, REMOVE = commands("docs/install.md", "Rotate certificates")
@@ -95,9 +96,7 @@ class Mesh:
 
     async def knows(self, what=lambda _trusts: True):
         """Wait until east and west know the lifetime of certificates, and *what* is true."""
-        async with asyncio.timeout(60):
-            while not all(self._knows(name, what) for name in ("east", "west")):  # noqa: ASYNC110 (no event)
-                await asyncio.sleep(0.1)
+        await until(lambda: all(self._knows(name, what) for name in ("east", "west")))
 
     def _knows(self, name, what):
         trusts = {each.cluster: each.trust for each in mesh(self.clusters[name].peerd.snapshot())}

@@ -1,23 +1,18 @@
 """Traffic totals: both sources count the same connections, and whole peerds share them with their view."""
 
-import asyncio
 import itertools
 from collections import Counter
-from contextlib import AsyncExitStack
 
-import msgspec
 import yaml
 from aiohttp import web
 
 from peerd.observe import own_traffic
 from peerd.observe.prometheus_query import query
 from peerd.observe.ztunnel_counters import add_samples
-from tests.integration.test_observers import Watched
 from tests.support.builders import kube_objects
 from tests.support.fakes.http_server import serving
 from tests.support.oracles.prometheus import Recording, check_values
-from tests.support.rigs.peerds import PATIENCE
-from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 from tests.unit.observe.test_ztunnel_counters import RECORDED, line
 
 
@@ -43,37 +38,20 @@ def test_prometheus_selects_the_series_that_peerd_reads_itself(tmp_path):
     check_values(recording, {query("west"): series}, tmp_path)
 
 
-class Sharing(Watched):
-    share_view = "on"
-
-    def config(self):
-        return msgspec.structs.replace(
-            super().config(), share_view=self.share_view, count_traffic="on", heartbeat_seconds=1
-        )
-
-    async def until_traffic(self, condition):
-        async with asyncio.timeout(PATIENCE):
-            while True:
-                if condition(traffic := await self.page("/debug/traffic")):
-                    return traffic
-                await asyncio.sleep(0.1)
+async def until_traffic(cluster, holds):
+    return await until(lambda: cluster.page("/debug/traffic"), holds, pause=0.1)
 
 
-async def test_east_sees_the_calls_from_west_to_north_while_west_shares_its_view(
-    tmp_path, certificates, monkeypatch
-):
+async def test_east_sees_the_calls_from_west_to_north_while_west_shares_its_view(monkeypatch, new_peerd):
     monkeypatch.setattr(own_traffic, "COUNT_EVERY", 0.2)
     numbers = itertools.count(1000, 7)
 
     async def metrics(_request):
         return web.Response(text=line(next(numbers), source_cluster="west", destination_cluster="north"))
 
-    east, west = (
-        Sharing(name, tmp_path / name, certificates, port)
-        for name, port in zip(("east", "west"), unused_ports(2), strict=True)
-    )
-    async with AsyncExitStack() as stack:
-        url = await stack.enter_async_context(serving({"/metrics": metrics}))
+    settings = {"share_view": "on", "count_traffic": "on", "heartbeat_seconds": 1}
+    east, west = new_peerd("east", **settings), new_peerd("west", **settings)
+    async with serving({"/metrics": metrics}) as url:
         ports = {"ztunnel-stats": int(url.rpartition(":")[2])}
         pod = kube_objects.pod(
             "z", "ztunnel", "127.0.0.1", namespace="istio-system", ambient=False, ports=ports
@@ -81,17 +59,16 @@ async def test_east_sees_the_calls_from_west_to_north_while_west_shares_its_view
         west.write("ztunnel", yaml.safe_dump(pod))
         east.link("west", west.peer_port)
         for cluster in (west, east):
-            stack.push_async_callback(cluster.close)
             await cluster.start()
-        (flow,) = (await east.until_traffic(lambda traffic: traffic["flows"]))["flows"]
+        (flow,) = (await until_traffic(east, lambda traffic: traffic["flows"]))["flows"]
         assert (flow["source"], flow["destination"], flow["countedIn"]) == ("west", "north", "west")
         assert flow["opened"] in range(7, 71, 7)
 
         await west.stop()
-        await east.until_traffic(lambda traffic: traffic["flows"][0]["state"] == "stale")
-        west.share_view = "off"
+        await until_traffic(east, lambda traffic: traffic["flows"][0]["state"] == "stale")
+        west.settings["share_view"] = "off"
         await west.start()
-        await west.until_traffic(lambda traffic: traffic["pairs"])
+        await until_traffic(west, lambda traffic: traffic["pairs"])
         first = await east.until_peer("west", lambda peer: peer.totals is None)
         later = first.counts.last_heartbeat + 1.5
         await east.until_peer("west", lambda peer: peer.counts.last_heartbeat > later)

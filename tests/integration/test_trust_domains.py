@@ -2,7 +2,6 @@
 
 import json
 
-import msgspec
 import pytest
 
 from peerd.identity import ca_create, pem
@@ -11,16 +10,12 @@ from tests.support.builders import cas
 from tests.support.builders.identities import START
 from tests.support.builders.kube_objects import SYSTEM, kube_object, remote_gateway
 from tests.support.rigs.peerds import Cluster
-from tests.support.rigs.ports import unused_ports
 
 ROOTS = {name: ca_create.make_root(name, START) for name in ("east", "west")}
 
 
 class Domain(Cluster):
     """A cluster whose mesh configuration names its trust domain and the other roots that it trusts."""
-
-    def config(self):
-        return msgspec.structs.replace(super().config(), trust_domain="")
 
     def trust(self, peer, roots, suffix=""):
         """Trust *roots*, and link to *peer*. Each trust domain is its cluster's name followed by *suffix*."""
@@ -38,19 +33,14 @@ class Domain(Cluster):
 
 
 @pytest.fixture
-async def clusters(tmp_path):
+async def clusters(tmp_path, new_peerd):
     """Return east and west. West trusts east's root, and runs."""
     for name, root in ROOTS.items():
         ca_create.write_new(tmp_path / "certs" / name, cas.cluster_files(root, name, START))
-    east, west = (
-        Domain(name, tmp_path / name, tmp_path / "certs", port)
-        for name, port in zip(("east", "west"), unused_ports(2), strict=True)
-    )
+    east, west = (new_peerd(name, Domain, tmp_path / "certs", trust_domain="") for name in ROOTS)
     west.trust(east, {"east": ROOTS["east"]})
     await west.start()
-    yield east, west
-    await east.close()
-    await west.close()
+    return east, west
 
 
 def is_live(row):

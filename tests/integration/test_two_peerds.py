@@ -11,8 +11,8 @@ from peerd.model.address import NetworkAddress, TunnelProtocol
 from peerd.peering.core.session import PeerState
 from peerd.sources.base import SourceError
 from peerd.sources.choose import choose
-from tests.support.rigs.peerds import PATIENCE, Cluster, received
-from tests.support.rigs.ports import unused_ports
+from tests.support.rigs.peerds import received
+from tests.support.waiting import PATIENCE
 
 HOST = "reviews.shop.mesh.internal"
 NAME = f"shop/{HOST}"
@@ -21,18 +21,14 @@ IDENTITY = "spiffe://cluster.local/ns/shop/sa/reviews"
 
 
 @pytest.fixture
-async def clusters(tmp_path, certificates):
+async def clusters(new_peerd):
     """East and west, linked but not started. East has a local `web`. West has a global `reviews` (4 Pods)."""
-    ports = unused_ports(2)
-    east = Cluster("east", tmp_path / "east", certificates, ports[0])
-    west = Cluster("west", tmp_path / "west", certificates, ports[1])
+    east, west = new_peerd("east"), new_peerd("west")
     east.service("web", 1, everywhere=False, first=90)
     west.service("reviews", 4)
     east.link("west", west.peer_port)
     west.link("east", east.peer_port)
-    yield east, west
-    await east.close()
-    await west.close()
+    return east, west
 
 
 async def peered(clusters):

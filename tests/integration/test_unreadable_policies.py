@@ -14,6 +14,7 @@ from peerd.model.resource import AUTHORIZATION
 from peerd.sources.directory import DirectorySource
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 from tests.unit.sources.test_slips import POLICY, SLIPS
 
 MESH = """\
@@ -41,9 +42,7 @@ async def started(cluster, **settings):
     )
     try:
         yield peerd, (await peerd.start())["--http-addr"]
-        async with asyncio.timeout(60):
-            while not listens(cluster.peer_port):  # noqa: ASYNC110 (the last step of the start)
-                await asyncio.sleep(0.05)
+        await until(lambda: listens(cluster.peer_port))
     finally:
         await peerd.stop(0)
 

@@ -24,6 +24,7 @@ from peerd.xds.core.address import decode_address
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.rigs.clusters import remote_gateway
 from tests.support.rigs.peering import service
+from tests.support.waiting import until
 
 LARGE, SMALL = ObjectKey("istio-system", "large"), ObjectKey("istio-system", "small")
 MANY = GRADUAL_READERS.value * 3 // 2
@@ -80,13 +81,7 @@ class Cluster:
         return sum(1 for name in names if f".{peer.name}." in name)
 
     async def gone(self, peer):
-        await until(lambda: not self.served(peer) and not self.importer.resource_count(peer))
-
-
-async def until(holds):
-    async with asyncio.timeout(60):
-        while not holds():  # noqa: ASYNC110 (these parts of peerd have no event to await)
-            await asyncio.sleep(0)
+        await until(lambda: not self.served(peer) and not self.importer.resource_count(peer), pause=0)
 
 
 def _put(resource):
@@ -114,7 +109,7 @@ async def cluster(tmp_path):
     await peerd.start()
     async with asyncio.timeout(60):
         await peerd.ready()
-    await until(lambda: peerd.federation._connections is not None)
+    await until(lambda: peerd.federation._connections is not None, pause=0)
     cluster = Cluster(peerd, source)
     named = [service(f"s{number}-of-large", 3, network="large-net") for number in range(MANY)]
     await cluster.feed(LARGE, *named)
@@ -166,11 +161,11 @@ async def test_a_large_peer_is_unlinked_in_small_batches(cluster):
 
 async def test_a_large_peer_that_is_linked_again_meanwhile_counts_as_new(cluster):
     cluster.source.sink.apply([ObjectChange("Gateway", LARGE, None)])
-    await until(lambda: cluster.importer.resource_count(LARGE) <= MANY - IMPORT_BATCH)
+    await until(lambda: cluster.importer.resource_count(LARGE) <= MANY - IMPORT_BATCH, pause=0)
     assert cluster.importer.resource_count(LARGE) > 0
     cluster.source.sink.apply([gateway(LARGE)])
     await cluster.gone(LARGE)
-    await until(lambda: cluster.peerd.federation.table.row(LARGE) is not None)
+    await until(lambda: cluster.peerd.federation.table.row(LARGE) is not None, pause=0)
     again = [service(f"s{number}-of-large", 3, network="large-net") for number in range(5)]
     await cluster.feed(LARGE, *again)
     assert cluster.served(LARGE) == 5

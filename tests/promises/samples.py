@@ -8,21 +8,16 @@ only what that commit added.
 import asyncio
 import json
 import shutil
-import time
 from pathlib import Path
-
-import aiohttp
-import msgspec
 
 from peerd.app.parts import Parts, SystemNetwork
 from peerd.app.peerd import Peerd
-from peerd.identity import local_tokens
 from peerd.inventories.choose import choose_inventories
 from peerd.model.address import ip_text
 from peerd.sources.directory import DirectorySource
-from tests.support.builders import manifests
-from tests.support.rigs.peerds import PATIENCE, Cluster
+from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import PATIENCE
 
 HERE = Path(__file__).parent
 SECOND = HERE / "e8cff3d2"
@@ -57,8 +52,7 @@ class Restored(Cluster):
     """The cluster east on a copy of a released state directory. No peer or inventory is reachable."""
 
     def __init__(self, sample, root, certificates, **settings):
-        super().__init__("east", root, certificates, unused_ports(1)[0])
-        self._settings = settings
+        super().__init__("east", root, certificates, steering=True, **settings)
         self.delete("system")
         for manifest in (sample / "manifests").iterdir():
             self.write(manifest.stem, manifest.read_text().replace("PEER_PORT", str(unused_ports(1)[0])))
@@ -69,29 +63,15 @@ class Restored(Cluster):
         if (sample / "inventories").exists():
             away = f"http://127.0.0.1:{unused_ports(1)[0]}/"
             (root / "inventories").write_text(f"vms: {{source: '{away}', namespaces: {{shop: [legacy]}}}}")
-            self._settings["inventories"] = str(root / "inventories")
+            self.settings["inventories"] = str(root / "inventories")
 
     async def start(self):
-        config = msgspec.structs.replace(self.config(), steering=True, **self._settings)
+        config = self.config()
         source, inventories = DirectorySource(self.manifests), choose_inventories(config)
         self.peerd = Peerd(config, Parts(source, network=_NoPeers(), inventories=inventories))
         self.bound = await self.peerd.start()
         async with asyncio.timeout(PATIENCE):
             await self.peerd.ready()
-
-
-async def get(cluster, path):
-    token = local_tokens.service_account_token(cluster._issuer, "istio-system", "default", time.time())
-    async with (
-        aiohttp.ClientSession(headers={"Authorization": f"Bearer {token}"}) as session,
-        session.get(f"http://{cluster.bound['--http-addr']}{path}") as response,
-    ):
-        assert response.status == 200, await response.text()
-        return await response.text()
-
-
-async def debug(cluster, page):
-    return json.loads(await get(cluster, f"/debug/{page}".rstrip("/")))
 
 
 def paths(value, before=""):
@@ -132,18 +112,6 @@ def served(ztunnel):
         for name, service in ztunnel.services.items()
         if name.endswith(".mesh.internal")
     }
-
-
-async def probe_of_a_closed_port(root, certificates):
-    east = Cluster("east", root, certificates, unused_ports(1)[0])
-    control, data = unused_ports(2)
-    east.write("link", manifests.remote_gateway("west", ["127.0.0.1"], control).replace("15008", str(data)))
-    await east.start()
-    try:
-        await east.until_peer("west", lambda row: row.status.last_error)
-        return await debug(east, "probe?gateway=istio-system/peer-west")
-    finally:
-        await east.close()
 
 
 def contains(now, released):

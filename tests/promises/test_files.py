@@ -19,8 +19,6 @@ from peerd.operate.install.releases import releases
 from peerd.operate.machines.folder import read_owner
 from peerd.operate.machines.objects import read_machine
 from tests.promises.samples import SECOND, THIRD, contains
-from tests.support.rigs.peerds import Cluster
-from tests.support.rigs.ports import unused_ports
 
 MACHINE = json.loads((SECOND / "machine-objects.json").read_text())
 
@@ -63,9 +61,11 @@ def test_a_released_machine_is_recognised():
 
 
 @pytest.mark.skipif(not shutil.which("curl"), reason="NO CURL: the script of a machine needs it")
-async def test_the_script_of_a_released_machine_is_accepted_as_that_machine(tmp_path, certificates):
+async def test_the_script_of_a_released_machine_is_accepted_as_that_machine(
+    tmp_path, certificates, new_peerd
+):
     """Only an API server issues tokens. The answer shows that peerd accepted the machine."""
-    east = Cluster("east", tmp_path / "east", certificates, unused_ports(1)[0])
+    east = new_peerd("east")
     read = [each for each in MACHINE if each["kind"] in {"Namespace", "WorkloadEntry", "ServiceEntry"}]
     east.write("machine", "\n---\n".join(map(json.dumps, read)))
     folder = shutil.copytree(SECOND / "machine", tmp_path / "machine")
@@ -74,12 +74,9 @@ async def test_the_script_of_a_released_machine_is_accepted_as_that_machine(tmp_
     (folder / "token").write_text(token)
     variables = dict(line.split("=", 1) for line in (folder / "ztunnel.env").read_text().splitlines())
     await east.start()
-    try:
-        variables |= {"XDS_ADDRESS": f"https://{east.bound['--xds-addr']}", "PATH": os.environ["PATH"]}
-        script = await asyncio.create_subprocess_exec(
-            "sh", folder / "renew", env=variables, stderr=asyncio.subprocess.PIPE
-        )
-        _, complaint = await script.communicate()
-    finally:
-        await east.close()
+    variables |= {"XDS_ADDRESS": f"https://{east.bound['--xds-addr']}", "PATH": os.environ["PATH"]}
+    script = await asyncio.create_subprocess_exec(
+        "sh", folder / "renew", env=variables, stderr=asyncio.subprocess.PIPE
+    )
+    _, complaint = await script.communicate()
     assert "peerd has no API server that could issue a token" in unquote(complaint.decode())

@@ -31,18 +31,17 @@ from tests.promises.samples import (
     THIRD,
     Restored,
     contains,
-    debug,
-    get,
     paths,
-    probe_of_a_closed_port,
     promised,
     served,
 )
 from tests.support.builders.generated_objects import NOBODY, NORTH, Process, endpoints, entry, puts
+from tests.support.builders.manifests import remote_gateway
 from tests.support.fakes.fake_objects import FakeObjects
 from tests.support.rigs.derived import derive
 from tests.support.rigs.gateway_objects import INSTALLATION
-from tests.support.rigs.peerds import PATIENCE
+from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 
 STATES = {
     "2cf9844": (HERE / "state-1", {}),
@@ -76,7 +75,9 @@ async def test_the_first_state_directory_is_read_completely(east):
     addresses = {name: service["addresses"] for name, service in served(ztunnel).items()}
     assert addresses == json.loads((HERE / "state-1" / "addresses.json").read_text())
     assert "books/reviews.books.svc.cluster.local" in ztunnel.services, "the takeover must be restored"
-    assert (await debug(east, "overview"))["lineage"] == (HERE / "state-1" / "lineage").read_text().strip()
+    assert (await east.page("/debug/overview"))["lineage"] == (
+        HERE / "state-1" / "lineage"
+    ).read_text().strip()
 
 
 @pytest.mark.parametrize("release", ["e8cff3d2"])
@@ -92,9 +93,7 @@ async def test_a_state_directory_with_an_automatic_link_is_read_completely(east)
     metadata = {"name": "istio-ca-crl", "namespace": "istio-system"}
     damaged = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"ca-crl.pem": "?"}}
     east.write("crl", json.dumps(damaged))
-    async with asyncio.timeout(PATIENCE):
-        while "istio-ca-crl" not in await get(east, "/debug/diagnostics"):
-            pass
+    await until(lambda: east.page("/debug/diagnostics"), lambda page: "istio-ca-crl" in str(page))
     assert east.peerd.gateways.revocations.serials == ("1234", "abcdef")
 
 
@@ -108,7 +107,7 @@ async def test_imports_inventories_and_trusted_domains_are_restored(place, tmp_p
     await east.start()
     try:
         assert served(await east.ztunnel()) == THIRD_EXPECTED["served"]
-        assert contains((await debug(east, "overview"))["trustedDomains"], THIRD_EXPECTED["trusted"])
+        assert contains((await east.page("/debug/overview"))["trustedDomains"], THIRD_EXPECTED["trusted"])
     finally:
         await east.close()
 
@@ -141,13 +140,12 @@ async def test_debug_pages_keep_their_fields_and_metrics_their_names(east, relea
         "bad", "apiVersion: v1\nkind: Service\nmetadata: {name: a, namespace: b}\nspec: {selector: 5}\n"
     )
     await east.ztunnel()
-    while "Service/b/a" not in await get(east, "/debug/diagnostics"):
-        pass
+    await until(lambda: east.page("/debug/diagnostics"), lambda page: "Service/b/a" in str(page))
     for route, released in RELEASES[release]["routes"].items():
-        now = set(paths(json.loads(await get(east, route))))
+        now = set(paths(await east.page(route)))
         assert set(released) <= now, f"{route} lacks {sorted(set(released) - now)}"
 
-    text = await get(east, "/metrics")
+    text = await east.page("/metrics")
     only_with_an_api_server = {
         "peerd_api_requests_total", "peerd_events_total", "peerd_istiod_flags_wrong",
         "peerd_leftover_secrets", "peerd_writes", "peerd_writes_pending",
@@ -155,11 +153,16 @@ async def test_debug_pages_keep_their_fields_and_metrics_their_names(east, relea
     for name in set(RELEASES[release]["metrics"]) - only_with_an_api_server:
         assert name.removesuffix("_total") in text, name
     for route in ("/", "/ready", "/version"):
-        assert await get(east, route)
+        assert await east.page(route)
 
 
-async def test_the_probe_page_keeps_its_fields(tmp_path, certificates):
-    assert set(promised("probe")) <= set(paths(await probe_of_a_closed_port(tmp_path, certificates)))
+async def test_the_probe_page_keeps_its_fields(new_peerd):
+    east, (control, data) = new_peerd("east"), unused_ports(2)
+    east.write("link", remote_gateway("west", ["127.0.0.1"], control).replace("15008", str(data)))
+    await east.start()
+    await east.until_peer("west", lambda row: row.status.last_error)
+    page = await east.page("/debug/probe?gateway=istio-system/peer-west")
+    assert set(promised("probe")) <= set(paths(page))
 
 
 def test_the_introduction_of_a_released_member_is_understood():
@@ -224,8 +227,6 @@ async def test_the_lease_of_long_lived_certificates_is_read():
     api, holders = FakeObjects(), Holders()
     api.put("leases", GENERATED["lease"])
     reading = asyncio.ensure_future(InCluster(holders, KubeClient(api), "istio-system").run())
-    async with asyncio.timeout(PATIENCE):
-        while not holders.complete:  # noqa: ASYNC110 (there is no event for it)
-            await asyncio.sleep(0)
+    await until(lambda: holders.complete, pause=0)
     reading.cancel()
     assert holders.longest == LONGEST

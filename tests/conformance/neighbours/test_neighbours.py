@@ -34,8 +34,8 @@ from tests.support.oracles.paths import answers, words
 from tests.support.oracles.ztunnel_choice import Client
 from tests.support.rigs.clusters import Cluster, put
 from tests.support.rigs.gateways import envoy
-from tests.support.rigs.peerds import PATIENCE
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import PATIENCE
 
 HERE = Path(__file__).parent
 HOST = "plain.shop.mesh.internal"

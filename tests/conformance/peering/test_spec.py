@@ -12,20 +12,14 @@ import pytest
 from peerd.model.federation import FederationScope
 from tests.conformance.peering import spec_client as spec
 from tests.support.builders.mesh_certs import Authority
-from tests.support.rigs.peering import PeeringCluster, renamed, service, workload
+from tests.support.rigs.peering import renamed, service, workload
 
 
 @pytest.fixture
-def root():
-    return Authority("root")
-
-
-@pytest.fixture
-async def west(root):
-    cluster = PeeringCluster("west", Authority("west", root))
+async def west(new_peer):
+    cluster = new_peer("west")
     await cluster.start(service("reviews", 3), service("ratings"))
-    yield cluster
-    await cluster.stop()
+    return cluster
 
 
 class Dial:
@@ -154,8 +148,8 @@ async def test_a_partial_refusal_is_remembered_and_sent_again_with_the_next_stre
     assert set(client.held[spec.SERVICES].versions) == {"shop/reviews", "shop/ratings"}
 
 
-async def test_large_exports_come_in_several_messages_and_one_sync(root, dial):
-    west = PeeringCluster("west", Authority("west", root))
+async def test_large_exports_come_in_several_messages_and_one_sync(dial, new_peer):
+    west = new_peer("west")
     fat = tuple(f"spiffe://cluster.local/ns/shop/sa/{'x' * 40}{n}" for n in range(100))
     await west.start(*(service(f"s{number}", identities=fat) for number in range(400)))
     client = spec.SpecClient("east", "one")
@@ -167,11 +161,10 @@ async def test_large_exports_come_in_several_messages_and_one_sync(root, dial):
     assert messages > 2
     assert len(client.held[spec.SERVICES].versions) == 400
     assert max(len(message) for _, message in client.transcript) < 4 << 20
-    await west.stop()
 
 
-async def test_heartbeats_are_answered_while_nobody_reads_the_data(root, dial):
-    west = PeeringCluster("west", Authority("west", root))
+async def test_heartbeats_are_answered_while_nobody_reads_the_data(dial, new_peer):
+    west = new_peer("west")
     fat = tuple(f"spiffe://cluster.local/ns/shop/sa/{'x' * 40}{n}" for n in range(100))
     await west.start(*(service(f"s{number}", identities=fat) for number in range(800)))
     connection = await dial(west)
@@ -184,7 +177,6 @@ async def test_heartbeats_are_answered_while_nobody_reads_the_data(root, dial):
         connection.send(beats, b"\x08" + spec.varint(sequence))
         answer = await asyncio.wait_for(connection.receive(beats), 30)
         assert spec.fields(answer) == {1: [sequence]}
-    await west.stop()
 
 
 async def test_an_unknown_type_gets_one_empty_answer(west, dial):
@@ -196,15 +188,14 @@ async def test_an_unknown_type_gets_one_empty_answer(west, dial):
     assert (response.type_url, response.resources) == ("type.googleapis.com/of.the.Future", {})
 
 
-async def test_services_of_a_segment_are_for_that_segment(root, dial):
-    west = PeeringCluster("west", Authority("west", root))
+async def test_services_of_a_segment_are_for_that_segment(dial, new_peer):
+    west = new_peer("west")
     west.info = renamed(west.info, segment="blue", segment_domain="blue.internal")
     await west.start(service("open"), service("closed", scope=FederationScope.SEGMENT))
     for segment, expected in (("", {"shop/open"}), ("blue", {"shop/open", "shop/closed"})):
         client = await dial.synced(west, "east", f"one{segment}", segment)
         assert set(client.held[spec.SERVICES].versions) == expected
         assert set(client.held[spec.SEGMENTS].versions) == {"blue"}
-    await west.stop()
 
 
 async def test_workloads_are_for_a_dialler_on_the_same_network(west, dial):

@@ -80,14 +80,13 @@ def test_todays_dialler_understands_what_the_recorded_server_says(version):
 
 @pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("name", ["first", "resume", "difference"])
-async def test_todays_server_understands_what_the_recorded_dialler_says(version, name):
+async def test_todays_server_understands_what_the_recorded_dialler_says(version, name, new_peer, root):
     """The current server gives the recorded answers.
 
     The recorded requests are sent with this server's nonces. Resource types are independent, so responses of
     different types may come in another order.
     """
-    root = Authority("root")
-    west = PeeringCluster("west", Authority("west", root))
+    west = new_peer("west")
     await west.start(
         *{
             "first": (service("reviews", 3), service("ratings"), service("details", 2)),
@@ -133,7 +132,6 @@ async def test_todays_server_understands_what_the_recorded_dialler_says(version,
             assert live.sync[0] == recorded.sync[0]
             complete += live.sync[0] == spec.COMPLETE
     await connection.close()
-    await west.stop()
 
 
 def pods(*numbers):

@@ -17,6 +17,7 @@ from tests.simulation.loop import run
 from tests.support.fakes.fake_apiserver import Chaos, kinds
 from tests.support.fakes.recorded_sink import RecordedSink
 from tests.support.oracles import rbac
+from tests.support.waiting import cancel
 
 _RIGHTS = sorted(
     {(each.verb, each.resource) for each in rbac.granted() if each.verb in {"list", "watch"}}
@@ -203,8 +204,7 @@ async def _one(seed, *, streams_lists):
     for key, tree in server.objects("Pod").items():
         assert sink.get("Pod", *key).status.pod_ip == tree["status"]["podIP"]
     assert sink.problems == {}
-    running.cancel()
-    await asyncio.gather(running, return_exceptions=True)
+    await cancel(running)
     assert transport.streams == 0
     return chaos.done, history.done
 

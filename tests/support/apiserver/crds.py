@@ -1,7 +1,7 @@
 """Installs the CustomResourceDefinitions of the kinds that peerd reads."""
 
-import time
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -10,10 +10,10 @@ import yaml
 from peerd.model.kube.kinds import KINDS
 from tests.support.apiserver.client import ApiFailure, Client
 from tests.support.helm.build import built
+from tests.support.waiting import eventually
 
 OWN = Path(__file__).parents[3] / "manifests" / "crds"
 MULTICLUSTER = Path(__file__).parent / "multicluster.yaml"
-_PATIENCE = 60.0
 
 
 _CHARTS = {("monitoring.coreos.com", "PodMonitor"), ("monitoring.coreos.com", "PrometheusRule")}
@@ -43,14 +43,11 @@ def install(admin: Client, definitions: Iterable[dict[str, Any]]) -> None:
 
 
 def until_served(admin: Client) -> None:
-    end = time.monotonic() + _PATIENCE
     for definition in admin.items("apiextensions.k8s.io/v1", "CustomResourceDefinition"):
         spec = definition["spec"]
         for version in spec["versions"]:
-            while version["served"] and not _served(admin, spec, version["name"]):
-                if time.monotonic() > end:
-                    raise TimeoutError(f"{definition['metadata']['name']} is not served")
-                time.sleep(0.05)
+            if version["served"]:
+                eventually(partial(_served, admin, spec, version["name"]), definition["metadata"]["name"])
 
 
 def _served(admin: Client, spec: dict[str, Any], version: str) -> bool:

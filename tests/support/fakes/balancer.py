@@ -5,6 +5,7 @@ import contextlib
 from collections.abc import Sequence
 
 from peerd.transport.tasks import stop_listening
+from tests.support.waiting import cancel
 
 
 class Balancer:
@@ -33,9 +34,7 @@ class Balancer:
         if self._server is not None:
             await stop_listening(self._server)
         self._closed = True
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel(*self._tasks)
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if self._closed:

@@ -24,6 +24,7 @@ from peerd.xds.core.messages import parse_delta_request
 from peerd.xds.core.protobuf import any_header, decode_frame, frame, numbered_field
 from tests.support.builders.mesh_certs import Authority
 from tests.support.rigs.peering import PeeringCluster, renamed, service
+from tests.support.waiting import cancel
 
 INFO = PeerInfo("hostile", "hostile-net", "cluster.local", "some-lineage")
 MESSAGE = 1 << 20
@@ -131,8 +132,7 @@ async def hostile(
         try:
             await behave(peer)
         finally:
-            reading.cancel()
-            await asyncio.gather(reading, return_exceptions=True)
+            await cancel(reading)
 
     async def beats(stream: Stream) -> None:
         while (message := await stream.receive()) is not None:

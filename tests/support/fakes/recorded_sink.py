@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 from peerd.model.changes import ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.meta import KubeObject, ObjectKey
+from tests.support.waiting import cancel
 
 Told = dict[tuple[str, ObjectKey], KubeObject]
 
@@ -89,5 +90,4 @@ async def running(source, seconds=30.0):
         yield sink
         assert not task.done(), task
     finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        await cancel(task)

@@ -46,6 +46,7 @@ from tests.support.builders import identities
 from tests.support.builders.identities import material
 from tests.support.rigs.gateways import ACCOUNT, envoy
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import until
 
 CONTROL_PLANE = SpiffeId("cluster.local", "istio-system", "peerd")
 
@@ -221,20 +222,10 @@ class StaticEnvoy:
         return sum(int(float(line.rpartition(" ")[2])) for line in lines)
 
     async def until_counted(self, name: str) -> None:
-        try:
-            async with asyncio.timeout(60):
-                while not await self.counter(name):  # noqa: ASYNC110 (Envoy can only be polled)
-                    await asyncio.sleep(0.05)
-        except TimeoutError:
-            raise AssertionError(f"{name} stays 0") from None
+        await until(lambda: self.counter(name), what=name, pause=0.05)
 
     async def until_logged(self, text: str) -> None:
-        try:
-            async with asyncio.timeout(60):
-                while text not in self.log.read_text("utf-8", "replace"):  # noqa: ASYNC110 (no event)
-                    await asyncio.sleep(0.05)
-        except TimeoutError:
-            raise AssertionError(f"{text!r} is not logged") from None
+        await until(lambda: text in self.log.read_text("utf-8", "replace"), what=text, pause=0.05)
 
     async def stop(self) -> None:
         if self._process is not None and self._process.returncode is None:

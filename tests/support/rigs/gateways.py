@@ -18,7 +18,6 @@ from functools import cached_property
 from ipaddress import ip_address
 from pathlib import Path
 
-import msgspec
 import pytest
 
 from peerd.demo.hbone import Caller, Receiver
@@ -27,14 +26,14 @@ from peerd.gateway.companion import find_envoy
 from peerd.identity import local_tokens
 from peerd.identity.ca_bundle import CaBundle, load_bundle
 from peerd.model.address import NetworkAddress
-from peerd.model.config import ServeConfig
 from peerd.model.gateway_config import BOOTSTRAP_FILE
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders import identities, manifests
 from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, Client, RefusedError, Target, Ztunnel
 from tests.support.rigs.forked import Forked
-from tests.support.rigs.peerds import PATIENCE, Cluster
-from tests.support.rigs.ports import unused_ports
+from tests.support.rigs.peerds import Cluster
+from tests.support.rigs.ports import address_block, unused_ports
+from tests.support.waiting import PATIENCE, until
 
 HBONE_PORT = 15008
 PEERS_PORT = 15012
@@ -70,19 +69,16 @@ def envoy() -> str:
 class GatewayCluster(Cluster):
     """A cluster with Pods that answer requests, and an east-west gateway. *block* is `127.a.b`."""
 
-    def __init__(self, name: str, root: Path, certificates: Path, block: str) -> None:
-        peer, self.gateway_port, self.plain_port = unused_ports(3)
-        super().__init__(name, root, certificates, peer)
-        self.block = block
+    def __init__(self, name: str, root: Path, certificates: Path, block: str = "") -> None:
+        peer, self.gateway_port = unused_ports(2)
+        super().__init__(name, root, certificates, peer, gateway_addr=f"127.0.0.1:{self.gateway_port}")
+        self.block = block or address_block()
         self.certificates = certificates
         self.replicas: list[GatewayReplica] = []
         self.receivers: dict[str, Receiver] = {}
         self.callers: dict[tuple[str, int, int], Caller] = {}
         self._callers: list[Caller] = []
         self.discovery: Discovery | None = None
-
-    def config(self) -> ServeConfig:
-        return msgspec.structs.replace(super().config(), gateway_addr=f"127.0.0.1:{self.gateway_port}")
 
     # -- certificates ------------------------------------------------------------------------------------
 
@@ -256,26 +252,17 @@ class GatewayReplica:
             await self.until_ready()
 
     async def until_ready(self) -> None:
-        try:
-            async with asyncio.timeout(PATIENCE):
-                while await asyncio.to_thread(self.status) != 200:
-                    assert self.process is not None
-                    assert self.process.poll() is None, self.log.read_text()
-                    await asyncio.sleep(0.05)
-        except TimeoutError:
-            raise AssertionError(f"{self.address} is not ready: {self.log.read_text()[-3000:]}") from None
+        def is_ready():
+            assert self.process.poll() is None, self.log.read_text()
+            return self.status() == 200
+
+        await until(lambda: asyncio.to_thread(is_ready), what=self.log.read_text, pause=0.05)
 
     async def until_listening(self) -> None:
         """Envoy can be ready before peerd has read the Gateway file that lists this replica's address."""
-        async with asyncio.timeout(PATIENCE):
-            while True:
-                stats = await asyncio.to_thread(self.stats)
-                (count,) = re.findall(
-                    r"^envoy_listener_manager_total_listeners_active\S* (\d+)", stats, re.MULTILINE
-                )
-                if int(count) > 3:  # the bootstrap's listeners are always there
-                    return
-                await asyncio.sleep(0.05)
+        count = re.compile(r"^envoy_listener_manager_total_listeners_active\S* (\d+)", re.MULTILINE)
+        # The two listeners for health and statistics are always there.
+        await until(lambda: asyncio.to_thread(self.stats), lambda stats: int(count.search(stats)[1]) > 2)
 
     def status(self) -> int:
         """Return the HTTP status of the probe, or 0 if nothing listens."""
@@ -298,15 +285,11 @@ class GatewayReplica:
 
     async def until_logged(self, number: int = 1, **fields: object) -> list[dict[str, object]]:
         """Wait until at least *number* entries of the access log match *fields*, and return those entries."""
-        try:
-            async with asyncio.timeout(PATIENCE):
-                while True:
-                    matching = [e for e in self.entries() if fields.items() <= e.items()]
-                    if len(matching) >= number:
-                        return matching
-                    await asyncio.sleep(0.05)
-        except TimeoutError:
-            raise AssertionError(f"not logged: {fields}; the log: {self.log.read_text()[-5000:]}") from None
+        return await until(
+            lambda: [each for each in self.entries() if fields.items() <= each.items()],
+            lambda matching: len(matching) >= number,
+            what=self.log.read_text,
+        )
 
     async def stop(self) -> int:
         """Send SIGTERM, which makes the gateway drain. Return the exit code."""

@@ -41,6 +41,7 @@ from tests.support.fakes.balancer import Balancer
 from tests.support.oracles import rbac
 from tests.support.rigs.forked import Forked
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 
 SERVE = (sys.executable, "-m", "peerd.cli.main", "serve")
 AUDIENCE = "istio-ca"
@@ -210,14 +211,8 @@ class KubeCluster:
 
     async def reconnect(self, client: Ztunnel, *, seconds: float = 20.0) -> None:
         """Reconnect as ztunnel does: keep trying, and send the versions of all known resources."""
-        async with asyncio.timeout(seconds * BUSY):
-            while True:
-                try:
-                    await client.connect(seconds * BUSY)
-                except DemoError:
-                    await asyncio.sleep(0.1)
-                else:
-                    return
+        seconds *= BUSY
+        await until(lambda: client.connect(seconds), lambda _: True, seconds=seconds, retry=DemoError)
 
     def forward(self, dead: Replica, other: Replica) -> None:
         """When clients of the replica *dead* reconnect, send them to *other*, as a Service would."""
@@ -225,22 +220,8 @@ class KubeCluster:
 
     async def until(self, look: Callable[[], Any], seconds: float, what: str) -> Any:
         """Return the first true result of *look* (sync or async). Retry on AssertionError or LookupError."""
-        last: object = None
-        seconds *= BUSY
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
-            try:
-                last = look()
-                if asyncio.iscoroutine(last):
-                    last = await last
-            except (AssertionError, LookupError) as error:
-                last, is_so = error, False
-            else:
-                is_so = bool(last)
-            if is_so:
-                return last
-            await asyncio.sleep(0.1)
-        raise AssertionError(f"{self.name}: not within {seconds:.0f} s: {what}; last seen: {last!r}")
+        retry = AssertionError, LookupError
+        return await until(look, what=f"{self.name}: {what}", seconds=seconds * BUSY, pause=0.1, retry=retry)
 
     async def disconnect(self) -> None:
         while self._clients:

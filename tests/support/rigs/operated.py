@@ -26,6 +26,7 @@ from tests.support.fakes.gateway_stand_in import gateway_of
 from tests.support.fakes.kubelet import Kubelet, peerd_pod
 from tests.support.rigs.kube_cluster import SYSTEM, KubeCluster
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import cancel
 
 ROOT = Path(__file__).parents[3]
 CLASSES = ROOT / "manifests" / "base" / "gateway-classes.yaml"
@@ -64,8 +65,7 @@ async def operated(
             try:
                 yield cluster
             finally:
-                cloud.cancel()
-                await asyncio.gather(cloud, return_exceptions=True)
+                await cancel(cloud)
     finally:
         await asyncio.gather(control.close(), data.close())
         await cluster.close()

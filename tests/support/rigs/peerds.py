@@ -9,6 +9,9 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+import aiohttp
+import msgspec
+
 from peerd.app.parts import Parts
 from peerd.app.peerd import Peerd
 from peerd.demo.ztunnel import Ztunnel
@@ -19,8 +22,8 @@ from peerd.model.resource import ADDRESS
 from peerd.peering.peers import PeerSnapshot
 from peerd.sources.directory import DirectorySource
 from tests.support.builders import manifests
-
-PATIENCE = 60.0  # timeout in seconds; a test that passes never waits that long
+from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import PATIENCE, until
 
 _SYSTEM = """\
 apiVersion: v1
@@ -41,12 +44,14 @@ class Cluster:
     """One cluster. Its directory stays when its peerd stops, and `start` runs a new peerd there.
 
     *certificates* is the directory of the root CA; it has a subdirectory with each cluster's CA.
+    *settings* are fields of `ServeConfig`, for the next start.
     """
 
-    def __init__(self, name: str, root: Path, certificates: Path, peer_port: int) -> None:
+    def __init__(self, name: str, root: Path, certificates: Path, peer_port: int = 0, **settings) -> None:
         self.name = name
         self.root = root
-        self.peer_port = peer_port
+        self.peer_port = peer_port or unused_ports(1)[0]
+        self.settings = settings
         self.manifests = root / "manifests"
         self.manifests.mkdir(parents=True)
         self.peerd: Peerd | None = None
@@ -83,7 +88,7 @@ class Cluster:
     # -- processes ---------------------------------------------------------------------------------------
 
     def config(self) -> ServeConfig:
-        return ServeConfig(
+        config = ServeConfig(
             source=f"dir:{self.manifests}",
             ca_dir=str(self._certificates / self.name),
             state_dir=str(self.state),
@@ -96,6 +101,7 @@ class Cluster:
             token_issuer=local_tokens.ISSUER,
             steering=False,  # no gateway runs here
         )
+        return msgspec.structs.replace(config, **self.settings)
 
     async def start(self) -> None:
         self.peerd = Peerd(self.config(), Parts(DirectorySource(self.manifests)))
@@ -127,24 +133,19 @@ class Cluster:
         await client.connect(PATIENCE)
         return client
 
+    async def page(self, path: str, flag: str = "--http-addr"):
+        """Fetch a page over loopback, as a port-forward does. Return its JSON, or else its text."""
+        async with aiohttp.request("GET", f"http://{self.bound[flag]}{path}") as response:
+            assert response.status == 200, await response.text()
+            return await (response.json() if path.startswith("/debug") else response.text())
+
     def peer(self, other: str) -> PeerSnapshot:
         assert self.peerd is not None
         key = ObjectKey("istio-system", f"peer-{other}")
         return next(row for row in self.peerd.federation.table.snapshot() if row.key == key)
 
     async def until_peer(self, other: str, condition: Callable[[PeerSnapshot], bool]) -> PeerSnapshot:
-        last: PeerSnapshot | None = None
-        try:
-            async with asyncio.timeout(PATIENCE):
-                while True:
-                    assert self.peerd is not None
-                    if any(row.key.name == f"peer-{other}" for row in self.peerd.federation.table.snapshot()):
-                        last = self.peer(other)
-                        if condition(last):
-                            return last
-                    await asyncio.sleep(0.02)
-        except TimeoutError:
-            raise AssertionError(f"{self.name}'s peer {other} has an unexpected status: {last}") from None
+        return await until(lambda: self.peer(other), condition, what=self.name, retry=StopIteration)
 
     def _token(self) -> str:
         return local_tokens.service_account_token(

@@ -14,6 +14,7 @@ from peerd.demo.hbone import tunnel_through
 from peerd.demo.pipes import HboneError, Http2, Pipe, SocketPipe
 from peerd.transport.tls import TlsMaterial
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, HBONE_PORT
+from tests.support.waiting import cancel
 
 WINDOW = 4 << 20  # of ztunnel's inner tunnel: a sender stops after this many unread bytes
 _DOWNLOAD = memoryview(bytes(WINDOW))
@@ -38,16 +39,13 @@ class Pod:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        self._accepting.cancel()
-        await asyncio.gather(self._accepting, return_exceptions=True)
+        await cancel(self._accepting)
         self._listener.close()
         await self.reset()
 
     async def reset(self) -> None:
         """End all connections with a TCP reset."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel(*self._tasks)
 
     async def _accept(self) -> None:
         while True:

@@ -11,6 +11,7 @@ from peerd.transport.base import Stream
 from peerd.transport.grpcaio import GrpcChannel
 from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.tls import TlsMaterial
+from tests.support.waiting import cancel, until
 
 ACCOUNT = SpiffeId("cluster.local", "istio-system", "ztunnel")
 _METHOD = "/shop.Reviews/Get"
@@ -77,8 +78,7 @@ class Workload:
 
     async def until_answered(self, more: int) -> None:
         wanted = self.answered + more
-        while self.answered < wanted:  # noqa: ASYNC110 (polling is simpler than an event)
-            await asyncio.sleep(0.1)
+        await until(lambda: self.answered >= wanted)
 
     async def stop(self) -> None:
         await self._server.close(0)
@@ -116,8 +116,6 @@ async def traffic(workloads: "Mapping[str, Workload]"):
     try:
         yield
     finally:
-        for call in calls:
-            call.cancel()
-        await asyncio.gather(*calls, return_exceptions=True)
+        await cancel(*calls)
         for each in workloads.values():
             await each.stop()

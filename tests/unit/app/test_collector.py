@@ -9,6 +9,7 @@ import pytest
 
 from peerd.app import collector
 from peerd.app.collector import freeze_objects
+from tests.support.waiting import until
 
 
 @pytest.fixture(autouse=True)
@@ -38,8 +39,7 @@ async def test_young_objects_that_replace_old_ones_are_collected_once_peerd_is_r
     waiting = [[[]] for _ in range(20_000)]
     gc.unfreeze()
     tuning = asyncio.ensure_future(collector.manage(lambda: asyncio.sleep(0)))
-    while not gc.get_freeze_count():  # noqa: ASYNC110 (no event to await)
-        await asyncio.sleep(0)
+    await until(gc.get_freeze_count, pause=0)
     for each in waiting:
         each[0] = []
     assert len(gc.get_objects(0)) > 10_000, "Python starts no collection by itself"

@@ -16,6 +16,7 @@ from peerd.model.kube.meta import AnnotatedMeta, ObjectKey
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.transport.tasks import Slice
 from tests.support.rigs.delta import ztunnel_store
+from tests.support.waiting import cancel
 
 
 @pytest.fixture(autouse=True)
@@ -108,8 +109,7 @@ class Derivation(Pipeline):
         try:
             yield task
         finally:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+            await cancel(task)
 
 
 def change(host):

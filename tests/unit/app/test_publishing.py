@@ -21,6 +21,7 @@ from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.fake_apiserver.storage import Definition
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import cancel
 
 WEST = ObjectKey("istio-system", "west")
 REMOTE = RemotePeer(WEST, "west", "west-net", ("192.0.2.1",), 15012, "cluster.local", "istio-system", "peerd")
@@ -88,9 +89,7 @@ class Replica:
 
     async def kill(self):
         """Kill the replica without releasing the Lease."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await cancel(*self._tasks)
 
     @property
     def writes(self):

@@ -12,6 +12,7 @@ import pytest
 
 from peerd.gateway.envoy_bootstrap import ADMIN_SOCKET
 from tests.support.rigs.envoys import settings
+from tests.support.waiting import until
 
 ENVOY = f"""\
 #!{sys.executable} -IS
@@ -68,18 +69,14 @@ async def start(tmp_path):
 
 async def envoy_of(directory):
     """Return Envoy's process id once it runs."""
-    async with asyncio.timeout(60):
-        while not (directory / "pid").exists() or not (directory / "pid").read_text():  # noqa: ASYNC110
-            await asyncio.sleep(0.02)
+    await until(lambda: (directory / "pid").exists() and (directory / "pid").read_text())
     pid = int((directory / "pid").read_text())
     (directory / "pid").unlink()
     return pid
 
 
 async def ended(pid):
-    async with asyncio.timeout(60):
-        while _runs(pid):  # noqa: ASYNC110 (an orphan cannot be awaited)
-            await asyncio.sleep(0.02)
+    await until(lambda: not _runs(pid))
 
 
 def _runs(pid):

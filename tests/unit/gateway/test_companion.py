@@ -21,6 +21,7 @@ from peerd.model.gateway_config import BOOTSTRAP_FILE
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
 from peerd.transport.base import StatusCode, StreamClosed
 from tests.support.rigs.envoys import identity_of, make_ca, settings
+from tests.support.waiting import cancel, until
 
 
 class Clock:
@@ -100,13 +101,7 @@ async def running(companion):
     task = asyncio.ensure_future(companion.run())
     async with asyncio.timeout(30):
         yield
-    task.cancel()
-    await asyncio.gather(task, return_exceptions=True)
-
-
-async def until(condition):
-    while not condition():  # noqa: ASYNC110
-        await asyncio.sleep(0.01)
+    await cancel(task)
 
 
 def secret(directory):

@@ -21,6 +21,7 @@ from tests.support.fakes.fake_apiserver.faults import Faults, refused
 from tests.support.fakes.fake_apiserver.storage import Definition
 from tests.support.rigs.gateway_objects import INSTALLATION, a_gateway
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import cancel
 
 MORE = (
     Definition("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget"),
@@ -64,9 +65,7 @@ class Rig:
         try:
             yield
         finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel(*tasks)
 
     def gateway(self, namespace, name="eastwest", *, there=True, created="", account="", parameters=""):
         tree = a_gateway(name, parameters=parameters)

@@ -19,6 +19,7 @@ from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.tls import client_context
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.peering import SystemClock
+from tests.support.waiting import cancel
 
 OWN = SpiffeId("cluster.local", "istio-system", "peerd")
 
@@ -113,8 +114,7 @@ async def identity(config, istiod, monkeypatch):
     look.turns = 0
     client.look, client.clock = look, clock
     yield client
-    task.cancel()
-    await asyncio.gather(task, return_exceptions=True)
+    await cancel(task)
 
 
 async def test_certificate_is_asked_for_as_any_workload_does(identity, istiod):

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from peerd.identity.fair_queue import FairQueue, QueueFullError
+from tests.support.waiting import cancel
 
 
 class Work:
@@ -69,9 +70,7 @@ async def test_a_caller_that_leaves_frees_its_places(at_once):
     asked[2].cancel()
     work.go_on.release()
     await asyncio.sleep(0)
-    for each in asked:
-        each.cancel()
-    await asyncio.gather(*asked, return_exceptions=True)
+    await cancel(*asked)
     assert not work.turns.taken
     last = work.ask("e")
     await work.end(1)

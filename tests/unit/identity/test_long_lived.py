@@ -15,6 +15,7 @@ from peerd.state.keyed_log import Table
 from tests.support.builders.cas import DAY, NOW
 from tests.support.fakes.fake_objects import FakeObjects
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import until
 
 GATEWAY = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", "gateway"))
 
@@ -38,9 +39,7 @@ async def test_the_longest_lifetime_is_saved_on_disk(tmp_path):
         process = Process(partial(OnDisk, table=table))
         assert process.lifetime() == expected
         process.holders.note(GATEWAY, "gateway", NOW, 30 * DAY)
-        async with asyncio.timeout(30):
-            while process.holders.extended.is_set() or table.dirty:  # noqa: ASYNC110 (no event)
-                await asyncio.sleep(0.01)
+        await until(lambda p=process, t=table: not (p.holders.extended.is_set() or t.dirty))
         await process.end()
         table.close()
     assert process.lifetime(NOW + 31 * DAY) == DAY
@@ -59,9 +58,7 @@ async def test_a_full_disk_is_tried_again(tmp_path, monkeypatch):
     monkeypatch.setattr(table, "flush", fail_first)
     process = Process(partial(OnDisk, table=table))
     process.holders.note(GATEWAY, "gateway", NOW, 30 * DAY)
-    async with asyncio.timeout(30):
-        while failures or table.dirty:  # noqa: ASYNC110 (no event to await)
-            await asyncio.sleep(0.01)
+    await until(lambda: not failures and not table.dirty)
     await process.end()
     table.close()
 

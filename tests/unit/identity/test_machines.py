@@ -16,6 +16,7 @@ from peerd.model.kube.istio import WorkloadEntry, WorkloadEntrySpec
 from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.transport.base import StatusCode, StreamClosed
 from tests.support.fakes.fake_stream import FakeStream
+from tests.support.waiting import cancel
 
 
 def caller(account="legacy", namespace="shop", pod=""):
@@ -139,5 +140,4 @@ async def test_a_full_queue_refuses_and_says_so(monkeypatch):
     await asyncio.sleep(0)
     with pytest.raises(StreamClosed, match="already wait for a token"):
         await tokens.handle(FakeStream())
-    first.cancel()
-    await asyncio.gather(first, return_exceptions=True)
+    await cancel(first)

@@ -27,6 +27,7 @@ from tests.simulation.loop import run
 from tests.support.builders import checked_facts
 from tests.support.builders.kube_objects import kube_object, namespace, service
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import cancel
 
 POD_ADDRESS = "10.244.0.1"
 
@@ -116,8 +117,7 @@ class Cluster:
         task = asyncio.ensure_future(self.inventories.run())
         yield
         assert not task.done()
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        await cancel(task)
 
 
 @virtual

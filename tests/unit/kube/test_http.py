@@ -20,6 +20,7 @@ from peerd.kube.messages import read_event, read_page
 from tests.support.apiserver import keys, kubeconfig
 from tests.support.fakes.balancer import copy
 from tests.support.fakes.http_server import serving
+from tests.support.waiting import cancel
 
 
 @pytest.fixture(scope="module")
@@ -238,8 +239,7 @@ async def test_no_connection_outlives_the_transport_if_the_server_ignores_the_tl
         async with rig.transport(f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}") as transport:
             request = asyncio.ensure_future(transport.request("GET", "/slow"))
             await asyncio.wait_for(asked.wait(), 30)
-            request.cancel()
-            await asyncio.gather(request, return_exceptions=True)
+            await cancel(request)
         await asyncio.wait_for(ended.wait(), 20)  # asyncio itself gives up after 30 s
 
 

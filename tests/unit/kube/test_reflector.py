@@ -18,6 +18,7 @@ from tests.simulation.loop import run
 from tests.support.fakes.fake_apiserver import Scripted, kinds, server
 from tests.support.fakes.fake_apiserver.faults import error_event, status
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import cancel
 
 PODS = Target((Resource("", "v1", "pods", "Pod"),))
 ENTRIES = Target(
@@ -85,8 +86,7 @@ class Bench:
             yield self.handler
         finally:
             assert not task.done(), task
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+            await cancel(task)
             assert self.transport.streams == 0
 
     @asynccontextmanager

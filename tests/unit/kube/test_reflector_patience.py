@@ -10,6 +10,7 @@ from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.reflector import PAGE_SECONDS, SILENCE_SECONDS, Reflector, Target
 from peerd.kube.resources import Resource
 from tests.simulation.loop import run
+from tests.support.waiting import cancel
 
 PODS = Resource("", "v1", "pods", "Pod")
 _NAMESPACE = {"metadata": {"name": "istio-system", "uid": "u", "resourceVersion": "1"}}
@@ -52,8 +53,7 @@ def test_after_a_fast_list_the_watch_still_has_its_full_time():
         reflector = Reflector(server, Target((PODS,)), Deaf(), cluster_uid, Random(1))
         running = asyncio.ensure_future(reflector.run())
         await asyncio.sleep(SILENCE_SECONDS + PAGE_SECONDS)
-        running.cancel()
-        await asyncio.gather(running, return_exceptions=True)
+        await cancel(running)
 
     run(follow())
     first, second, *_ = server.asked

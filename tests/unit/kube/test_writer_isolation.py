@@ -15,6 +15,7 @@ from tests.simulation.loop import SimClock
 from tests.support.fakes.fake_objects import FakeObjects, status
 from tests.support.rigs.virtual import virtual
 from tests.support.rigs.writer_rig import ENTRIES, entry
+from tests.support.waiting import cancel
 
 OTHERS = Resource("apps", "v1", "deployments", "Deployment")
 WEBHOOK = Response(500, b'{"message":"Internal error occurred: failed calling webhook \\"v.example.com\\""}')
@@ -61,8 +62,7 @@ class Running:
 
     async def __aexit__(self, *_):
         assert not self._task.done()
-        self._task.cancel()
-        await asyncio.gather(self._task, return_exceptions=True)
+        await cancel(self._task)
 
     def want(self, name, resource=ENTRIES, order=0):
         self.writer.ensure(Ref(resource, "shop", name), entry(name), order=order, exact=False)

@@ -20,6 +20,7 @@ from peerd.sources.decode import decode_tree
 from peerd.state.keyed_log import Table
 from tests.support.rigs.peering import SystemClock
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import until
 from tests.unit.app.test_publishing import GATEWAY, running
 
 ADDRESS = DataPlaneAddress("IPAddress", "192.0.2.7", 15008, 15012)
@@ -145,9 +146,7 @@ async def test_links_in_memory_survive_a_restart(tmp_path):
     assert gateway.status.addresses == gateway.spec.addresses
     first.links.put(link(), proven=False)
     assert first.objects[KEY] is gateway, "putting the same link again changes nothing"
-    async with asyncio.timeout(30):
-        while first.links._table.dirty or not first.links._recorded:  # noqa: ASYNC110 (no event to await)
-            await asyncio.sleep(0.01)
+    await until(lambda: not first.links._table.dirty and first.links._recorded)
     recording.cancel()
     first.links._table.close()
 

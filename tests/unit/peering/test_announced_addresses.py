@@ -9,25 +9,17 @@ from peerd.peering import link
 from peerd.peering.core.session import PeerState
 from peerd.peering.targets import resolver_of_announced
 from peerd.transport.address import split_address
-from tests.support.builders.mesh_certs import Authority
-from tests.support.rigs.peering import PeeringCluster, renamed, service
+from tests.support.rigs.peering import renamed, service
 from tests.support.rigs.ports import unused_ports
 
 
-@pytest.fixture(scope="module")
-def root():
-    return Authority("root")
-
-
 @pytest.fixture
-async def clusters(root, monkeypatch):
+async def clusters(monkeypatch, new_peer):
     monkeypatch.setattr(link, "RETRY_LONGEST", 0.0)
-    by_name = {name: PeeringCluster(name, Authority(name, root)) for name in ("east", "west", "north")}
+    by_name = {name: new_peer(name) for name in ("east", "west", "north")}
     for name, cluster in by_name.items():
         await cluster.start(service(f"of-{name}"))
-    yield by_name
-    for cluster in by_name.values():
-        await cluster.stop()
+    return by_name
 
 
 def history(east):

@@ -23,7 +23,8 @@ from peerd.peering.peers import PeerTable
 from peerd.transport.base import Channel, PeerCertificate, StatusCode, StreamClosed
 from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.rigs.peering import PeeringCluster, SystemClock, service
+from tests.support.rigs.peering import SystemClock, service
+from tests.support.waiting import until
 
 KEY = ObjectKey("istio-system", "west")
 REMOTE = RemotePeer(KEY, "west", "net", ("west.test",), 15012, "cluster.local", "istio-system", "peerd")
@@ -107,9 +108,7 @@ async def test_a_peer_that_dials_us_is_dialled_back_at_once(monkeypatch):
     dialling = Dialling(resolve=_itself)
     with capture_logs() as logs:
         dialling.dialer.configure([(KEY, REMOTE)])
-        async with asyncio.timeout(30):
-            while not dialling.table.snapshot()[0].attempts:  # noqa: ASYNC110 (no event to await)
-                await asyncio.sleep(0)
+        await until(lambda: dialling.table.snapshot()[0].attempts, pause=0)
         server = await _west(dialling.network)
         dialling.dialer.retry_now("north")
         await asyncio.sleep(0.05)
@@ -230,20 +229,16 @@ async def test_only_so_many_connections_are_made_at_once():
     await dialling.dialer.close()
 
 
-async def test_derivation_is_told_while_a_peer_does_not_let_us_import():
+async def test_derivation_is_told_while_a_peer_does_not_let_us_import(new_peer):
     authority = Authority("root")
-    east, west = PeeringCluster("east", authority), PeeringCluster("west", authority)
+    east, west = new_peer("east", authority), new_peer("west", authority)
     await east.start()
     await west.start(service("reviews"))
-    try:
-        key = east.link(west)
-        await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
-        west.authorizer.set_importers(Audience())
-        west.service.authorize_again(lambda _cluster, _identity: True)
-        await east.until(lambda: east.views[key].barred)
-        assert list(east.imports[key]) == ["shop/reviews"]
-        west.authorizer.set_importers(None)
-        await east.until(lambda: not east.views[key].barred)
-    finally:
-        await east.stop()
-        await west.stop()
+    key = east.link(west)
+    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    west.authorizer.set_importers(Audience())
+    west.service.authorize_again(lambda _cluster, _identity: True)
+    await east.until(lambda: east.views[key].barred)
+    assert list(east.imports[key]) == ["shop/reviews"]
+    west.authorizer.set_importers(None)
+    await east.until(lambda: not east.views[key].barred)

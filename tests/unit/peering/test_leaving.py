@@ -18,6 +18,7 @@ from peerd.peering.peers import PeerTable
 from tests.support.fakes.memory_transport import MemoryNetwork
 from tests.support.rigs.delta import FakeClock
 from tests.support.rigs.peering import service
+from tests.support.waiting import until
 from tests.unit.peering.west import EAST, INFO, KEY, REMOTE, received
 
 MANY = 3 * IMPORT_BATCH
@@ -145,8 +146,7 @@ async def test_an_expired_peer_is_shown_at_once_and_withdrawn_in_steps(stage):
     assert stage.table.state(KEY) is PeerState.EXPIRED
     assert stage.importer.resource_count(KEY) > MANY - IMPORT_BATCH - 2
     stage.held_up.set()
-    while stage.importer.must_withdraw(KEY):  # noqa: ASYNC110 (no event to await)
-        await asyncio.sleep(0)
+    await until(lambda: not stage.importer.must_withdraw(KEY), pause=0)
     assert max(stage.turns) <= IMPORT_BATCH
     assert sum(stage.turns) + stage._gone == MANY
     await _others_run()

@@ -7,45 +7,39 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.peering import tellers as choice
 from peerd.peering.core.members import CAPABILITY
 from peerd.peering.tellers import Tellers
-from tests.support.builders.mesh_certs import Authority
-from tests.support.rigs.peering import PeeringCluster, renamed
+from tests.support.rigs.peering import renamed
 from tests.unit.peering.test_linking import member
 
 
-async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch):
+async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch, new_peer):
     monkeypatch.setattr(choice, "MEMBER_TELLERS", MEMBER_TELLERS._replace(value=1))
-    root = Authority("root")
     names = ("east", "west", "north", "old")
-    east, west, north, old = (PeeringCluster(name, Authority(name, root)) for name in names)
+    east, west, north, old = (new_peer(name) for name in names)
     tellers = east.dialer.tellers = Tellers(Random(1))
     for each in (west, north):
         each.info = renamed(each.info, capabilities=(CAPABILITY,))
         each.service.commit_members([("south", member("south")), ("far", member("far"))])
     old.service.commit_members([("south", member("south"))])
-    try:
-        for each in (east, west, north, old):
-            await each.start()
-        keys = [east.link(old), east.link(west)]
-        await east.until(lambda: all(east.row(key).counts.synced for key in keys), "both")
-        assert tellers.asked == {keys[1]}
-        assert set(east.importer.members(keys[1])) == {member("south"), member("far")}
-        assert list(east.importer.members(keys[0])) == []
+    for each in (east, west, north, old):
+        await each.start()
+    keys = [east.link(old), east.link(west)]
+    await east.until(lambda: all(east.row(key).counts.synced for key in keys), "both")
+    assert tellers.asked == {keys[1]}
+    assert set(east.importer.members(keys[1])) == {member("south"), member("far")}
+    assert list(east.importer.members(keys[0])) == []
 
-        changed = []
-        east.importer.members_changed = lambda: changed.append(True) or east.moved.set()
-        west.service.commit_members([("far", None)])
-        await east.until(lambda: set(east.importer.members(keys[1])) == {member("south")}, "the removal")
-        assert changed
+    changed = []
+    east.importer.members_changed = lambda: changed.append(True) or east.moved.set()
+    west.service.commit_members([("far", None)])
+    await east.until(lambda: set(east.importer.members(keys[1])) == {member("south")}, "the removal")
+    assert changed
 
-        last = east.link(north)
-        await east.until(lambda: east.row(last).counts.synced, "north")
-        assert list(east.importer.members(last)) == []
+    last = east.link(north)
+    await east.until(lambda: east.row(last).counts.synced, "north")
+    assert list(east.importer.members(last)) == []
 
-        east.dialer.configure([(keys[1], None)])
-        assert tellers.asked == set(), "nobody asks a peer for its members once its Gateway is deleted"
-    finally:
-        for each in (east, west, north, old):
-            await each.stop()
+    east.dialer.configure([(keys[1], None)])
+    assert tellers.asked == set(), "nobody asks a peer for its members once its Gateway is deleted"
 
 
 class Mesh:

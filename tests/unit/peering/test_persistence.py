@@ -13,6 +13,7 @@ from peerd.peering.core.validation import LocalCluster, check_resource
 from peerd.peering.persistence import ImportJournal
 from peerd.state.journal import StateError
 from peerd.state.keyed_log import KeyedLog
+from tests.support.waiting import cancel
 
 WEST = ObjectKey("istio-system", "peer-west")
 NORTH = ObjectKey("istio-system", "peer-north")
@@ -123,8 +124,7 @@ async def test_many_entries_are_written_in_slices_so_that_others_can_run(tmp_pat
         await asyncio.sleep(0)
         if path.stat().st_size not in sizes:
             sizes.append(path.stat().st_size)
-    keeping.cancel()
-    await asyncio.gather(keeping, return_exceptions=True)
+    await cancel(keeping)
     assert len(sizes) == 6, "another task sees the size at the start and after each of five slices"
     (west,) = reopened(journal, path)
     assert len(west.resources) == 450
@@ -147,8 +147,7 @@ async def test_a_grown_log_is_compacted_while_work_goes_on(tmp_path, monkeypatch
         journal.put(stored("shop/a", payload=b"%06d" % number * 20), replaces=True)
         number += 1
         await asyncio.sleep(0)
-    keeping.cancel()
-    await asyncio.gather(keeping, return_exceptions=True)
+    await cancel(keeping)
     north, west = reopened(journal, path)
     assert {each.name for each in north.resources} == {each.name for each in steady}
     assert [each.payload for each in west.resources] == [b"%06d" % (number - 1) * 20]

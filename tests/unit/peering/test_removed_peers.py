@@ -14,6 +14,7 @@ from peerd.model.kube.core import Namespace
 from peerd.model.kube.gateway import Gateway, GatewaySpec
 from peerd.model.kube.meta import AnnotatedMeta, ObjectKey, ObjectMeta
 from peerd.peering.removed_peers import RemovedPeers
+from tests.support.waiting import cancel, until
 
 WEST = ObjectKey("istio-system", "west")
 
@@ -62,8 +63,7 @@ class Stage:
         try:
             yield
         finally:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+            await cancel(task)
 
 
 async def test_a_deleted_gateway_is_reported_after_its_imports_are_withdrawn():
@@ -106,9 +106,7 @@ async def test_a_gateway_can_be_deleted_twice():
     async with stage.running():
         for _ in range(2):
             stage.removed_peers([GONE])
-            async with asyncio.timeout(10):
-                while stage.removed_peers._delayed:  # noqa: ASYNC110 (no event to await)
-                    await asyncio.sleep(0)
+            await until(lambda: not stage.removed_peers._delayed, pause=0)
             stage.removed_peers([gateway()])
     assert stage.calls == ["left", [GONE], [gateway()]] * 2
 

@@ -1,7 +1,5 @@
 """How many peers are served at once, and the size of messages to them."""
 
-import asyncio
-
 import msgspec
 import pytest
 from structlog.testing import capture_logs
@@ -20,6 +18,7 @@ from tests.support.builders.mesh_certs import PEERD
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.peering import SystemClock, service
 from tests.support.rigs.streams import ending
+from tests.support.waiting import until
 
 CERTIFICATE = PeerCertificate((PEERD,), "0" * 64, 2e9)
 
@@ -65,9 +64,7 @@ async def test_a_peer_beyond_the_limit_is_refused_with_a_reason_and_admitted_onc
     assert hits(PEERS_INBOUND) == before + 1
     assert west.served() == ["first", "second"]
     await first.cancel()
-    async with asyncio.timeout(30):
-        while west.served() != ["second"]:  # noqa: ASYNC110 (no event to await)
-            await asyncio.sleep(0)
+    await until(lambda: west.served() == ["second"], pause=0)
     assert await (await west.dial("third")).receive()
 
 

@@ -19,6 +19,7 @@ from tests.support.builders.cas import NOW, Turned, self_signed_files
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import cancel
 
 
 def secret(name, files):
@@ -49,8 +50,7 @@ async def watched(server):
     await asyncio.sleep(1)
     yield watch
     assert not task.done(), task
-    task.cancel()
-    await asyncio.gather(task, return_exceptions=True)
+    await cancel(task)
 
 
 async def write(server, name, files):
@@ -149,8 +149,7 @@ async def test_certificates_that_expire_soon_are_logged_daily():
     with capture_logs() as logs:
         following = asyncio.ensure_future(follow(await opened(server), Turned(), print))
         await asyncio.sleep(86_400 * 2.5)
-        following.cancel()
-        await asyncio.gather(following, return_exceptions=True)
+        await cancel(following)
     texts = [line["problem"] for line in logs if line["event"] == "certificate_ends_soon"]
     assert len(texts) == 3
     assert "expires in" in texts[0]

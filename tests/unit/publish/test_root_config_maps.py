@@ -22,6 +22,7 @@ from tests.simulation.loop import SimClock
 from tests.support.builders.cas import bundle_of, self_signed_files
 from tests.support.fakes.fake_apiserver import Faults, Scripted, kinds
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import cancel
 
 FIRST, SECOND = bundle_of(self_signed_files()), bundle_of(self_signed_files())
 ISTIOD = "pilot-discovery"
@@ -54,8 +55,7 @@ async def running(*namespaces, server=None, faults=None, permit=None, **options)
         yield server, maps
         assert not task.done(), task
     finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        await cancel(task)
 
 
 def named(*names, terminating=False):

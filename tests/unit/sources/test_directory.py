@@ -11,6 +11,7 @@ from peerd.model.kube.istio import PolicyRule
 from peerd.sources.base import SourceError
 from peerd.sources.directory import DirectorySource
 from tests.support.fakes.stepping import SteppedTime
+from tests.support.waiting import cancel
 
 
 class Sink:
@@ -88,8 +89,7 @@ async def running(directory, *, age=3600.0):
         yield directory.sink
         assert not task.done(), task.result()
     finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        await cancel(task)
 
 
 async def test_existing_files_are_applied_at_once_and_then_synced(directory):

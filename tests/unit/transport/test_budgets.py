@@ -18,6 +18,7 @@ from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tasks import Turns
 from peerd.transport.visitors import Visitor, Visitors
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import until
 
 KIB, MIB = 1 << 10, 1 << 20
 TENANT = Allowance("namespace shop")
@@ -199,8 +200,7 @@ async def test_the_calls_of_a_crowded_address_do_not_delay_a_call_of_another():
     turns, served = Turns(), []
     for host in ["flood"] * 100 + ["honest"]:
         turns.wait(partial(served.append, host), host)
-    while len(served) < 101:  # noqa: ASYNC110 (no event)
-        await asyncio.sleep(0)
+    await until(lambda: len(served) >= 101, pause=0)
     assert served.index("honest") == 1
 
 

@@ -14,6 +14,7 @@ from peerd.transport.http2 import Http2Channel, Http2Server, join_address, split
 from peerd.transport.http2_options import Http2Options
 from peerd.transport.tls import FixedTls
 from tests.support.builders.mesh_certs import Authority
+from tests.support.waiting import cancel
 
 ECHO, FAIL, HOLD, GREET = "/t.T/Echo", "/t.T/Fail", "/t.T/Hold", "/t.T/Greet"
 
@@ -108,8 +109,7 @@ async def test_a_cancelled_receive_loses_nothing(channel):
     stream = await channel.open(ECHO)
     waiting = asyncio.ensure_future(stream.receive())
     await asyncio.sleep(0)
-    waiting.cancel()
-    await asyncio.gather(waiting, return_exceptions=True)
+    await cancel(waiting)
     await stream.send(b"kept")
     assert await stream.receive() == b"kept"
 

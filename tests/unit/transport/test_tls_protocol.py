@@ -19,6 +19,7 @@ from peerd.transport.tasks import Turns
 from peerd.transport.tls import FixedTls, client_context, server_context
 from peerd.transport.tls_protocol import TlsConnection, connect
 from tests.support.builders.mesh_certs import Authority
+from tests.support.waiting import until
 
 ECHO = "/t.T/Echo"
 
@@ -181,9 +182,7 @@ async def test_a_connection_that_ended_is_freed_at_once(tls):
             async with channel_to(address, tls) as channel:
                 assert await answer(await channel.open(ECHO), b"x") == b"x"
                 assert len(server._accepted) == 1
-            async with asyncio.timeout(20):
-                while server._accepted:  # noqa: ASYNC110 (no event)
-                    await asyncio.sleep(0.01)
+            await until(lambda: not server._accepted)
         finally:
             gc.enable()
 

@@ -8,6 +8,7 @@ from peerd.limits import FIRST_ANSWER_BYTES, FIRST_ANSWERS_WAITING, NEW_STREAMS_
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.admission import Admission, AdmissionLimits, FirstAnswers
 from tests.support.rigs.delta import FakeClock
+from tests.support.waiting import cancel
 
 
 async def refused(admission):
@@ -28,9 +29,7 @@ async def test_new_streams_are_rate_limited_with_a_burst_of_one_second():
     assert closed.code is StatusCode.RESOURCE_EXHAUSTED
     assert "1000 new streams a second" in closed.message
     assert hits(NEW_STREAMS_PER_S) == before + 1
-    for task in waiting:
-        task.cancel()
-    await asyncio.gather(*waiting, return_exceptions=True)
+    await cancel(*waiting)
     clock.now += 2
     await admission.enter()
 
@@ -104,8 +103,7 @@ async def test_with_a_full_queue_a_stream_is_asked_to_retry_later():
         await answers.take(10)
     assert caught.value.code is StatusCode.RESOURCE_EXHAUSTED
     assert hits(FIRST_ANSWERS_WAITING) == before + 1
-    waiting.cancel()
-    await asyncio.gather(waiting, return_exceptions=True)
+    await cancel(waiting)
 
 
 async def test_a_stream_that_is_cancelled_just_before_its_turn_ends_as_cancelled():
@@ -125,8 +123,7 @@ async def test_a_stream_that_ends_while_it_waits_leaves_no_bytes_behind():
     await answers.take(10)
     early, late = (asyncio.ensure_future(answers.take(10)) for _ in range(2))
     await asyncio.sleep(0)
-    early.cancel()
-    await asyncio.gather(early, return_exceptions=True)
+    await cancel(early)
     answers.give(10)
     late.cancel()  # cancelled at the moment when its turn comes
     await asyncio.gather(late, return_exceptions=True)

@@ -30,6 +30,7 @@ from peerd.xds.debug import DebugTypes
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.delta import NODE, FakeClock, Missing, drop, names, policy, put, ztunnel_store
 from tests.support.rigs.streams import ending
+from tests.support.waiting import until
 
 ZTUNNEL = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", "ztunnel"))
 LOOPBACK = Caller(CallerKind.LOOPBACK)
@@ -99,12 +100,6 @@ async def response(stream):
     message = await asyncio.wait_for(stream.receive(), 30)
     assert message is not None
     return parse_delta_response(message)
-
-
-async def until(condition):
-    async with asyncio.timeout(30):
-        while not condition():  # noqa: ASYNC110 (the state of another task has no event)
-            await asyncio.sleep(0)
 
 
 async def test_a_window_closes_by_itself_and_merges_what_came_while_it_was_open():
@@ -263,7 +258,7 @@ async def test_the_registry_shows_how_far_each_stream_has_got():
         await stream.send(client.accept(await response(stream)))
         refused = await response(stream)
         await stream.send(client.reject(refused, {"a": "no"}))
-        await until(lambda: service.registry.rejects[ADDRESS] == 1)
+        await until(lambda: service.registry.rejects[ADDRESS] == 1, pause=0)
         policies, addresses = connection.views()
         assert policies.sent == policies.acked != ""
         assert policies.sent_at == service.clock.time()
@@ -278,7 +273,7 @@ async def test_the_registry_shows_how_far_each_stream_has_got():
         assert service.registry.push_sizes[ADDRESS].sum == service.registry.pushed_bytes[ADDRESS] > 0
         await stream.half_close()
         assert await stream.receive() is None
-        await until(lambda: len(service.registry) == 0)
+        await until(lambda: len(service.registry) == 0, pause=0)
 
 
 async def test_a_refusal_is_counted_once_for_each_response():
@@ -289,7 +284,7 @@ async def test_a_refusal_is_counted_once_for_each_response():
         refusal = client.reject(await response(stream), {"a": "no"})
         for message in (refusal, refusal, delta_request(ADDRESS, nonce="never", error="no"), refusal):
             await stream.send(message)
-        await until(lambda: service.registry.stale_nonces == 3)
+        await until(lambda: service.registry.stale_nonces == 3, pause=0)
         assert service.registry.rejects == {ADDRESS: 1}
 
 
@@ -297,7 +292,7 @@ async def test_an_overdue_ack_ends_the_stream():
     async with running() as service:
         stream = await service.open(*DeltaClient((AUTHORIZATION,), NODE).start())
         await response(stream)
-        await until(lambda: service.registry.pushes[AUTHORIZATION] == 1)
+        await until(lambda: service.registry.pushes[AUTHORIZATION] == 1, pause=0)
         service.clock.now += 31
         closed = await ending(stream)
         assert closed.code is StatusCode.ABORTED, "ABORTED makes ztunnel back off"
@@ -326,11 +321,11 @@ async def test_a_response_that_is_never_read_ends_the_stream():
     async with running() as service:
         stream = await service.open(*DeltaClient((ADDRESS, AUTHORIZATION), NODE).start())
         # One response waits in the transport, the next one is being written.
-        await until(lambda: service.registry.pushes[AUTHORIZATION] == 1)
+        await until(lambda: service.registry.pushes[AUTHORIZATION] == 1, pause=0)
         for _ in range(10):
             await asyncio.sleep(0)
         service.clock.now += 61
-        await until(lambda: len(service.registry) == 0)
+        await until(lambda: len(service.registry) == 0, pause=0)
         await stream.cancel()
 
 
@@ -387,7 +382,7 @@ async def test_streams_past_the_limit_are_refused():
         first, _client = await service.ztunnel()
         assert (await ending(await service.open())).code is StatusCode.RESOURCE_EXHAUSTED
         await first.cancel()
-        await until(lambda: len(service.registry) == 0)
+        await until(lambda: len(service.registry) == 0, pause=0)
         await service.ztunnel()
 
 
@@ -418,9 +413,9 @@ async def test_other_work_runs_between_the_checks_of_streams(monkeypatch):
     async with running(rules=ztunnel_rules(Recording("remote"))) as service:
         for _ in range(3):
             await service.open(*DeltaClient((ADDRESS,), NODE, {ADDRESS: {"remote": "1"}}).start())
-        await until(lambda: service.ads.withheld() == 3)
+        await until(lambda: service.ads.withheld() == 3, pause=0)
         steps.clear()
-        await until(lambda: steps.count("check") >= 6)
+        await until(lambda: steps.count("check") >= 6, pause=0)
     assert ("check", "check") not in pairwise(steps)
 
 

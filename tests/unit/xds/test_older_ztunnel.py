@@ -26,7 +26,8 @@ from peerd.xds.core.older import for_older
 from peerd.xds.core.server import Outgoing
 from peerd.xds.older_ztunnels import OlderZtunnels
 from tests.support.rigs.delta import NODE, drop, ztunnel_store
-from tests.unit.xds.test_ads import response, running, until
+from tests.support.waiting import until
+from tests.unit.xds.test_ads import response, running
 
 PUBLIC = Service("p", "ns", "public", canonical=True)
 PRIVATE = Service("p", "ns", "private", visibility=Visibility.NAMESPACE)
@@ -124,7 +125,7 @@ async def test_a_loss_is_reported_while_the_resource_and_such_a_ztunnel_exist():
         assert problem.fix.endswith("--assume-ztunnel-features=visibility")
         await Ztunnel("").connect(service)
         await old.stream.cancel()
-        await until(lambda: len(service.registry) == 1)
+        await until(lambda: len(service.registry) == 1, pause=0)
         assert [each.field for each in problems()] == ["visibility", "dry_run"]
         assert all("ISTIO_META_ISTIO_VERSION" in each.fix for each in problems())
         service.publish(drop("ns/private"), put(replace(TRIAL, dry_run=False)))

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.fakes.balancer import copy
+from tests.support.waiting import cancel
 
 SERVICES = "10.96.0.0/12"
 DNS = "10.96.0.10"
@@ -94,9 +95,7 @@ class Place:
     def close(self) -> None:
         async def end() -> None:
             tasks = asyncio.all_tasks() - {asyncio.current_task()}
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel(*tasks)
 
         self.do(end())
         self.loop.call_soon_threadsafe(self.loop.stop)
