@@ -3,7 +3,6 @@
 from enum import StrEnum
 from typing import NamedTuple
 
-from peerd.model.keys import MAY_DIFFER
 from peerd.model.printable import some
 from peerd.model.record import Record
 
@@ -109,7 +108,7 @@ _GAPS = {
     Gap.TOO_MANY: "has too many policies whose selectors use other labels than the Service's",
     Gap.NO_PODS: "has no Pod that shows whether policies with other labels than the Service's apply",
     Gap.ONLY_CALLS: "has neither Pods nor policies for it, so it only calls it",
-    Gap.MEANT: f"has the annotation {MAY_DIFFER}",
+    Gap.MEANT: "has the annotation peering.peerd.io/may-differ",
 }
 
 

@@ -23,7 +23,7 @@ KEYS: dict[str, "Key[Any]"] = {}
 _BY_SPELLING: dict[str, "Key[Any]"] = {}
 _BY_SHORT_NAME: dict[str, "Key[Any]"] = {}
 _OWN_DOMAIN = re.compile(r"(?:^|\.)peerd\.io[-./_]", re.IGNORECASE)
-_RELATED_DOMAIN = re.compile(r"pe+rd|pe+ring|\bsolo\.io")
+_RELATED_DOMAIN = re.compile(r"peerd|\bperd\.|^pe+ring($|\.(pe|io|istio))|\bsolo\.io")
 
 
 class Metadata(Protocol):
@@ -118,7 +118,8 @@ class Key(Generic[T]):
         effect, right = self.restriction.effect, self._written(meta).get(self.name)
         for place, written in ((LABELS, meta.labels), (ANNOTATIONS, meta.annotations)):
             for name, text in written.items():
-                if text != right and self.may_be_meant(name, text):
+                # Beside the right key, a similar name in a foreign domain is another program's.
+                if text != right and self.may_be_meant(name, text) and (not right or in_related_domain(name)):
                     fix = f"write {self} under metadata.{self.place} instead, or remove it"
                     return Mistake(f"metadata.{place}[{name}]", f"is not read, so {effect}", fix)
         if right is None or not self.may_be_meant(self.name, right):
@@ -189,10 +190,10 @@ def _resembles(name: str, restriction: str, similar: str) -> bool:
     (domain, short), right = split_name(name), split_name(restriction)[1]
     if key := similar_key(name):
         return key.name == restriction or bool(key.restriction and re.fullmatch(similar, short))
-    if "solo.io" in domain and "peer" not in domain:  # other products have their keys there, too
-        return right in short
     if in_related_domain(name):
-        return bool(re.search(similar, short)) or SequenceMatcher(None, short, right).ratio() >= 0.8
+        # Other products have keys in solo.io, too.
+        fits = right in short if "solo.io" in domain else re.search(similar, short)
+        return bool(fits) or SequenceMatcher(None, short, right).ratio() >= 0.8
     return short == right and (not domain or domain.endswith("istio.io"))
 
 

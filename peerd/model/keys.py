@@ -9,6 +9,7 @@ from peerd.model import forms
 from peerd.model import key_values as values
 from peerd.model.audience import ClusterList
 from peerd.model.bridge import Callers
+from peerd.model.differences import EXCUSES
 from peerd.model.key import ANNOTATIONS, KEYS, LABELS, Key, Restriction, concerns_peerd
 
 # Some objects count as kinds of their own. A key on a Namespace is the default for the services in it.
@@ -18,8 +19,7 @@ SERVICES = ("Service", "ServiceEntry", "Namespace")
 DISTRIBUTIONS = ("PreferNetwork", "PreferClose", "PreferRegion", "PreferSameZone", "PreferSameNode", "Any")
 TO_NOBODY = "no other cluster gets the service"
 
-_EXCUSES = ("authorization", "authentication", "waypoint", "all", "none")
-_EXCUSE = forms.Form("|".join(_EXCUSES), f"is not one of {', '.join(_EXCUSES)}", "")
+_EXCUSE = forms.Form("|".join(EXCUSES), f"is not one of {', '.join(EXCUSES)}", "")
 _GO_BOOLEAN = values.one_of("true", "false", "1", "0", "t", "f", any_case=True)
 _SERVICE_TYPE = values.one_of("LoadBalancer", "NodePort", "ClusterIP", any_case=True)
 
@@ -59,7 +59,8 @@ EXPORT_TO: Key[ClusterList | None] = Key(
     "[The clusters that get the service](identity.md#export-to-chosen-clusters), or `*`, or `none`",
     example="east,north", may_be_empty=False,
     restriction=Restriction(ClusterList(), TO_NOBODY,
-        "export|import(ers)?|expose|visib|share|restrict|private|only|deny|exclude|allow(ed)?(clu|peer)"))
+        "export|import(ers)?|expose|visib"
+        "|shared?(to|with)|restrict|private|only|deny|exclude|allow(ed)?(clu|peer)"))
 FAILOVER: Key[tuple[str, ...]] = Key(
     "peering.peerd.io/failover", SERVICES, values.failover, (),
     "[The order](steering.md) in which other clusters get the calls", example="west,north")
@@ -210,6 +211,6 @@ ENTRY_TAKEOVER = _mark("peering.peerd.io/takeover", "ServiceEntry")
 ENTRY_CLUSTERS = _mark("peering.peerd.io/clusters", "ServiceEntry")
 ENTRY_ALIASES = _mark("solo.io/service-aliases")
 LINK_REVISION = _mark("peering.peerd.io/revision", LINK)
-REPLICAS_LEFT = _mark("peering.peerd.io/replicas", "Deployment")
+REPLICAS_LEFT = _mark("peering.peerd.io/replicas", "Deployment")  # when its autoscaler was turned off
 
 _RESTRICTIONS = [key for key in KEYS.values() if key.restriction is not None]

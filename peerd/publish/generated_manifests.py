@@ -115,6 +115,7 @@ def _workload_entry(entry: GeneratedWorkloadEntry) -> dict[str, Any]:
     }
     redirection = "" if entry.sidecar else "enabled"
     annotations = {REDIRECTION.name: redirection, ENTRY_CLUSTER: entry.cluster, ENTRY_GATEWAY: entry.gateway}
+    # Without this label, istiod assumes that every WorkloadEntry with a service account has a sidecar.
     tls_mode = (TLS_MODE, "istio" if entry.sidecar or entry.bridged else "disabled")
     return {"metadata": _metadata(entry, (*entry.labels, tls_mode), annotations), "spec": _nonempty(spec)}
 

@@ -80,6 +80,9 @@ def test_a_mistake_is_reported_once_with_its_fix(code):
         ("Service", "labels: &both {solo.io/service-scope: segment}, annotations: *both"),
         ("Pod", "labels: {solo.io/service-scope: global}, annotations: {prometheus.io/port: 80}"),
         ("ingress", "labels: {solo.io/service-scope: global}"),
+        ("Service", "annotations: {hyperdx.io/export: a, peering.example.com/export-routes: b}"),
+        ("Service", "labels: {service-scope: internal, solo.io/service-scope: global}"),
+        ("Pod", "labels: {peerd.io/trusted-domains: 0a1b}"),
     ],
 )
 def test_valid_keys_and_those_of_others_are_not_reported(kind, metadata):
