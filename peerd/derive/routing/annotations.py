@@ -114,6 +114,8 @@ class Wishes:
         where = f"{annotated.kind}/{key}"
         problems: list[Diagnostic] = []
         if steering := read_steering(annotated):
+            if len(steering.weights) == 1 and 1 < steering.weights[0][1] < 100:
+                problems.append(SteeringProblem.SingleWeight(where, WEIGHTS.field, *steering.weights[0]))
             if annotated.kind != "Namespace":
                 problems += self._check_service(ctx, where, key, steering)
             problems += self._check_links(ctx, where, steering)

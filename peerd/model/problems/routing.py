@@ -29,6 +29,10 @@ class SteeringProblem(Area):
     WeightsNameUnlinked = Warn[str, str](
         "no link leads to {clusters}, so all the weights are ignored", SteeringNamesUnlinked.fix
     )
+    SingleWeight = Warn[str, int](
+        "{cluster} gets all calls, not {weight}%, because no other cluster has a weight",
+        "give the other clusters their weights, or write {cluster}=100",
+    )
     SteeringNotGlobal = Warn[()](
         "has no effect, because no cluster has made this service global",
         "label it solo.io/service-scope=global",

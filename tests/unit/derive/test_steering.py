@@ -378,6 +378,7 @@ def test_a_link_allows_only_its_own_peer():
     ("annotations", "told"),
     [
         ({"weights": "east,west"}, "is not of the form CLUSTER=WEIGHT"),
+        pytest.param({"weights": "east=90"}, "not 90%", marks=pytest.mark.provokes("SingleWeight")),
         ({"weights": "west=10%"}, "the percentages add up to 10"),
         pytest.param(
             {"weights": "East=90,west=10"}, "'East'", marks=pytest.mark.provokes("WeightsNameUnlinked")
