@@ -56,6 +56,7 @@ def derivation_settings(config: ServeConfig) -> Settings:
         gateway_namespaces=config.gateway_namespaces,
         envoy_image=config.envoy_image if config.gateway_image else "",
         trusted_gateway_namespaces=config.trusted_gateway_namespaces,
+        endpoint_ranges=config.endpoint_ranges,
         service_exports=config.service_exports,
         has_namespaces=config.source.startswith("kube"),
         sends_digests=config.share_view != "off",

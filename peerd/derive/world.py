@@ -25,6 +25,7 @@ from peerd.derive.differences.differences import Differences
 from peerd.derive.differences.digests import Digests
 from peerd.derive.differences.groups import Groups
 from peerd.derive.exports.audiences import Audiences
+from peerd.derive.exports.bridge_policies import BridgePolicies
 from peerd.derive.exports.bridge_refusals import BridgeRefusals
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
@@ -45,6 +46,8 @@ from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.imports.peers import Peers
 from peerd.derive.incremental.engine import Collection, Engine, Output
 from peerd.derive.inputs import Inputs
+from peerd.derive.local.address_rights import AddressRights
+from peerd.derive.local.allocations import Allocations
 from peerd.derive.local.claims import Claims
 from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
@@ -53,6 +56,7 @@ from peerd.derive.local.services import Services
 from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.segments import Segments
 from peerd.derive.policy.policies import Policies
+from peerd.derive.policy.unlisted_domains import unlisted_domains
 from peerd.derive.problems import fault, keyed
 from peerd.derive.routing.annotations import Wishes
 from peerd.derive.routing.calls import Calls
@@ -63,6 +67,7 @@ from peerd.derive.routing.served_names import ServedNames
 from peerd.derive.routing.weights import Weights
 from peerd.derive.workloads.endpoints import Endpoints
 from peerd.derive.workloads.outside import Outside
+from peerd.derive.workloads.ownership import Ownership
 from peerd.derive.workloads.pods import Pods
 from peerd.derive.workloads.slices import Slices
 from peerd.derive.workloads.workload_entries import WorkloadEntries
@@ -208,6 +213,7 @@ class World:
 
     def _combine_services(self) -> None:
         engine, settings, inputs = self.engine, self._settings, self.inputs
+        allocations = Allocations(engine, inputs.allocations, self.own_addresses, settings.system_namespace)
         self.global_services = names = GlobalServices(
             engine,
             settings=settings,
@@ -224,12 +230,12 @@ class World:
             admissions=self._trust.admissions,
             imports=inputs.imports,
             imported_workloads=inputs.imported_workloads,
-            allocations=inputs.allocations,
+            allocations=allocations.table,
             recorded=inputs.takeovers,
             waypoints=self._waypoints,
             pod_names=inputs.pod_names,
         )
-        self._report(*names.diagnostics)
+        self._report(allocations.diagnostics, *names.diagnostics)
         # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
         if settings.mode.serves_ztunnels:
             self._commit_as("wanted_hosts", engine.union("wanted hosts", names.wanted, self._entries.wanted))
@@ -261,7 +267,8 @@ class World:
             global_services=self.global_services,
             outside=outside,
         )
-        self._slices = slices = Slices(
+        rights = AddressRights(settings, inputs.namespaces, self.own_addresses)
+        slices = Slices(
             engine,
             cluster=settings.cluster_id,
             domain=settings.domain,
@@ -270,6 +277,7 @@ class World:
             global_services=self.global_services,
             slices=inputs.slices,
             pods=inputs.pods,
+            rights=rights,
         )
         self.pods = Pods(
             engine,
@@ -280,18 +288,34 @@ class World:
             endpoints=self.endpoints,
             slices=slices,
             own=self.own_addresses,
+            rights=rights,
         )
-        self.workload_entries = entries = WorkloadEntries(
+        entries = WorkloadEntries(
             engine,
             cluster=settings.cluster_id,
             revision=settings.revision,
             entries=inputs.workload_entries,
             service_entries=self._entries,
             endpoints=self.endpoints,
-            claims=self._claims,
         )
-        self.local_workloads = (self.pods.wire, entries.wire, entries.endpoint_wire, slices.wire)
-        self._commit_as("policies", policies.wire)
+        self.ownership = Ownership(
+            engine,
+            mesh=mesh,
+            own=self.own_addresses,
+            rights=rights,
+            claims=self._claims,
+            waypoints=self._waypoints,
+            gateways=self._info.gateways,
+            entries=entries.written,
+            slices=slices.written,
+        )
+        self.local_workloads = (self.pods.wire, self.pods.copies, *self.ownership.workloads)
+        self._kinds = EndpointKinds(
+            engine, workloads=self.local_workloads, pods=inputs.pods, endpoints=self.endpoints
+        )
+        self._commit_as(
+            "policies", policies.wire, unlisted_domains(engine, mesh, inputs.trust, self._peers.table)
+        )
         self._report(*policies.diagnostics, slices.diagnostics, entries.diagnostics)
 
     def _export(self) -> None:
@@ -315,6 +339,7 @@ class World:
             gateways=self._info.gateways,
             sidecar_port=self._info.sidecar_port,
             audiences=audiences,
+            policies=BridgePolicies(engine, self.mesh, self.inputs.authorizations, self._kinds),
         )
         self._report(self._bridges.diagnostics)
         self._exports = Summaries(
@@ -322,6 +347,8 @@ class World:
             mesh=self.mesh,
             global_services=names,
             workloads=self.local_workloads,
+            without_ztunnel=self._kinds.without_ztunnel,
+            ownership=self.ownership,
             sidecar_port=self._info.sidecar_port,
             audiences=audiences,
             bridges=self._bridges.table,
@@ -384,8 +411,7 @@ class World:
             routing=calls.routing,
             imported=inputs.imported_workloads,
             own=self.own_addresses,
-            slices=self._slices.wire,
-            entries=(self.workload_entries.first, self._entries.first),
+            entries=(self.ownership.first, self._entries.first),
             allocated=inputs.allocated,
         )
         services = engine.union(
@@ -423,13 +449,7 @@ class World:
     def _find_obstacles(self) -> None:
         engine = self.engine
         scoped = engine.filter("exported services", (self.global_services.scoped,), is_exported)
-        self._kinds = kinds = EndpointKinds(
-            engine,
-            workloads=self.local_workloads,
-            without_ztunnel=self._exports.without_ztunnel,
-            pods=self.inputs.pods,
-            endpoints=self.endpoints,
-        )
+        kinds = self._kinds
         refusals = Refusals(
             engine,
             mesh=self.mesh,
@@ -516,7 +536,8 @@ class World:
             exports=self._exports.table,
             bridges=self._bridges.table,
             workloads=self.local_workloads,
-            without_ztunnel=self._exports.without_ztunnel,
+            without_ztunnel=self._kinds.without_ztunnel,
+            ownership=self.ownership,
         )
         ways_round = WaysRound(
             self.engine,

@@ -259,6 +259,13 @@ class ServicePorts(Record, frozen=True, order=True, cache_hash=True):
     ports: tuple[Port, ...]
 
 
+class Withheld(IntEnum):
+    """Why our gateways and other clusters do not get a workload."""
+
+    FOREIGN = 1  # its address has another owner in this cluster
+    NOT_ALLOWED = 2  # its address is outside the cluster, and no operator allows it
+
+
 class Workload(Record, frozen=True):
     """A Pod, a WorkloadEntry, or the endpoints of a service in another cluster."""
 
@@ -290,6 +297,7 @@ class Workload(Record, frozen=True):
     # Whether the workload has a sidecar, which istiod configures. A sidecar accepts no calls by host name.
     # This field is never sent.
     sidecar: bool = False
+    withheld: Withheld | None = None  # never sent
 
     @property
     def weight(self) -> int:

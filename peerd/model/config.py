@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from peerd.model import forms
+from peerd.model.endpoint_ranges import ENDPOINT_RANGE
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
 
@@ -236,6 +237,17 @@ class ServeConfig(Record, frozen=True):
             may_be_empty=True,
         ),
     ] = ("istio-eastwest",)
+    endpoint_ranges: Annotated[
+        tuple[str, ...],
+        Setting(
+            "[NS=]CIDR,…",
+            "Addresses outside the cluster that all namespaces, or one, may offer through the east-west"
+            " gateway. With NS=any, a namespace may also offer nodes and the Pods of other namespaces.",
+            kind="list",
+            form=ENDPOINT_RANGE,
+            may_be_empty=True,
+        ),
+    ] = ()
     gateway_parameters: Annotated[
         str,
         Setting(

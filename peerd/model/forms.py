@@ -2,6 +2,7 @@
 
 import os.path
 import re
+from collections.abc import Callable
 
 from peerd.model.record import Record
 from peerd.model.urls import shown_url
@@ -31,6 +32,8 @@ class Form(Record, frozen=True):
     """A regular expression for what people often add, and `read` removes."""
     words: tuple[str, ...] = ()
     """The values that `read` takes in any case."""
+    parse: Callable[[str], object] = str
+    """Raises ValueError for the mistakes that a pattern cannot find."""
 
 
 NAMESPACE = Form(
@@ -122,6 +125,10 @@ PATH = Form(r"[^\0\r\n]+", "is not a path", "name a file or directory", 4096)
 
 
 def fits(form: Form, text: str) -> bool:
+    try:
+        form.parse(text)
+    except ValueError:
+        return False
     return len(text) <= form.longest and re.fullmatch(form.pattern, text) is not None
 
 

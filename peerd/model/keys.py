@@ -100,6 +100,9 @@ IMPORTERS: Key[ClusterList | None] = Key(
 SEGMENT = Key(
     "admin.solo.io/segment", (SYSTEM_NAMESPACE,), str, "",
     "The cluster's [segment](global-services.md#segments)", example="blue", place=LABELS)
+ALLOW_BRIDGES = Key(
+    "peering.peerd.io/allow-bridges", ("AuthorizationPolicy",), values.boolean, False,
+    "[Bridges](sidecars.md#what-the-bridge-lets-through) may let callers past this policy", example="true")
 MACHINES = Key(
     "peerd.io/machines", ("Namespace", SYSTEM_NAMESPACE), values.boolean, False,
     "The namespace may have [machines](machines.md)", example="true", place=LABELS)

@@ -24,6 +24,7 @@ class Settings(Record, frozen=True):
     # Gateways that link clusters are trusted in these namespaces and in the system namespace. Our own
     # east-west gateways are trusted in the same namespaces, and also in `gateway_namespaces`.
     trusted_gateway_namespaces: tuple[str, ...] = ("istio-eastwest",)
+    endpoint_ranges: tuple[str, ...] = ()  # as peerd/model/endpoint_ranges.py reads them
     service_exports: bool = True  # whether our own and our peers' ServiceExports have an effect
     has_namespaces: bool = False  # whether the source has a Namespace for each object, as an API server does
     sends_digests: bool = True  # whether peers get the digests of our services' policies

@@ -78,7 +78,7 @@ class GlobalServices:
         admissions: Collection[str, Admission],
         imports: Input[tuple[str, str], FederatedService],
         imported_workloads: Input[tuple[str, str], Workload],
-        allocations: Input[str, Allocation],
+        allocations: Collection[str, Allocation],
         recorded: Input[str, Takeover],
         waypoints: Waypoints,
         pod_names: Input[str, PodName],

@@ -6,13 +6,14 @@ whenever another rule depends on the caller's certificate.
 """
 
 from peerd.derive.exports.audiences import Audiences
+from peerd.derive.exports.bridge_policies import BridgePolicies
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed
+from peerd.derive.problems import keyed, some_of
 from peerd.model.bridge import Bridge, Callers
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import SpiffeId
@@ -39,7 +40,9 @@ class Bridges:
         gateways: Collection[str, tuple[Gateway, ...]],
         sidecar_port: Collection[str, int],
         audiences: Audiences,
+        policies: BridgePolicies,
     ) -> None:
+        self._policies = policies
         self._mesh = mesh
         self._scoped = scoped
         self._gateways = gateways
@@ -56,19 +59,22 @@ class Bridges:
 
     def _answer(self, ctx: Context, key: str, callers: tuple[Callers, ...]) -> Bridge | Diagnostic:
         place = f"{SERVICE}/{key}", BRIDGE.field
-        if obstacle := self._obstacle(ctx, key):
-            return obstacle(*place)
-        domain = self._mesh.of(ctx).identity_domain
-        identities = {
-            str(SpiffeId(domain, gateway.metadata.namespace, gateway_service_account(gateway)))
-            for gateway in ctx.find(self._gateways, ONLY)
-        }
-        return Bridge(callers, tuple(sorted(identities)))
-
-    def _obstacle(self, ctx: Context, key: str) -> Problem[()] | None:
         scoped = ctx.get(self._scoped, key)
         if scoped is None or scoped.definition is None or scoped.info.source != SERVICE:
-            return ExportProblem.BridgeNotGlobal
+            return ExportProblem.BridgeNotGlobal(*place)
+        if obstacle := self._obstacle(ctx, scoped):
+            return obstacle(*place)
+        gateways = [
+            Callers(gateway.metadata.namespace, gateway_service_account(gateway))
+            for gateway in ctx.find(self._gateways, ONLY)
+        ]
+        if policies := some_of(self._policies.bypassed(ctx, scoped, callers, gateways)):
+            return ExportProblem.BridgePastPolicy(*place, policies)
+        domain = self._mesh.of(ctx).identity_domain
+        identities = {str(SpiffeId(domain, each.namespace, each.account)) for each in gateways}
+        return Bridge(callers, tuple(sorted(identities)))
+
+    def _obstacle(self, ctx: Context, scoped: ScopedService) -> Problem[()] | None:
         if self._audiences.of(ctx, scoped) is not None:
             return ExportProblem.BridgeWithExportTo
         if ctx.get(self._audiences.importers, ONLY) is not None:

@@ -12,7 +12,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.pod_facts import PodFacts, PodShape
 from peerd.derive.workloads.endpoints import Endpoints, has_ztunnel, takes_names
 from peerd.model import keys
-from peerd.model.address import NetworkMode, ServicePorts, Workload
+from peerd.model.address import NetworkMode, ServicePorts, Withheld, Workload
 from peerd.model.record import Record
 
 K = TypeVar("K")
@@ -29,13 +29,15 @@ class Kind(Record, frozen=True, order=True):
 
 
 class Outsider(IntEnum):
-    """Why an endpoint has no ztunnel."""
+    """Why gateways do not reach an endpoint through a ztunnel."""
 
     POD = auto()
     SIDECAR = auto()
     HOST_NETWORK = auto()
     MACHINE = auto()  # a WorkloadEntry
     ADDRESS = auto()  # in a ServiceEntry or an EndpointSlice
+    FOREIGN = auto()
+    NOT_ALLOWED = auto()
 
 
 class Owner(Record, frozen=True, order=True):
@@ -62,13 +64,16 @@ class EndpointKinds:
         engine: Engine,
         *,
         workloads: Sequence[Collection[str, Workload]],
-        without_ztunnel: Collection[str, Workload],
         pods: Collection[str, PodFacts],
         endpoints: Endpoints,
     ) -> None:
         self._endpoints = endpoints
+        # Nearly all workloads have a ztunnel. Rules about the others read only this small table.
+        self.without_ztunnel = engine.filter(
+            "workloads without a ztunnel", workloads, lambda workload: not has_ztunnel(workload)
+        )
         kinds = _distinct(engine, "kinds of endpoints", workloads, _kinds)
-        owners = _distinct(engine, "owners of unreachable endpoints", (without_ztunnel,), _owners)
+        owners = _distinct(engine, "owners of unreachable endpoints", (self.without_ztunnel,), _owners)
         self.shapes = shapes = _distinct(engine, "shapes of pods", (pods,), _shapes)
         of_shapes = engine.derive("templates of shapes", shapes, self._templates)
         templates = _distinct(engine, "templates of pods", (of_shapes,), lambda each: each)
@@ -119,6 +124,8 @@ def _owners(workload: Workload) -> Iterable[Owner]:
 
 
 def _why(workload: Workload) -> Outsider:
+    if workload.withheld:
+        return Outsider.FOREIGN if workload.withheld is Withheld.FOREIGN else Outsider.NOT_ALLOWED
     if workload.sidecar:
         return Outsider.SIDECAR
     if "//Pod/" in workload.uid:

@@ -102,7 +102,8 @@ def _is_candidate(workload: Workload, local: str) -> bool:
     """A candidate need not be ready, but it must use HBONE so that callers can check its identity."""
     for entry in workload.services:
         if not entry.service.endswith(local):
-            return workload.tunnel_protocol is TunnelProtocol.HBONE and bool(workload.addresses)
+            has_address = bool(workload.addresses) and not workload.withheld
+            return has_address and workload.tunnel_protocol is TunnelProtocol.HBONE
     return False
 
 

@@ -147,6 +147,8 @@ class Obstacles:
         field = f"metadata.labels[{keys.USE_WAYPOINT}]"
         if waypoints_of(scoped.info) and not self._waypoints_know_names:
             yield ReachProblem.WaypointByAddress(scoped.info.where, field, scoped.waypoint)
+        elif self._summaries.ownership.has_foreign_waypoint(ctx, scoped.info):
+            yield ReachProblem.ForeignWaypoint(scoped.info.where, field, scoped.waypoint)
         elif self._summaries.is_waypoint_down(ctx, scoped.info):
             yield ReachProblem.WaypointDown(scoped.info.where, field, scoped.waypoint)
 
@@ -160,6 +162,11 @@ class Obstacles:
     def _outsider(self, ctx: Context, scoped: ScopedService, why: Outsider, names: str) -> Diagnostic:
         if why is Outsider.POD:
             return self._outside_ambient(ctx, scoped.info, names)
+        if why in {Outsider.FOREIGN, Outsider.NOT_ALLOWED}:
+            problem = (
+                ReachProblem.ForeignAddress if why is Outsider.FOREIGN else ReachProblem.AddressNotAllowed
+            )
+            return problem(*_at_selector(scoped.info), names, scoped.info.object.namespace)
         waypoint = f"put a waypoint in front of the {scoped.info.source} ({keys.USE_WAYPOINT})"
         if not self._waypoints_know_names:
             waypoint = f"run peerd with --mode=split and {waypoint}"

@@ -16,6 +16,7 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
+from peerd.derive.workloads.ownership import Ownership
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Workload, WorkloadStatus
 from peerd.model.bridge import Bridge
 from peerd.model.federation import Capacity, FederatedService, NamedPod
@@ -79,6 +80,8 @@ class Summaries:
         mesh: Mesh,
         global_services: GlobalServices,
         workloads: tuple[Collection[str, Workload], ...],
+        without_ztunnel: Collection[str, Workload],
+        ownership: Ownership,
         sidecar_port: Collection[str, int],
         audiences: Audiences,
         bridges: Collection[str, Bridge],
@@ -86,14 +89,11 @@ class Summaries:
     ) -> None:
         self._sidecar_port = sidecar_port
         self._audiences = audiences
+        self.ownership = ownership
         self.bridges = bridges
         self._mesh = mesh
         self._waypoints_know_names = waypoints_know_names
         self._global_services = global_services
-        # Nearly all workloads have a ztunnel. Rules about the others read only this small table.
-        self.without_ztunnel = engine.filter(
-            "workloads without a ztunnel", workloads, lambda workload: not has_ztunnel(workload)
-        )
         capacity = engine.derive(
             "capacity", engine.aggregate("capacity sums", workloads, _capacity_of), self._usable
         )
@@ -106,7 +106,7 @@ class Summaries:
         self._accounts = engine.index("accounts of services", accounts, lambda key, _account: (key[::3],))
         with_sidecar = engine.derive(
             "capacity with sidecars",
-            engine.aggregate("sidecar sums", (self.without_ztunnel,), _sidecars_of),
+            engine.aggregate("sidecar sums", (without_ztunnel,), _sidecars_of),
             self._usable,
         )
         self._with_sidecar = engine.index(
@@ -219,6 +219,8 @@ class Summaries:
 
     def _has_working_waypoint(self, ctx: Context, scoped: ScopedService) -> bool:
         """Return whether a waypoint accepts calls from other clusters and has a healthy Pod."""
+        if self.ownership.has_foreign_waypoint(ctx, scoped.info):
+            return False
         return self._waypoints_know_names and not self.is_waypoint_down(ctx, scoped.info)
 
     def _identities(

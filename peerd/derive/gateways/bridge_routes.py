@@ -68,7 +68,8 @@ class BridgeRoutes:
 
         Otherwise an EndpointSlice could lead callers to the Pods of others, with the gateway's identity.
         """
-        domain, namespaces = self._mesh.of(ctx).identity_domain, self._namespaces(ctx, service)
+        domain, scoped = self._mesh.of(ctx).identity_domain, ctx.get(self._scoped, service.resource_name)
+        namespaces = [service.namespace] if scoped is None else answering_namespaces(scoped)
         callees = tuple(f"spiffe://{domain}/ns/{namespace}/sa/" for namespace in namespaces)
         for port in service.ports:
             name = bridge_name(way, service.global_host, port.number)
@@ -76,9 +77,10 @@ class BridgeRoutes:
             endpoints = "/".join((name, domain, *namespaces))
             yield port.number, GatewayCluster(name, endpoints, way=way, callees=callees)
 
-    def _namespaces(self, ctx: Context, service: FederatedService) -> list[str]:
-        scoped = ctx.get(self._scoped, service.resource_name)
-        canaries = () if scoped is None else scoped.info.service.weighted_waypoints
-        destinations = (each.destination.destination for each in canaries)
-        others = (each.namespace for each in destinations if isinstance(each, NamespacedHostname))
-        return sorted({service.waypoint.partition("/")[0] or service.namespace, *others})
+
+def answering_namespaces(scoped: ScopedService) -> list[str]:
+    """Return the namespaces of a service's waypoints, or else the service's own."""
+    service = scoped.info.service
+    destinations = (each.destination.destination for each in service.weighted_waypoints)
+    others = (each.namespace for each in destinations if isinstance(each, NamespacedHostname))
+    return sorted({scoped.waypoint.partition("/")[0] or service.namespace, *others})

@@ -21,6 +21,7 @@ from peerd.derive.names.global_names import global_load_balancing
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, name_of
 from peerd.derive.workloads.endpoints import takes_names
+from peerd.derive.workloads.ownership import Ownership
 from peerd.model import keys
 from peerd.model.address import (
     GatewayAddress,
@@ -151,9 +152,11 @@ class GatewayConfig:
         bridges: Collection[str, Bridge],
         workloads: tuple[Collection[str, Workload], ...],
         without_ztunnel: Collection[str, Workload],
+        ownership: Ownership,
     ) -> None:
         self._settings = settings
         self._mesh = mesh
+        self._ownership = ownership
         self._global_services = global_services
         own = engine.derive("configured gateways", gateways, self._own_gateway)
         self.gateways = engine.derive("own gateways", own, lambda _ctx, _key, gateway: _account(gateway))
@@ -299,6 +302,8 @@ class GatewayConfig:
         would apply its policies.
         """
         service = scoped.info.service
+        if self._ownership.has_foreign_waypoint(ctx, scoped.info):
+            return []
         if not service.weighted_waypoints:
             return None if service.waypoint is None else self._waypoint_pods(ctx, service.waypoint)
         groups = [

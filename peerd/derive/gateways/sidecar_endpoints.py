@@ -28,7 +28,9 @@ def sni(host: str, port: int) -> str:
 
 def has_only_sidecar(workload: Workload) -> bool:
     """Return whether gateways reach a workload only through its sidecar."""
-    return workload.sidecar and not any(takes_names(workload, entry) for entry in workload.services)
+    if not workload.sidecar or workload.withheld:
+        return False
+    return not any(takes_names(workload, entry) for entry in workload.services)
 
 
 class SidecarEndpoints:
@@ -79,7 +81,10 @@ class SidecarEndpoints:
         key = f"{service.namespace}/{service.global_host}"
         members: dict[int, list[Member]] = {port.number: [] for port in service.ports}
         publishes = ctx.get(self._publishing, key) is not None
-        for workload in ctx.find(self.members, key) if service.sidecars else ():
+        networks = {each.network for each in service.sidecars}  # only our own
+        for workload in ctx.find(self.members, key) if networks else ():
+            if workload.network not in networks:
+                continue
             if not publishes and workload.status is not WorkloadStatus.HEALTHY:
                 continue
             ports = next(entry.ports for entry in workload.services if entry.service == key)

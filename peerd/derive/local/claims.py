@@ -133,9 +133,14 @@ class Claims:
         return self._far_gateway(ctx, created, address) or self._machine(ctx, namespace, created, address)
 
     def is_infrastructure(self, ctx: Context, place: NetworkAddress, created: str) -> bool:
-        """Whether *place* is the address of a Node or of another network's gateway."""
-        nodes = ctx.find(self._own.nodes, place.address)
-        return bool(nodes or self._far_gateway(ctx, created, place.address))
+        """Whether *place* is the address of a Node or of another network's gateway.
+
+        In its own network, a gateway comes before older entries too: all calls to that network depend on it.
+        """
+        if ctx.find(self._own.nodes, place.address) or self._far_gateway(ctx, created, place.address):
+            return True
+        networks = {gateway.network for gateway in ctx.find(self._gateways, place.address)}
+        return place.network in networks - {self._mesh.of(ctx).network}
 
     def owner_of_vip(self, ctx: Context, namespace: str, host: str, address: bytes) -> str:
         """Return who else owns *address* (another host, or a Service outside *namespace*), or empty."""

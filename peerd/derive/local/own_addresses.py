@@ -46,18 +46,21 @@ class OwnAddresses:
         """
         address = parse_address(value)
         if address is not None:
-            address = _unmapped(address)
-            return not _special(address) and not any(ctx.find(table, address) for _, table in self._tables)
+            return self.is_free(ctx, address)
         return is_foreign_name(value, domain)
+
+    def is_free(self, ctx: Context, address: bytes) -> bool:
+        address = unmapped(address)
+        return not special(address) and not any(ctx.find(table, address) for _, table in self._tables)
 
     def owner(self, address: bytes) -> str:
         """Return the local owner of *address*, such as "a Pod"; empty if a peer may use the address.
 
         Do not call this method during derivation.
         """
-        address = _unmapped(address)
+        address = unmapped(address)
         owners = (name for name, table in self._tables if address in table.values)
-        return _special(address) or next(owners, "")
+        return special(address) or next(owners, "")
 
 
 def is_foreign_name(name: str, domain: str) -> bool:
@@ -67,11 +70,11 @@ def is_foreign_name(name: str, domain: str) -> bool:
     return _HOST.fullmatch(host) is not None and not is_local
 
 
-def _unmapped(address: bytes) -> bytes:
+def unmapped(address: bytes) -> bytes:
     return address.removeprefix(_MAPPED) if len(address) == 16 else address
 
 
-def _special(address: bytes) -> str:
+def special(address: bytes) -> str:
     """Return why *address* cannot belong to a remote machine; empty if it can.
 
     The metadata services of clouds have link-local addresses, so they are refused too.

@@ -174,7 +174,7 @@ class Waypoints:
             diagnostics.append(ServiceProblem.WaypointBindingInvalid(where, field, binding))
         return keyed(diagnostics)
 
-    def _allows(self, ctx: Context, waypoint: Waypoint, namespace: str) -> bool:
+    def allows(self, ctx: Context, waypoint: Waypoint, namespace: str) -> bool:
         if waypoint.attach_from == "All":
             return True
         if waypoint.attach_from == "Selector":
@@ -202,7 +202,7 @@ class Waypoints:
         waypoint = ctx.get(self.table, name)
         if waypoint is None:
             return Binding(None, f"waypoint {name} does not exist or has no address yet")
-        if not self._allows(ctx, waypoint, namespace):
+        if not self.allows(ctx, waypoint, namespace):
             return Binding(None, f"waypoint {name} does not allow namespace {namespace} (allowedRoutes)")
         return Binding(waypoint)
 

@@ -102,12 +102,16 @@ class _Place:
         self._problems.append(problem(self._object, self._field, value))
 
 
+def is_dry_run(policy: AuthorizationPolicy) -> bool:
+    return DRY_RUN.read(policy.metadata) in _TRUE
+
+
 def _dry_run(policy: AuthorizationPolicy, name: str, problems: list[Diagnostic]) -> bool:
     word = DRY_RUN.read(policy.metadata)
     if word not in _TRUE and word not in _FALSE:
         field = DRY_RUN.field
         problems.append(PolicyProblem.DryRunInvalid(name, field, word))
-    return word in _TRUE
+    return is_dry_run(policy)
 
 
 def _rule(rule: PolicyRule, action: Action, namespace: str, place: _Place) -> Rule | None:

@@ -1,22 +1,43 @@
 """Decides which peer owns the address of a gateway, or of an endpoint on our own network (D15, D31).
 
-A peer never gets an address that one of our own objects has. If several peers send the same address, the peer
-with the oldest istio-remote Gateway owns it. The reason is that peerd cannot check what peers send, so a
-newer link must not be able to take an address from an older link.
+A peer never gets an address that Kubernetes has assigned in this cluster, unless our Pod seems dead and the
+peer's Pod is ready. Among peers, Pods and gateways come before what tenants have written. Then the peer with
+the oldest istio-remote Gateway wins: peerd cannot check what peers send, so a newer link must not be able to
+take an address from an older link.
+
+An address that a tenant has written never removes an endpoint from its services, nor is it removed by a peer.
+Such a conflict decides only who gets the calls to the address itself.
 """
 
 from collections.abc import Iterable
+from enum import IntEnum, auto
 from heapq import nsmallest
+
+from msgspec.structs import replace
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
-from peerd.model.address import NetworkAddress, Workload
+from peerd.model.address import NetworkAddress, NetworkMode, Workload, WorkloadStatus
 from peerd.model.federation import NetworkGateway
 from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record
+
+
+class Proof(IntEnum):
+    """Why a peer says that it has an address. The strongest comes first."""
+
+    IN_USE = auto()  # by a ready Pod or a gateway
+    UNREADY_POD = auto()  # it may be dead, and its address given away
+    WRITTEN = auto()  # in a WorkloadEntry or ServiceEntry
+
+    @classmethod
+    def of(cls, exported: Workload) -> "Proof":
+        if not exported.uid.startswith(f"{exported.cluster_id}//Pod/"):
+            return cls.WRITTEN
+        return cls.IN_USE if exported.status is WorkloadStatus.HEALTHY else cls.UNREADY_POD
 
 
 class Claimant(Record, frozen=True, order=True):
@@ -25,13 +46,14 @@ class Claimant(Record, frozen=True, order=True):
     The claimant that sorts first owns the address.
     """
 
+    proof: Proof
     created: str
     gateway: str
     cluster: str = ""
 
 
 class Candidate(Record, frozen=True):
-    """A peer's endpoint. Clients receive it only if that peer owns the endpoint's address."""
+    """A peer's endpoint, before its address is checked."""
 
     workload: Workload
     claimant: Claimant
@@ -52,7 +74,6 @@ class AddressOwners:
         gateways: NetworkGateways,
         candidates: Collection[tuple[str, str], Candidate],
         own: OwnAddresses,
-        slices: Collection[str, Workload],
         entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
         allocated: Collection[bytes, str],
     ) -> None:
@@ -60,7 +81,6 @@ class AddressOwners:
         self._mesh = mesh
         self._services = global_services.by_address
         self._own = own
-        self._slices = engine.index("slice workloads by address", slices, lambda _uid, each: each.addresses)
         self._allocated = allocated
         self._gateways = engine.index("configured gateways by address", gateways.table, _configured)
         # Equal claims are only counted, so a change has constant cost even if thousands of endpoints share an
@@ -75,21 +95,43 @@ class AddressOwners:
             "claimants of addresses", claims, lambda _c, _k, claimants: tuple(nsmallest(2, claimants))
         )
 
-    def is_ours(self, ctx: Context, address: NetworkAddress, claimant: Claimant) -> bool:
-        """Return whether a workload, node, Service or gateway of this cluster has the address.
+    def endpoint(self, ctx: Context, candidate: Candidate) -> Workload | None:
+        """Return a peer's endpoint as clients get it. ztunnel never finds mode HOST_NETWORK by address."""
+        workload, claimant = candidate.workload, candidate.claimant
+        for ip in workload.addresses:
+            address = NetworkAddress(workload.network, ip)
+            is_first = self.claimants(ctx, address)[0].gateway == claimant.gateway
+            if self.is_ours(ctx, address, claimant) or not (is_first or claimant.proof is Proof.WRITTEN):
+                return None
+            if not is_first or self.is_in_entry(ctx, address, claimant):
+                workload = replace(workload, network_mode=NetworkMode.HOST_NETWORK)
+        return workload
 
-        A WorkloadEntry or ServiceEntry can name any address, so such an entry counts only if it is older than
-        the *claimant*.
-        """
-        ip, is_on_our_network = address.address, address.network == self._mesh.of(ctx).network
+    def is_ours(self, ctx: Context, address: NetworkAddress, claimant: Claimant) -> bool:
+        """Return whether a Pod, node, Service or gateway of this cluster has the address."""
+        if ctx.get(self._services, address) or ctx.get(self._gateways, address):
+            return True
+        if address.network != self._mesh.of(ctx).network:
+            return False
+        # Our unready Pod stays as it is. For calls to the address itself, ztunnel prefers it.
+        pods = ctx.find(self._own.pods, address.address)
+        has_pod = any(pod.healthy or pod.host_network or claimant.proof is not Proof.IN_USE for pod in pods)
+        return has_pod or bool(ctx.find(self._own.nodes, address.address))
+
+    def is_in_entry(self, ctx: Context, address: NetworkAddress, claimant: Claimant) -> bool:
+        """Return whether a global name, or an entry older than *claimant*, has an address of our network."""
+        if address.network != self._mesh.of(ctx).network:
+            return False
         entries = (ctx.get(first, address) for first in self._entries)
-        return bool(
-            any(entry is not None and entry[0] < claimant.created for entry in entries)
-            or any(workload.network == address.network for workload in ctx.find(self._slices, ip))
-            or (is_on_our_network and (ctx.find(self._own.pods, ip) or ctx.find(self._own.nodes, ip)))
-            or ctx.find(self._services, address)
-            or (is_on_our_network and ctx.get(self._allocated, ip) is not None)
-            or ctx.find(self._gateways, address)
+        is_older = any(entry is not None and entry[0] < claimant.created for entry in entries)
+        return is_older or ctx.get(self._allocated, address.address) is not None
+
+    def is_closed_to(self, ctx: Context, address: NetworkAddress, gateway: NetworkGateway) -> bool:
+        """Return whether something of ours has the address. ztunnel must find a gateway by its address."""
+        claimant = claimant_of(gateway)
+        has_pod = address.network == self._mesh.of(ctx).network and ctx.find(self._own.pods, address.address)
+        return (
+            bool(has_pod) or self.is_ours(ctx, address, claimant) or self.is_in_entry(ctx, address, claimant)
         )
 
     def claimants(self, ctx: Context, address: NetworkAddress) -> tuple[Claimant, ...]:
@@ -112,7 +154,7 @@ def _claims(_key: object, source: Candidate | NetworkGateway) -> Iterable[tuple[
 
 
 def claimant_of(gateway: NetworkGateway) -> Claimant:
-    return Claimant(oldest_first(gateway.created), str(gateway.gateway), gateway.cluster)
+    return Claimant(Proof.IN_USE, oldest_first(gateway.created), str(gateway.gateway), gateway.cluster)
 
 
 def _claimant(_ctx: Context, key: _Claim, total: Total) -> Claimant | None:

@@ -21,7 +21,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.problems import keyed
-from peerd.derive.routing.address_owners import AddressOwners, Candidate, Claimant, claimant_of
+from peerd.derive.routing.address_owners import AddressOwners, Candidate, Claimant, Proof
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.remote_endpoints import fill_locality
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
@@ -63,7 +63,6 @@ class FlatEndpoints:
         routing: Routing,
         imported: Input[tuple[str, str], Workload],
         own: OwnAddresses,
-        slices: Collection[str, Workload],
         entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
         allocated: Collection[bytes, str],
     ) -> None:
@@ -92,7 +91,6 @@ class FlatEndpoints:
             gateways=gateways,
             candidates=candidates,
             own=own,
-            slices=slices,
             entries=entries,
             allocated=allocated,
         )
@@ -124,7 +122,7 @@ class FlatEndpoints:
             key=imported.key,
             namespace=imported.service.namespace,
             trust_domain=origin.trust_domain,
-            claimant=shared(Claimant(created, origin.peer, origin.cluster)),
+            claimant=shared(Claimant(Proof.IN_USE, created, origin.peer, origin.cluster)),
             names=tuple(names),
             route=shared(route),
             locality=origin.locality,
@@ -150,6 +148,7 @@ class FlatEndpoints:
         first = (used or served)[0][0]
         count = first.route.weight(workload.weight)
         capacity = None if workload.capacity is None and count == 1 else count
+        claimant = shared(msgspec.structs.replace(first.claimant, proof=Proof.of(workload)))
         uid = _uid(first.claimant.cluster, workload)
         locality = fill_locality(workload.locality or Locality(), first.locality)
         workload = msgspec.structs.replace(
@@ -164,7 +163,7 @@ class FlatEndpoints:
             locality=None if locality == Locality() else shared(locality),
             capacity=capacity,
         )
-        return Candidate(workload, first.claimant)
+        return Candidate(workload, claimant)
 
     def _find(self, ctx: Context, peer: str, entry: ServicePorts) -> _FlatService | None:
         service = ctx.get(self._services, import_key(peer, entry))
@@ -177,7 +176,7 @@ class FlatEndpoints:
         return [service for service in found if service is not None]
 
     def _workload(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> Workload | None:
-        return own.workload if self._owns(ctx, own.claimant, own.workload) else None
+        return self._owners.endpoint(ctx, own)
 
     def _gateway(
         self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
@@ -193,15 +192,19 @@ class FlatEndpoints:
         for gateway in chain.from_iterable(replaced):
             address = gateway.address.destination
             if not isinstance(address, NetworkAddress) or not (
-                self._owners.is_ours(ctx, address, claimant_of(gateway))
-                or self._owners.claimants(ctx, address)
+                self._owners.is_closed_to(ctx, address, gateway) or self._owners.claimants(ctx, address)
             ):
                 workload = gateway_workload(gateway)
                 workloads[workload.uid] = workload
         return workloads
 
     def _owns_gateway(self, ctx: Context, gateway: NetworkGateway, workload: Workload) -> bool:
-        return not gateway.address_from_peer or self._owns(ctx, claimant_of(gateway), workload)
+        addresses = (NetworkAddress(workload.network, ip) for ip in workload.addresses)
+        return not gateway.address_from_peer or all(
+            not self._owners.is_closed_to(ctx, address, gateway)
+            and self._owners.claimants(ctx, address)[0].gateway == str(gateway.gateway)
+            for address in addresses
+        )
 
     def _check_gateway(
         self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
@@ -215,14 +218,6 @@ class FlatEndpoints:
             [LinkProblem.GatewayAddressTaken(where, "spec.addresses", addresses)], f"gateway {addresses}"
         )
 
-    def _owns(self, ctx: Context, claimant: Claimant, workload: Workload) -> bool:
-        addresses = (NetworkAddress(workload.network, ip) for ip in workload.addresses)
-        return all(
-            not self._owners.is_ours(ctx, address, claimant)
-            and self._owners.claimants(ctx, address)[0].gateway == claimant.gateway
-            for address in addresses
-        )
-
     def _check_addresses(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> dict[str, Diagnostic]:
         """Report one address conflict per pair of clusters, because thousands of addresses may conflict."""
         problems: dict[str, Diagnostic] = {}
@@ -234,7 +229,7 @@ class FlatEndpoints:
                 problems.update(keyed([LinkProblem.PodAddressesOverlap(where, field, *theirs)]))
             claimants = self._owners.claimants(ctx, address)
             other = next((each for each in claimants if each.gateway != own.claimant.gateway), None)
-            if other is not None:
+            if other is not None and other.proof is own.claimant.proof is not Proof.WRITTEN:
                 problems.update(
                     keyed(
                         [

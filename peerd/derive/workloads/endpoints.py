@@ -63,12 +63,14 @@ def takes_names(workload: Workload, entry: ServicePorts) -> bool:
     Gateways send such calls. Both ztunnels and waypoints accept them. A Pod counts as a waypoint if its
     Service has port 15008. A sidecar accepts only calls to its own address.
     """
+    if workload.withheld:
+        return False
     return has_ztunnel(workload) or any(port.service_port == HBONE_PORT for port in entry.ports)
 
 
 def has_ztunnel(workload: Workload) -> bool:
-    """Whether a ztunnel accepts calls for *workload*. This is usually true, so other rules check it first."""
-    return workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.sidecar
+    """Whether other clusters can call *workload* through a ztunnel. Usually true, so rules check it first."""
+    return workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.sidecar and not workload.withheld
 
 
 def pod_ports(info: ServiceInfo, named: Mapping[str, int]) -> ServicePorts:

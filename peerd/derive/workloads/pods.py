@@ -1,17 +1,21 @@
 """The workloads of this cluster's Pods (wire-contract §4.2, §4.3)."""
 
+from msgspec.structs import replace
+
 from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.address_rights import AddressRights
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.local.pod_facts import PodFacts, pod_uid
 from peerd.derive.local.services import SERVICE, hostname
 from peerd.derive.workloads.endpoints import Endpoints, pod_ports
 from peerd.derive.workloads.reused_addresses import ReusedAddresses
-from peerd.derive.workloads.slices import Slices
+from peerd.derive.workloads.slices import PodReference, Slices
 from peerd.model.address import (
     Locality,
     NetworkMode,
     ServicePorts,
     TunnelProtocol,
+    Withheld,
     Workload,
     WorkloadStatus,
     WorkloadType,
@@ -19,7 +23,7 @@ from peerd.model.address import (
 
 
 class Pods:
-    """The workloads of Pods, by uid."""
+    """`wire` has the workloads of Pods by uid. `copies` serve the Services of other namespaces."""
 
     def __init__(
         self,
@@ -32,7 +36,10 @@ class Pods:
         endpoints: Endpoints,
         slices: Slices,
         own: OwnAddresses,
+        rights: AddressRights,
     ) -> None:
+        self._pods = pods
+        self._rights = rights
         self._cluster = cluster
         self._domain = domain
         self._localities = localities
@@ -44,6 +51,7 @@ class Pods:
         self._names = endpoints.global_services.narrow.of_pod
         joined = (slices.of_pod, self._reused.lost, self._names)
         self.wire = engine.derive("pod workloads", pods, self._workload, joined=joined)
+        self.copies = engine.derive_many("copies of foreign pods", slices.foreign, self._copy)
 
     def _workload(self, ctx: Context, uid: str, pod: PodFacts) -> Workload | None:
         context = ctx.ask(self._endpoints.pod, pod.shape)
@@ -55,6 +63,8 @@ class Pods:
         if (name := ctx.same(self._names)) is not None:
             services = self._endpoints.global_services.with_pod_name(ctx, services, name)
         hbone = pod.captured or context.speaks_hbone
+        # The gateway calls a sidecar at any port. On the host's network, that would be a port of the node.
+        opens_node = pod.host_network and context.sidecar and not self._rights.is_trusted(pod.shape.namespace)
         return Workload(
             uid,
             pod.name,
@@ -82,6 +92,7 @@ class Pods:
             NetworkMode.HOST_NETWORK if pod.host_network else NetworkMode.STANDARD,
             None,  # capacity
             context.sidecar,
+            Withheld.FOREIGN if opens_node else None,
         )
 
     def _with_slices(
@@ -90,14 +101,26 @@ class Pods:
         """Add services that do not select the Pod, but list it in an EndpointSlice (wire-contract §4.3)."""
         by_name = {entry.service: entry for entry in services}
         hosts = {key.partition("/")[2] for key in by_name}
-        added: list[ServicePorts] = []
         for reference in ctx.same(self._slices.of_pod) or ():
-            host = hostname(reference.service, reference.namespace, self._domain)
-            if reference.uid not in {"", pod.uid} or host in hosts:
-                continue
-            info = ctx.get(self._endpoints.hostnames.table, f"{reference.namespace}/{host}")
-            if info is not None and info.source == SERVICE:
-                added.append(reference.ports or pod_ports(info, pod.shape.port_numbers()))
-        for entry in self._endpoints.global_services.expand(ctx, tuple(added)):
-            by_name[entry.service] = entry
+            if hostname(reference.service, reference.namespace, self._domain) not in hosts:
+                by_name |= {entry.service: entry for entry in self._services(ctx, pod, reference)}
         return tuple(by_name[key] for key in sorted(by_name))
+
+    def _services(self, ctx: Context, pod: PodFacts, reference: PodReference) -> tuple[ServicePorts, ...]:
+        host = hostname(reference.service, reference.namespace, self._domain)
+        info = ctx.get(self._endpoints.hostnames.table, f"{reference.namespace}/{host}")
+        if reference.uid not in {"", pod.uid} or info is None or info.source != SERVICE:
+            return ()
+        entry = reference.ports or pod_ports(info, pod.shape.port_numbers())
+        return self._endpoints.global_services.expand(ctx, (entry,))
+
+    def _copy(self, ctx: Context, _key: tuple[str, int], reference: PodReference) -> dict[str, Workload]:
+        """A slice may name a Pod of another namespace, but must not change that Pod's own workload."""
+        pod, workload = ctx.get(self._pods, reference.pod), ctx.get(self.wire, reference.pod)
+        if pod is None or workload is None or not (services := self._services(ctx, pod, reference)):
+            return {}
+        uid = f"{self._cluster}//Service/{reference.namespace}/{reference.service}"
+        uid += f"/{workload.namespace}/{workload.name}"
+        # With this name and mode, ztunnel takes the copy neither for the Pod nor for the address's owner.
+        copy = replace(workload, uid=uid, name=uid, network_mode=NetworkMode.HOST_NETWORK)
+        return {uid: replace(copy, services=services, withheld=Withheld.FOREIGN)}

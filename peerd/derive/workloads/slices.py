@@ -6,6 +6,7 @@ from typing import Any
 from peerd.derive.addresses import parse_address
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.local.address_rights import AddressRights
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname, valid_port
@@ -30,6 +31,7 @@ class PodReference(Record, frozen=True):
     namespace: str
     service: str
     ports: ServicePorts | None
+    is_foreign: bool  # the Pod is in another namespace, and no operator allows that
 
 
 def is_pod(endpoint: Endpoint) -> bool:
@@ -68,7 +70,8 @@ def check(slice_: EndpointSlice) -> tuple[Diagnostic, ...]:
 class Slices:
     """The endpoints in EndpointSlices.
 
-    `wire` has the endpoints that are not Pods. `of_pod` has the references to Pods.
+    `written` has the endpoints that are not Pods. `of_pod` has the references to each Pod, except those that
+    are in `foreign`.
     """
 
     def __init__(
@@ -82,7 +85,9 @@ class Slices:
         global_services: GlobalServices,
         slices: Input[str, EndpointSlice],
         pods: Input[str, Any],
+        rights: AddressRights,
     ) -> None:
+        self._rights = rights
         self._cluster = cluster
         self._domain = domain
         self._mesh = mesh
@@ -90,8 +95,11 @@ class Slices:
         self._global_services = global_services
         self._pods = pods
         references = engine.derive_many("pods named by slices", slices, self._references)
-        self.of_pod = engine.index("slices by pod", references, lambda _key, reference: (reference.pod,))
-        self.wire = engine.derive_many("slice workloads", slices, self._workloads)
+        self.of_pod = engine.index(
+            "slices by pod", references, lambda _key, each: () if each.is_foreign else (each.pod,)
+        )
+        self.foreign = engine.filter("foreign pods in slices", (references,), lambda each: each.is_foreign)
+        self.written = engine.derive_many("slice workloads", slices, self._workloads)
         self.diagnostics = engine.derive_many("slice diagnostics", slices, self._diagnostics)
 
     def _service(self, ctx: Context, slice_: EndpointSlice) -> ServiceInfo | None:
@@ -115,8 +123,16 @@ class Slices:
             return {}
         namespace, service = info.object.namespace, info.object.name
         ports = slice_ports(slice_, info) if slice_.ports else None
+        is_trusted = self._rights.is_trusted(namespace)
         return {
-            (key, at): PodReference(self._pod(slice_, target), target.uid, namespace, service, ports)
+            (key, at): PodReference(
+                self._pod(slice_, target),
+                target.uid,
+                namespace,
+                service,
+                ports,
+                is_foreign=target.namespace not in {"", namespace} and not is_trusted,
+            )
             for at, endpoint in enumerate(slice_.endpoints)
             if is_pod(endpoint) and (target := endpoint.target_ref) is not None
         }

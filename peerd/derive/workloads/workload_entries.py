@@ -2,12 +2,9 @@
 
 from collections.abc import Iterable, Mapping
 
-import msgspec
-
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.claims import Claims
 from peerd.derive.local.service_entries import ServiceEntries, most_endpoints, resolution_of
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, valid_port
 from peerd.derive.problems import keyed, name_of
@@ -17,7 +14,6 @@ from peerd.model import keys
 from peerd.model.address import (
     Locality,
     NetworkAddress,
-    NetworkMode,
     ServicePorts,
     TunnelProtocol,
     Workload,
@@ -94,7 +90,7 @@ class _OfEntry(Record, frozen=True):
 
 
 class WorkloadEntries:
-    """Workloads of WorkloadEntries and of ServiceEntry endpoints, under their uid."""
+    """`written` has the workloads of WorkloadEntries and of ServiceEntry endpoints, under their uid."""
 
     def __init__(
         self,
@@ -105,9 +101,7 @@ class WorkloadEntries:
         entries: Input[str, WorkloadEntry],
         service_entries: ServiceEntries,
         endpoints: Endpoints,
-        claims: Claims,
     ) -> None:
-        self._claims = claims
         self._cluster = cluster
         self._revision = revision
         self._endpoints = endpoints
@@ -119,12 +113,7 @@ class WorkloadEntries:
         self._common = engine.memo("what endpoints of an entry have in common", self._of_entry)
         inline = engine.derive_many("inline endpoints", self._service_entries, self._inline)
         endpoints_written = engine.derive("written endpoint workloads", inline, self._endpoint)
-        by_place = engine.index(
-            "entries by address", (entries_written, endpoints_written), lambda _uid, written: written.places
-        )
-        self.first = engine.derive("first entries by address", by_place, _first)
-        self.wire = engine.derive("entry workloads", entries_written, self._limited)
-        self.endpoint_wire = engine.derive("endpoint workloads", endpoints_written, self._limited)
+        self.written = (entries_written, endpoints_written)
         self.diagnostics = engine.derive_many("workload entry diagnostics", admitted, self._diagnostics)
 
     def _admit(self, ctx: Context, _key: str, entry: WorkloadEntry) -> WorkloadEntry | None:
@@ -140,19 +129,6 @@ class WorkloadEntries:
                 ServiceProblem.WaypointBypassed(name_of("WorkloadEntry", entry), field, routes.problem)
             )
         return keyed(problems)
-
-    def _limited(self, ctx: Context, _uid: str, written: Written) -> Workload:
-        """Return the workload. If its address has another owner, set its mode to HOST_NETWORK.
-
-        ztunnel finds a workload with this mode only through its services, never by address.
-        """
-        workload = written.workload
-        for place in written.places:
-            first = ctx.get(self.first, place)
-            taken = first is not None and first[1] != workload.namespace
-            if taken or self._claims.is_infrastructure(ctx, place, written.created):
-                return msgspec.structs.replace(workload, network_mode=NetworkMode.HOST_NETWORK)
-        return workload
 
     def _entry(self, ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Written]:
         meta, spec = entry.metadata, entry.spec
@@ -286,8 +262,3 @@ class WorkloadEntries:
             capacity=capacity(spec),
             sidecar=labels.has_sidecar(own_labels),
         )
-
-
-def _first(_ctx: Context, _place: NetworkAddress, entries: tuple[Written, ...]) -> tuple[str, str]:
-    oldest = min(entries, key=lambda each: (each.created, each.workload.uid))
-    return oldest.created, oldest.workload.namespace

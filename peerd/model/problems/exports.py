@@ -19,6 +19,12 @@ class ReachProblem(Area):
         "repair the waypoint, or remove the label",
         "Waypoint",
     )
+    ForeignWaypoint = Error[str](
+        "the address of its waypoint {waypoint} belongs to no Pod or Service of that namespace: other"
+        " clusters cannot reach it",
+        "correct the address, or let an operator allow it in peerd's --endpoint-ranges",
+        "Waypoint",
+    )
     NoTargetPort = Error[int, str](
         "port {port} has the targetPort {name!r}, but no Pod has a TCP port of that name",
         "give the container's port that name, or write its number as targetPort",
@@ -34,6 +40,17 @@ class ReachProblem(Area):
     )
     EntryWithoutEndpoints = Warn[()](
         "it has no endpoints", "list endpoints, or add a workloadSelector", "NoEndpoints"
+    )
+    ForeignAddress = Error[str, str](
+        "{owners} has the address of a node, a Service or another namespace's Pod: other clusters do not"
+        " reach it",
+        "correct the address, or let an operator add {namespace}=any to peerd's --endpoint-ranges",
+        "OutsideMesh",
+    )
+    AddressNotAllowed = Error[str, str](
+        "{owners} has an address to which the gateway may not lead: other clusters do not reach it",
+        "let an operator add {namespace}=CIDR to peerd's --endpoint-ranges",
+        "OutsideMesh",
     )
     NamespaceOutsideMesh = Error[str](
         "Pods of {owners} are outside ambient: other clusters do not reach them",
@@ -150,6 +167,11 @@ class ExportProblem(Area):
     BridgeWithImporters = Error[()](
         "the bridge is closed: it cannot enforce this cluster's peering.peerd.io/importers",
         "put a waypoint in front of the Service",
+    )
+    BridgePastPolicy = Error[str](
+        "the bridge is closed: it would let callers past AuthorizationPolicy {policies}",
+        "list only callers that the policy does not refuse, or let its owner annotate it with"
+        " peering.peerd.io/allow-bridges=true",
     )
     BridgeWithoutPort = Error[()](
         "the bridge is closed: the east-west gateway has no port for sidecars",

@@ -9,6 +9,10 @@ class NameProblem(Area):
 
     guide = "global-services.md"
 
+    RecordedAddressTaken = Error[str](
+        "{host} is not served: its recorded address belongs to a Pod, a node or a Service",
+        "make the service local, wait until its generated ServiceEntry is gone, and make it global again",
+    )
     AliasTaken = Warn[str, str](
         "alias {alias} belongs to {owner}, which is older",
         "add {{service}} or a label to the Segment's template",

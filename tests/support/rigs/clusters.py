@@ -54,8 +54,10 @@ class Cluster(Seen):
             queue = [*(self._allocate() if allocate else ()), *self._record()]
             if not queue and self.world.idle:
                 break
-        broken = world_violations(self.addresses.values(), self.policies.values(), network=self.network)
-        assert broken == []
+        assert not self.violations(), self.violations()
+
+    def violations(self):
+        return world_violations(self.addresses.values(), self.policies.values(), network=self.network)
 
     def _record(self):
         """Return the changes to takeovers since the last call, as a running peerd would."""

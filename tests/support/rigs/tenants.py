@@ -2,9 +2,11 @@
 
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.world import World
-from peerd.model.address import Service, Workload
-from peerd.model.changes import AllocationChange
+from peerd.model.address import Service, Workload, ip_text
+from peerd.model.changes import AllocationChange, IstiodChange
+from peerd.model.generated import IstiodFlags
 from peerd.model.mesh import Settings
+from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.clusters import Cluster, namespace, node, pod, put, remote_gateway, service, system
 from tests.support.rigs.worlds import Seen
@@ -44,49 +46,98 @@ def waypoint(address):
     yield pod("gate-1", "gate", "10.0.0.9")
 
 
+class _Shared(Cluster):
+    def violations(self):
+        """The tenant may break its own services."""
+        return [each for each in super().violations() if TENANT not in each]
+
+
+class Neighbours:
+    """East and its peers, before the tenant writes. Only `far` is on another network.
+
+    East's link to `elder` is its oldest. That cluster has no gateway, so it exports any unused address.
+    """
+
+    def __init__(self, **settings):
+        self.east = _Shared("east", _of_east(), **settings)
+        self.clusters = {
+            "east": self.east,
+            "far": Cluster(
+                "far", [system("far"), service("reviews", GLOBAL), pod("r", "reviews", "10.1.0.1")]
+            ),
+            "near": Cluster(
+                "near", [system("east"), service("rates", GLOBAL), pod("n", "rates", "10.2.0.1")]
+            ),
+            "elder": _Shared(
+                "elder", [system("east"), service("mail", GLOBAL), pod("m", "mail", "10.3.0.1")]
+            ),
+        }
+        for name in ("far", "near", "elder"):
+            self.apply(name, [])
+
+    def apply(self, name, changes):
+        self.clusters[name].apply(changes)
+        if name != "east":
+            self.east.pull(name, self.clusters[name])
+
+
 def honest():
-    """Return the objects that exist before the tenant writes: services, entries, a VM, two linked peers."""
-    far = Cluster("far", [system("far"), service("reviews", GLOBAL), pod("r", "reviews", "10.1.0.1")])
-    near = Cluster("near", [system("east"), service("rates", GLOBAL), pod("n", "rates", "10.2.0.1")])
+    return Neighbours().east.inputs
+
+
+def _of_east():
     vm = {"address": "10.9.0.1", "labels": {"app": "mainframe"}, "serviceAccount": "mainframe"}
-    east = Cluster(
-        "east",
-        [
-            *SEGMENT,
-            namespace("shop"),
-            namespace("bank"),
-            node("n1", "eu", "eu-1"),
-            put(
-                "Node",
-                {
-                    "metadata": {"name": "n2"},
-                    "status": {"addresses": [{"type": "InternalIP", "address": "172.18.0.2"}]},
-                },
+    ambient = {"ambient.istio.io/redirection": "enabled"}
+    listeners = [
+        {"name": "mesh", "port": 15008, "protocol": "HBONE"},
+        {"name": "tls", "port": 15443, "protocol": "TLS", "tls": {"mode": "Passthrough"}},
+    ]
+    gateway = {"gatewayClassName": "istio-eastwest", "listeners": listeners}
+    return [
+        *SEGMENT,
+        IstiodChange(IstiodFlags(True)),
+        put("Gateway", kube_object("Gateway", "eastwest", "istio-system", spec=gateway)),
+        namespace("shop"),
+        namespace("bank", {"peerd.io/machines": "true"}),
+        node("n1", "eu", "eu-1"),
+        put(
+            "Node",
+            {
+                "metadata": {"name": "n2"},
+                "status": {"addresses": [{"type": "InternalIP", "address": "172.18.0.2"}]},
+            },
+        ),
+        remote_gateway("far", "far", "198.51.100.20"),
+        remote_gateway("near", "east", "198.51.100.30"),
+        remote_gateway("elder", "east", "198.51.100.40", created="2025-01-01T00:00:00Z"),
+        service("reviews", GLOBAL | {"istio.io/use-waypoint": "gate"}),
+        pod("reviews-1", "reviews", "10.0.0.1", node="n1"),
+        *waypoint("10.96.0.200"),
+        service("ledger", GLOBAL, namespace="bank"),
+        pod("ledger-1", "ledger", "10.0.0.2", namespace="bank"),
+        service("db", namespace="bank", clusterIP="None"),
+        pod("db-0", "db", "10.0.0.3", namespace="bank", ambient=False),
+        entry("partner", "api.partner.example", "shop", resolution="DNS"),
+        entry("cards", "cards.example", "bank", resolution="STATIC", addresses=["203.0.113.9"]),
+        put(
+            "PeerAuthentication",
+            kube_object("PeerAuthentication", "strict", "bank", spec={"mtls": {"mode": "STRICT"}}),
+        ),
+        service("mainframe", GLOBAL, namespace="bank"),
+        put(
+            "WorkloadEntry",
+            kube_object(
+                "WorkloadEntry", "vm", "bank", annotations=ambient, created="2024-01-01T00:00:00Z", spec=vm
             ),
-            remote_gateway("far", "far", "198.51.100.20"),
-            remote_gateway("near", "east", "198.51.100.30"),
-            service("reviews", GLOBAL | {"istio.io/use-waypoint": "gate"}),
-            pod("reviews-1", "reviews", "10.0.0.1", node="n1"),
-            *waypoint("10.96.0.200"),
-            service("ledger", GLOBAL, namespace="bank"),
-            pod("ledger-1", "ledger", "10.0.0.2", namespace="bank"),
-            service("db", namespace="bank", clusterIP="None"),
-            pod("db-0", "db", "10.0.0.3", namespace="bank", ambient=False),
-            entry("partner", "api.partner.example", "shop", resolution="DNS"),
-            entry("cards", "cards.example", "bank", resolution="STATIC", addresses=["203.0.113.9"]),
-            put("WorkloadEntry", {"metadata": {"name": "vm", "namespace": "bank"}, "spec": vm}),
-            put(
-                "AuthorizationPolicy",
-                {
-                    "metadata": {"name": "only-shop", "namespace": "bank"},
-                    "spec": {"rules": [{"from": [{"source": {"namespaces": ["shop"]}}]}]},
-                },
-            ),
-        ],
-    )
-    east.pull("far", far)
-    east.pull("near", near)
-    return east.inputs
+        ),
+        put(
+            "AuthorizationPolicy",
+            {
+                "metadata": {"name": "only-shop", "namespace": "bank"},
+                "spec": {"rules": [{"from": [{"source": {"namespaces": ["shop"]}}]}]},
+            },
+        ),
+    ]
 
 
 HOSTS = (
@@ -152,7 +203,7 @@ def seen_by_clients(seen, namespaces=OTHERS):
         for service in records
         if isinstance(service, Service) and service.namespace != TENANT
     ]
-    own = sorted({_text(address.address) for some in vips for address in some if address.length is None})
+    own = sorted({ip_text(address.address) for some in vips for address in some if address.length is None})
     for where in namespaces:
         client = Client(network="east", namespace=where, cluster="east", node="n1")
         for host in HOSTS:
@@ -160,12 +211,6 @@ def seen_by_clients(seen, namespaces=OTHERS):
         for destination in (*HOSTS, *ADDRESSES, *own):
             answers[where, f"{destination}:80"] = _answer(ztunnel, client, destination)
     return answers
-
-
-def _text(address):
-    from ipaddress import ip_address
-
-    return str(ip_address(address))
 
 
 def _answer(ztunnel, client, destination):
@@ -189,32 +234,3 @@ def _target(target):
         target.problem,
         target.workload.authorization_policies,
     )
-
-
-def seen_by_peers(seen):
-    """Return what other clusters and gateways receive, except the tenant's own names."""
-    visible = {"info": seen.info}
-    for part in ("exports", "peers", "gateways", "gateway_listeners", "takeovers", "paths"):
-        visible[part] = {
-            key: each for key, each in seen.parts[part].items() if not str(key).startswith(f"{TENANT}/")
-        }
-    visible["clusters"] = {
-        name: each
-        for name, each in seen.parts["gateway_clusters"].items()
-        if not each.endpoints.startswith(f"{TENANT}/")
-    }
-    visible["endpoints"] = {
-        name: each
-        for name, each in seen.parts["gateway_endpoints"].items()
-        if not name.startswith(f"{TENANT}/")
-    }
-    return visible
-
-
-def policies(seen):
-    """Return all policies outside namespace TENANT, and which policies each workload outside it uses."""
-    rules = {name: each for name, each in seen.parts["policies"].items() if not name.startswith(f"{TENANT}/")}
-    for name, each in seen.parts["addresses"].items():
-        if isinstance(each, Workload) and each.namespace != TENANT:
-            rules[f"of {name}"] = each.authorization_policies
-    return rules

@@ -9,7 +9,7 @@ from peerd.model.config import SETTINGS
 from peerd.model.forms import ConfigError
 
 MAY_BE_EMPTY = {
-    "assume-ztunnel-features",
+    *("assume-ztunnel-features", "endpoint-ranges"),
     *("kube-context", "trust-domain", "revision", "network", "gateway-image", "prometheus-url"),
     *("gateway-namespaces", "trusted-gateway-namespaces", "peer-trust-domains"),
 }
@@ -54,6 +54,9 @@ def test_a_key_without_a_value_means_the_default_except_for_the_cluster_id(base,
         ("envoy-image", "-"),
         ("gateway-namespaces", "a,B"),
         ("trusted-gateway-namespaces", "a/b"),
+        ("endpoint-ranges", "any"),
+        ("endpoint-ranges", "shop=10.0.0.1/8"),
+        ("endpoint-ranges", "=10.0.0.0/8"),
         ("token-issuer", "https://a b"),
         ("token-audiences", " , "),
         ("trusted-ztunnel-accounts", "ztunnel"),

@@ -276,3 +276,54 @@ def test_without_the_annotation_nothing_of_the_bridge_remains():
     assert exporter.gateway_clusters == plain.gateway_clusters
     assert exporter.gateway_endpoints == plain.gateway_endpoints
     assert east(exporter).workloads_of(KEY) == []
+
+
+SANDBOX = rule(namespaces=["sandbox"])
+
+
+@pytest.mark.parametrize(
+    ("callers", "spec", "closes"),
+    [
+        pytest.param("*", deny(SANDBOX), True, marks=pytest.mark.provokes("BridgePastPolicy")),
+        ("web/*,sandbox/client", deny(SANDBOX), True),
+        ("web/*", deny(SANDBOX), False),
+        ("web/*", deny(rule(principals=["cluster.local/ns/web/sa/debug"])), True),
+        ("web/front", deny(rule(principals=["cluster.local/ns/web/sa/debug"])), False),
+        ("web/*", deny(rule(principals=["*/sa/debug"])), True),
+        ("web/*", deny(rule(principals=["*/ns/lab/sa/debug"])), False),
+        ("web/*", deny(rule(serviceAccounts=["web/debug"])), True),
+        ("*", deny(rule(notNamespaces=["istio-system", "web"])), True),
+        ("web/*", deny(rule(notNamespaces=["istio-system", "web"])), False),
+        ("*", deny({"when": [{"key": "source.namespace", "values": ["sand*"]}]}), True),
+        ("*", deny(SANDBOX | {"to": [{"operation": {"paths": ["/admin"]}}]}), True),
+        ("*", deny(rule(["9090"]), rule(notPrincipals=["*"]), rule(principals=["other.example/*"])), False),
+        ("*", deny(SANDBOX) | {"selector": {"matchLabels": {"app": "old"}}}, True),
+        ("*", deny(SANDBOX) | {"selector": {"matchLabels": {"app": "ingress"}}}, False),
+        ("*", allow(rule(notNamespaces=["sandbox"])), True),
+        ("*", allow(rule(namespaces=["istio-system"])), False),
+    ],
+)
+@pytest.mark.parametrize("place", ["istio-system", "shop"])
+def test_a_bridge_is_closed_while_it_would_let_a_caller_past_a_policy(callers, spec, closes, place):
+    cluster = west(AMBIENT, make("AuthorizationPolicy", "other", deny(SANDBOX), "lab"), callers=callers)
+    cluster.apply([make("AuthorizationPolicy", "p", spec, place)])
+    assert (not cluster.gateway_bridges) == closes
+    assert any(each.code == "BridgePastPolicy" for each in cluster.diagnostics.values()) == closes
+    for key in ("peering.peerd.io/allow-bridges", "istio.io/dry-run"):
+        cluster.apply([make("AuthorizationPolicy", "p", spec, place, annotations={key: "true"})])
+        assert cluster.gateway_bridges
+
+
+@pytest.mark.parametrize(
+    ("place", "kind", "name", "closes"),
+    [
+        ("istio-system", "GatewayClass", "istio-waypoint", True),
+        ("shop", "Gateway", "wp", True),
+        ("shop", "Gateway", "ingress", False),
+    ],
+)
+def test_a_bridge_does_not_let_callers_past_the_policies_of_a_waypoint(place, kind, name, closes):
+    target = {"group": "gateway.networking.k8s.io", "kind": kind, "name": name}
+    policy = make("AuthorizationPolicy", "p", deny(SANDBOX) | {"targetRefs": [target]}, place)
+    cluster = west(AMBIENT, *WAYPOINT, policy, callers="*", labels=GLOBAL | USES_WAYPOINT)
+    assert (not cluster.gateway_bridges) == closes

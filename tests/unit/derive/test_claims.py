@@ -7,7 +7,7 @@ from peerd.model.address import NetworkMode, Visibility
 from peerd.model.changes import AllocationChange
 from peerd.model.federation import Allocation
 from tests.support.rigs.clusters import pod
-from tests.support.rigs.tenants import TENANT, derived, entry, honest, seen_by_clients, seen_by_peers
+from tests.support.rigs.tenants import TENANT, derived, entry, honest, seen_by_clients
 from tests.unit.derive.builders import manifest
 
 HONEST = honest()
@@ -24,7 +24,7 @@ def test_a_service_entry_at_a_waypoints_address_gets_none_of_its_requests():
         "workloadSelector": {"labels": {"app": "thief"}},
     }
     after = derived([*HONEST, thief, entry("gate", "own.example", TENANT, **spec)])
-    assert seen_by_peers(after) == seen_by_peers(BEFORE)
+    assert (after.exports, after.gateway_endpoints) == (BEFORE.exports, BEFORE.gateway_endpoints)
     assert seen_by_clients(after).items() >= seen_by_clients(BEFORE).items()
 
 
@@ -37,7 +37,7 @@ def test_a_service_entry_at_a_waypoints_address_gets_none_of_its_requests():
         ("own.example", ["10.9.0.1"], "a WorkloadEntry of namespace bank"),
         ("own.example", ["172.18.0.2"], "a Node"),
         ("own.example", [PEER_GATEWAY], "a gateway of network far"),
-        ("own.example", ["198.51.0.0/16"], "a gateway of network far"),
+        ("own.example", ["198.51.0.0/16"], "a gateway of network east"),
         ("db-0.db.bank.svc.cluster.local", [], "namespace bank"),
         ("*.svc.cluster.local", [], "all namespaces"),
         ("*.bank.mesh.acme", [], "namespace bank"),

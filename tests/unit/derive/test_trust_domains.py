@@ -2,11 +2,14 @@
 
 import pytest
 
+from peerd.derive.policy.admission import Connection, verdict
 from peerd.derive.world import World
 from peerd.model.address import Workload
+from peerd.model.changes import TrustChange
+from peerd.model.federation import ListedDomain, Trust
 from peerd.model.mesh import Settings
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
-from tests.support.rigs.clusters import gone, namespace
+from tests.support.rigs.clusters import Cluster, gone, namespace, remote_gateway
 from tests.support.rigs.derived import diagnostics
 from tests.support.rigs.worlds import Seen, finish, from_scratch
 from tests.unit.derive.builders import gateway, manifest
@@ -107,3 +110,28 @@ def test_a_tenants_gateway_cannot_turn_the_alias_off():
 def test_a_principal_with_a_scheme_is_reported():
     seen = from_scratch(objects("DENY", source(principals=["spiffe://acme/ns/lab/sa/probe"])))
     assert told(seen) == ["'spiffe://acme/ns/lab/sa/probe' matches no caller"]
+
+
+def listing(*names):
+    return TrustChange(Trust(listed=tuple(ListedDomain(name, "") for name in names), signs=True))
+
+
+def test_ztunnels_refuse_a_trust_domain_that_is_no_longer_listed():
+    """Its certificates keep their placeholder for us, and on a flat network no gateway checks them."""
+    config = "trustDomain: acme\ntrustDomainAliases: [old]\ncaCertificates: [{trustDomains: [partner]}]"
+    cluster, everybody = (
+        Cluster("west", [config_map(config)]),
+        {"acme", "old", "partner", "east", "acme.north"},
+    )
+    for listed in (["east", "acme.north"], ["east"], []):
+        cluster.apply([listing(*listed)])
+        assert {each for each in everybody if admits(cluster, each)} == {"acme", "old", "partner", *listed}
+    assert verdict(cluster.policies.values(), Connection(None, None, None, 80)).admitted  # plain text
+
+
+def test_a_cluster_with_the_default_trust_domain_refuses_others_once_it_links_to_one():
+    cluster = Cluster("west", [listing(), remote_gateway("east", "flat", "198.51.100.1", control=15012)])
+    assert cluster.policies == {}
+    notes = {"gateway.istio.io/trust-domain": "north"}
+    cluster.apply([remote_gateway("north", "flat", "198.51.100.2", control=15012, annotations=notes)])
+    assert (admits(cluster, "cluster.local"), admits(cluster, "north")) == (True, False)

@@ -1,0 +1,57 @@
+"""Finds the policies that a Service's bridge would let callers past."""
+
+from collections.abc import Iterator, Sequence
+
+from peerd.derive.exports.endpoint_kinds import EndpointKinds
+from peerd.derive.gateways.bridge_routes import answering_namespaces
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.policy.authorization import is_dry_run
+from peerd.derive.policy.hidden_callers import is_bypassed
+from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN, TrustDomains, with_aliases
+from peerd.model.bridge import Callers
+from peerd.model.keys import ALLOW_BRIDGES
+from peerd.model.kube.istio import AuthorizationPolicy
+
+
+class BridgePolicies:
+    """Reads policies as they were written, because sidecars and waypoints enforce more than ztunnels do."""
+
+    def __init__(
+        self, engine: Engine, mesh: Mesh, policies: Collection[str, AuthorizationPolicy], kinds: EndpointKinds
+    ) -> None:
+        self._mesh = mesh
+        self._kinds = kinds.kinds
+        self._policies = engine.index("policies that bridges must keep", policies, _namespace)
+
+    def bypassed(
+        self, ctx: Context, scoped: ScopedService, callers: Sequence[Callers], gateways: Sequence[Callers]
+    ) -> Iterator[str]:
+        mesh = self._mesh.of(ctx)
+        # For istiod's proxies, the default trust domain always means ours.
+        domains = TrustDomains(mesh.identity_domain, (*mesh.config.trust_domain_aliases, DEFAULT_DOMAIN))
+        own = {mesh.config.root_namespace, scoped.info.object.namespace}
+        for namespace in sorted({*own, *answering_namespaces(scoped)}):
+            for policy in ctx.find(self._policies, namespace):
+                if self._may_apply(ctx, policy, scoped) and is_bypassed(
+                    with_aliases(policy, domains)[0], domains.own, callers, gateways
+                ):
+                    yield str(policy.key)
+
+    def _may_apply(self, ctx: Context, policy: AuthorizationPolicy, scoped: ScopedService) -> bool:
+        spec, info = policy.spec, scoped.info
+        if targets := [*spec.target_refs, *filter(None, [spec.target_ref])]:
+            # A target of another kind, or any Gateway during a canary rollout, may stand for the Service.
+            names = {"Service": str(info.object)}
+            names |= {} if info.service.weighted_waypoints else {"Gateway": scoped.waypoint}
+            return info.service.has_waypoint and any(
+                names.get(each.kind) in {None, f"{policy.metadata.namespace}/{each.name}"} for each in targets
+            )
+        if spec.selector is None or not spec.selector.match_labels or spec.action == "CUSTOM":
+            return True  # workloads do not list these policies
+        return any(str(policy.key) in kind.policies for kind in ctx.find(self._kinds, info.key))
+
+
+def _namespace(_key: str, policy: AuthorizationPolicy) -> tuple[str, ...]:
+    return () if is_dry_run(policy) or ALLOW_BRIDGES.read(policy.metadata) else (policy.metadata.namespace,)
