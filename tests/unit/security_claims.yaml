@@ -129,6 +129,16 @@ A ztunnel that cannot limit an:
   - tests/e2e/test_real_older_ztunnel.py::test_a_tenant_cannot_capture_an_address_through_an_older_ztunnel
 If a WorkloadEntry or an endpoint:
   - tests/unit/derive/test_claims.py::test_a_workload_with_an_address_of_others_is_only_reached_through_services
+  - tests/unit/derive/test_ownership.py::test_a_slice_may_lead_local_callers_to_a_foreign_pod_but_does_not_change_it
+Gateways and peers get only the:
+  - tests/unit/derive/test_ownership.py::test_the_gateway_leads_to_an_address_of_others_only_with_the_setting_that_status_names
+  - tests/unit/derive/test_ownership.py::test_an_address_outside_the_cluster_needs_an_operator
+No entry or EndpointSlice, here or:
+  - tests/unit/derive/test_ownership.py::test_a_written_address_does_not_remove_a_peers_pod_from_its_name
+  - tests/unit/derive/test_ownership.py::test_only_a_ready_pod_keeps_its_address_against_a_peers_ready_pod
+This is not protected. A tenant can write: a limit, not a promise
+ztunnels that peerd serves refuse a:
+  - tests/unit/derive/test_trust_domains.py::test_ztunnels_refuse_a_trust_domain_that_is_no_longer_listed
 A ServiceEntry cannot capture a waypoint's:
   - tests/unit/derive/test_claims.py::test_a_service_entry_at_a_waypoints_address_gets_none_of_its_requests
 peerd multicluster test copies:
@@ -141,6 +151,8 @@ The commands take a Pod for:
   - tests/unit/operate/test_namespaces.py::test_only_a_namespace_that_allows_machines_has_any
 A tenant can copy a generated:
   - tests/unit/publish/test_generated_entries.py::test_a_copy_of_our_object_cannot_record_addresses_or_takeovers_of_others
+  - tests/unit/publish/test_generated_entries.py::test_a_copy_does_not_choose_the_address_of_a_name_that_comes_later
+  - tests/unit/publish/test_generated_entries.py::test_a_copy_does_not_move_a_name_by_recording_its_address
 A WorkloadEntry lets a machine read:
   - tests/unit/identity/test_machines.py::test_an_entry_counts_only_where_an_operator_allows_machines
   - tests/unit/derive/test_outside.py::test_a_workload_entry_changes_nothing_where_no_operator_allows_machines
@@ -262,7 +274,8 @@ A bridge is the exception:
   - tests/e2e/test_gateway_bridge.py::test_a_bridge_admits_only_listed_callers_and_leads_only_to_its_namespace
   - tests/unit/derive/test_bridges.py::test_a_bridge_in_doubt_stays_closed_and_the_service_says_why
   - tests/unit/derive/test_bridges.py::test_no_way_over_the_bridge_bypasses_a_waypoint
-Policies behind a bridge: says what is not protected
+Policies behind a bridge do not:
+  - tests/unit/derive/test_bridges.py::test_a_bridge_is_closed_while_it_would_let_a_caller_past_a_policy
 The ConfigMap with a Gateway's parameters:
   - tests/unit/gateway/test_parameters.py::test_settings_that_reach_beyond_a_gateway_are_refused
 This is not protected. A gateway: says what is not protected
