@@ -266,7 +266,7 @@ async def test_one_of_two_replicas_drains_under_load_and_no_request_fails(cluste
     west.own_gateway(1, 2, 9)
     await west.start()
     # long enough for a slow load balancer to notice, and for open requests to end
-    drain = {"drain-notice-seconds": "5", "drain-seconds": "20"}
+    drain = {"drain-notice-seconds": "5", "drain-seconds": "10"}
     replicas = [await west.replica(number, **drain) for number in (1, 2)]
     balancer = LoadBalancer(f"{west.block}.9", replicas)
     await balancer.start()
