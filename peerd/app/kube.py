@@ -52,6 +52,7 @@ class Kube:
             self.transport,
             system_namespace=config.system_namespace,
             revision=config.revision,
+            has_istiod=config.mode.has_istiod,
             random=random,
             events=self.events,
             installed=self.installed,

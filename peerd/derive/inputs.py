@@ -47,6 +47,7 @@ from peerd.model.changes import (
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
 from peerd.model.generated import IstiodFlags
+from peerd.model.kube.attached import ATTACHED_KINDS, Attached
 from peerd.model.kube.core import ConfigMap, EndpointSlice, Namespace, Node, Pod, Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.kube.istio import (
@@ -94,6 +95,7 @@ class Inputs:
         self.workload_entries: Input[str, WorkloadEntry] = engine.input("all workload entries")
         self.authorizations: Input[str, AuthorizationPolicy] = engine.input("all authorization policies")
         self.authentications: Input[str, PeerAuthentication] = engine.input("all peer authentications")
+        self.attached: Input[str, Attached] = engine.input("attached objects")  # the key begins with the kind
         self.segments: Input[str, Segment] = engine.input("segments")
         self.service_exports: Input[str, ServiceExport] = engine.input("service exports")
         self.allocations: Input[str, Allocation] = engine.input("allocations")
@@ -188,6 +190,8 @@ class Inputs:
                     yield self.config_maps, key.name, self._mesh_config(key.name, obj)
             case "ServiceExport" if not self._settings.service_exports:
                 pass
+            case _ if kind in ATTACHED_KINDS:
+                yield self.attached, f"{kind}/{name}", obj
             case _ if kind in self._by_kind:
                 yield self._by_kind[kind], name, obj
                 yield self.problems, f"{kind}/{name}", self._typos(kind, obj) or None

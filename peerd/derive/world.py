@@ -5,6 +5,7 @@ This file connects the collections, in dependency order. The rules are in these 
     local/        the objects of this cluster, read without regard to other clusters
     policy/       AuthorizationPolicy and PeerAuthentication
     names/        which global names a service has
+    attachments/  policies and routes of waypoints and sidecars, and the names that they close
     imports/      links, and the gateways and services of peers
     combined/     global services: ours and the imported ones under each name
     workloads/    the workloads of this cluster
@@ -19,6 +20,8 @@ This file connects the collections, in dependency order. The rules are in these 
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+from peerd.derive.attachments.envoy_policies import EnvoyPolicies
+from peerd.derive.attachments.protections import Protections
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.commit import Commit
 from peerd.derive.differences.differences import Differences
@@ -38,8 +41,7 @@ from peerd.derive.exports.ways_round import WaysRound
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
-from peerd.derive.generated.istiod_limits import LostFields, MisreadPolicies, PolicyTargets, SidecarCallers
-from peerd.derive.generated.names import service_entry_name
+from peerd.derive.generated.istiod_limits import LostFields, MisreadPolicies, SidecarCallers
 from peerd.derive.generated.placement import Placement
 from peerd.derive.imports.link_trust import LinkTrust
 from peerd.derive.imports.network_gateways import NetworkGateways
@@ -214,6 +216,8 @@ class World:
     def _combine_services(self) -> None:
         engine, settings, inputs = self.engine, self._settings, self.inputs
         allocations = Allocations(engine, inputs.allocations, self.own_addresses, settings.system_namespace)
+        policies = EnvoyPolicies(engine, inputs, self.mesh, self._waypoints)
+        protections = Protections(engine, inputs, self.mesh, policies, self.hostnames, settings=settings)
         self.global_services = names = GlobalServices(
             engine,
             settings=settings,
@@ -234,6 +238,8 @@ class World:
             recorded=inputs.takeovers,
             waypoints=self._waypoints,
             pod_names=inputs.pod_names,
+            protections=protections,
+            attached=inputs.attached,
         )
         self._report(allocations.diagnostics, *names.diagnostics)
         # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
@@ -431,7 +437,7 @@ class World:
         self._commit_as("routes", calls.unusual.table)
         self._commit_as("affected", calls.unusual.affected)
         self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
-        self._report(*wishes.diagnostics, calls.routing.diagnostics)
+        self._report(*wishes.diagnostics, calls.routing.diagnostics, calls.conflicts.diagnostics)
 
     def _choose_probes(self) -> None:
         targets = ProbeTargets(
@@ -502,7 +508,6 @@ class World:
             hostnames=self.hostnames,
             waypoints=self._waypoints,
             summaries=self._exports,
-            entry_name=service_entry_name,
         )
         offers = self._calls.drained.offers
         self._commit_as("exports", digests.add_to(engine, offers) if settings.sends_digests else offers)
@@ -586,8 +591,7 @@ class World:
         self._commit_as("federation", status.table)
         self._commit_as("generated", *generation.tables)
         self._commit_as("takeovers", generation.takeovers)
-        targets = PolicyTargets(engine, policies=inputs.authorizations, scoped=names.scoped)
-        self._report(targets.diagnostics, *generation.diagnostics)
+        self._report(*generation.diagnostics)
         if settings.mode.has_istiod:
             callers = SidecarCallers(
                 engine, workloads=self.local_workloads, imports=names.imports, mode=settings.mode

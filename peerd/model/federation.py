@@ -10,6 +10,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.differences import Difference, NotCompared, PolicyDigests
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.protection import UNPROTECTED, Protection
 from peerd.model.record import Record
 from peerd.model.routing import ClusterRoute, Effect, Health, Reason
 from peerd.model.steering import Steering
@@ -98,6 +99,12 @@ class FederatedService(Record, frozen=True):
     # Who gets the service under any of its names; None: every peer. This is not sent.
     audience: Audience | None = None
     policies: PolicyDigests | None = None  # None: the exporter does not say
+    protection: Protection = UNPROTECTED
+
+    def open_hosts(self, *aliases: str) -> tuple[str, ...]:
+        """Return the hosts that take calls. The local one is among them: any cluster may take it over."""
+        hosts = dict.fromkeys((self.global_host, self.local_host, *aliases))
+        return tuple(host for host in hosts if host not in self.protection.closed)
 
     @property
     def visibility(self) -> Visibility:

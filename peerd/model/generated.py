@@ -15,7 +15,7 @@ FIELD_MANAGER = "peerd"
 So it is the user's object, whatever its labels say."""
 
 GENERATED_PREFIX = "autogen"
-"""The prefix of generated names (peerd/derive/generated/names.py)."""
+"""The prefix of generated names (peerd/derive/names/generated_names.py)."""
 
 LINK_PREFIX = "istio-remote-peer-"
 """The name prefix of links, whether peerd generates them or `peerd multicluster link` creates them."""

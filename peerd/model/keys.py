@@ -84,6 +84,10 @@ CLUSTER_NAMES = Key(
 MAY_DIFFER: Key[frozenset[str]] = Key(
     "peering.peerd.io/may-differ", SERVICES, values.set_of(_EXCUSE), frozenset(),
     "The [differences between clusters](differences.md) that are intended", example="authorization,waypoint")
+POLICY_GAPS = Key(
+    "peering.peerd.io/policy-gaps", SERVICES, values.one_of("close", "allow"), "close",
+    "`allow`: keep a name open although [it skips a policy](waypoints.md#accept-a-gap). Default: `close`",
+    example="allow")
 BRIDGE: Key[tuple[Callers, ...]] = Key(
     "peering.peerd.io/bridge", ("Service",), values.callers, (),
     "The service accounts that may call over [the bridge for sidecars](sidecars.md), or `*`",

@@ -81,6 +81,10 @@ class Reason(StrEnum):
     UNTRUSTED = "untrusted"
     RENEWING = "renewing"
     OTHER_CA = "other-ca"
+    # These protect policies:
+    CLOSED = "closed"
+    OTHER_POLICIES = "other-policies"
+    WHOLE_PRINCIPAL = "whole-principal"
     # These come from the annotations of a service:
     STANDBY = "standby"
     NO_WEIGHT = "no-weight"
@@ -111,6 +115,9 @@ _TEXTS = {
     Reason.UNTRUSTED: "has a trust domain or root that is not listed on both sides",
     Reason.RENEWING: "has a new trust domain or root, which not all proxies have yet",
     Reason.OTHER_CA: "has a trust domain or root that needs certificates from peerd's own CA",
+    Reason.CLOSED: "gets no calls by this name, because they would skip a policy",
+    Reason.OTHER_POLICIES: "has other policies at its waypoint than we have at ours",
+    Reason.WHOLE_PRINCIPAL: "has a policy for a whole principal, which would miss our callers",
     Reason.STANDBY: "stands by",
     Reason.NO_WEIGHT: "has no weight",
     Reason.FEW_READY: "has fewer ready Pods than min-ready",
@@ -119,6 +126,8 @@ WORKLOADS_FIX = "check the Pods and ztunnels of {cluster}, and that its gateway 
 REFUSALS = frozenset({Reason.UNTRUSTED, Reason.RENEWING, Reason.OTHER_CA})
 """The reasons why a cluster would refuse our certificates (trust_domains.py)."""
 _BROKEN = REFUSALS | {
+    Reason.OTHER_POLICIES,
+    Reason.WHOLE_PRINCIPAL,
     Reason.UNREACHABLE,
     Reason.WORKLOADS_UNREACHABLE,
     Reason.NO_GATEWAY,

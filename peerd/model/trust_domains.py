@@ -37,6 +37,7 @@ class Admission(Record, frozen=True):
     ztunnel_to_waypoint: Reason | None = None
     envoy_to_pod: Reason | None = None
     envoy_to_envoy: Reason | None = None
+    placeholders: bool = False  # our ztunnels' certificates have some
 
 
 class Party(Record, frozen=True):

@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from peerd.kube.objects import LiveObject, Ref
-from peerd.kube.resources import SERVICE_ENTRY, SERVICE_IMPORT
+from peerd.kube.resources import SERVICE_IMPORT
 from peerd.kube.writer import Writer
 from peerd.limits import GENERATED_BYTES, hit
 from peerd.model.changes import GeneratedChange
@@ -76,6 +76,8 @@ class GeneratedObjects:
             if isinstance(generated, GeneratedServiceEntry):
                 self._service_entries.setdefault(generated.service, set()).add(key)
             self._request(key)
+            if self._silent and isinstance(generated, GeneratedServiceEntry) and not generated.ports:
+                self._request_service(generated.service)
 
     def update_takeovers(self, changes: Iterable[tuple[str, Takeover | None]]) -> None:
         """Receive takeovers that outlive their Services (`Commit.takeovers`, decision D23)."""
@@ -211,7 +213,12 @@ class GeneratedObjects:
             if self._silent and live is not None:
                 clusters = live.clusters  # a silent peer may still serve the name
         tree = manifest(generated, takeover, clusters)
-        if self._silent and live is not None and ref.resource is SERVICE_ENTRY:
+        if (
+            self._silent
+            and live is not None
+            and isinstance(generated, GeneratedServiceEntry)
+            and not self._has_closed_name(generated.service)
+        ):
             _keep(tree["spec"], live)
         size = len(msgspec.json.encode(tree))
         if size > GENERATED_BYTES.value:
@@ -220,6 +227,10 @@ class GeneratedObjects:
             return
         self._writer.ensure(ref, tree, order=order_of(ref))
         self._request_import_status(key)
+
+    def _has_closed_name(self, service: str) -> bool:
+        """A closed name has no ports. What is kept for a silent peer could open it again."""
+        return not all(self._wanted[key].ports for key in self._service_entries[service])
 
     def _request_import_status(self, key: str) -> None:
         ref, generated = ref_of(key), self._wanted.get(key)

@@ -14,6 +14,7 @@ from peerd.model.printable import some
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.names import ConflictProblem, ServiceExportProblem
+from peerd.model.problems.waypoints import ClosedProblem
 from peerd.model.routing import REFUSALS, Effect, Reason
 from peerd.publish.conditions import Condition, false, problem, true
 
@@ -28,12 +29,13 @@ NO_WAY = "NoWay"
 """The reason of a name whose calls fail because of a fault on the way to its endpoints."""
 
 WAITING = "Waiting"
+CLOSED = "Closed"
 
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, CONFLICT)
 
-_ROUTED_REASONS = (NO_WAY, "NoEndpoints", "Moved", "AsUsual")  # the worst is first
+_ROUTED_REASONS = (NO_WAY, "NoEndpoints", "Moved", "AsUsual", CLOSED)  # the first that any name has is shown
 _TAKEOVER_FIELD = "metadata.labels[solo.io/service-takeover]"
-_MARKED = REFUSALS | {Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
+_MARKED = REFUSALS | {Reason.CLOSED, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
     "spec.trafficDistribution": "TrafficDistributionConflict",
@@ -69,7 +71,7 @@ def service_conditions(
         conditions.append(_federated(cluster, names, stale, external=external))
     routed = _routed(names)
     if any(name.own for name in names):
-        conditions += [_conflict(diagnostics), _reachable(names, routed)]
+        conditions += [_conflict(diagnostics), _closed(diagnostics) or _reachable(names, routed)]
     if routed is not None:
         conditions.append(routed)
     if refused := [each for each in diagnostics if each.field == _TAKEOVER_FIELD]:
@@ -169,6 +171,8 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
         return false(
             ROUTED, reason, "; ".join([f"calls to {name.host} have no path that works", *causes, *rest])
         )
+    if reason == CLOSED:
+        return false(ROUTED, reason, "; ".join([f"{name.host} is closed", *causes]))
     if not called:
         return false(ROUTED, reason, f"no cluster has a ready endpoint for {name.host}")
     return true(ROUTED, reason, "; ".join([f"calls to {name.host} go to {called}", *causes]))
@@ -178,7 +182,7 @@ def _routed_reason(name: FederatedName) -> str:
     if name.effect is Effect.FAILING:
         return NO_WAY
     if not name.here and not name.called:
-        return "NoEndpoints"
+        return CLOSED if any(each.route.reason is Reason.CLOSED for each in name.unusual) else "NoEndpoints"
     return "Moved" if name.effect is Effect.MOVED else "AsUsual"
 
 
@@ -188,6 +192,11 @@ def _conflict(every: Iterable[Diagnostic]) -> Condition:
         return false(CONFLICT, "NoConflicts", "the service is the same in all clusters")
     reason = _CONFLICT_REASONS.get(diagnostics[0].field, "Conflict")
     return true(CONFLICT, reason, _text(diagnostics))
+
+
+def _closed(diagnostics: Iterable[Diagnostic]) -> Condition | None:
+    errors = [each for each in filter(ClosedProblem.has, diagnostics) if each.severity is Level.ERROR]
+    return false(REACHABLE, CLOSED, _text([min(errors)])) if errors else None
 
 
 def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Condition:

@@ -22,6 +22,7 @@ from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GENERATED_KINDS, GENERATED_PREFIX, is_generated
 from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL
+from peerd.model.kube.attached import ALL_UNREADABLE, ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import CONFIG_MAP, KINDS, POD, Kind
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.problems.sources import SourceProblem
@@ -39,6 +40,7 @@ class KubernetesSource:
     Args:
         system_namespace: the namespace with the mesh configuration. Its uid identifies the cluster.
         revision: an Istio revision. Both its ConfigMap and the default ConfigMap are watched (decision D6).
+        has_istiod: also follow the routes and policies that only an istiod applies.
         events: receives a counter of events for each kind.
         installed: receives the names of the kinds that the server has.
     """
@@ -50,6 +52,7 @@ class KubernetesSource:
         system_namespace: str,
         random: Random,
         revision: str = "",
+        has_istiod: bool = False,
         events: dict[str, Counter[str]] | None = None,
         installed: set[str] | None = None,
     ) -> None:
@@ -58,6 +61,7 @@ class KubernetesSource:
         self._transport = transport
         self._system_namespace = system_namespace
         self._revision = revision
+        self._kinds = (*KINDS, *(ATTACHED_KINDS.values() if has_istiod else ()))
         self._random = random
         self._cluster_uid = ClusterUid(transport, system_namespace)
 
@@ -66,8 +70,8 @@ class KubernetesSource:
         failures = _Failures(batcher)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(batcher.run())
-            required = [kind for kind in KINDS if kind is not POD and not kind.optional]
-            optional = [kind for kind in KINDS if kind.optional]
+            required = [kind for kind in self._kinds if kind is not POD and not kind.optional]
+            optional = [kind for kind in self._kinds if kind.optional]
 
             def follow(kinds: Iterable[Kind]) -> list[_Handler]:
                 handlers = [handler for kind in kinds for handler in self._handlers(kind, batcher, failures)]
@@ -303,12 +307,23 @@ class _Handler:
             self._installed.add(self.kind)
         else:
             self._installed.discard(self.kind)
+        self._mark_unreadable(is_unreadable=False)
         self.complete.set()
 
     def trouble(self, problem: str) -> None:
         self._failures.put(self.target, problem)
         if self._optional and " 403 " in problem:
+            self._mark_unreadable(is_unreadable=True)
             self.complete.set()  # peerd starts without it
+        elif not problem:
+            self._mark_unreadable(is_unreadable=False)
+
+    def _mark_unreadable(self, *, is_unreadable: bool) -> None:
+        """Derivation must assume that a kind which we may not read has a policy for every waypoint."""
+        if self.kind in ATTACHED_KINDS and is_unreadable:
+            self._objects.put_decoded(ALL_UNREADABLE, Attached())
+        elif self.kind in ATTACHED_KINDS:
+            self._objects.delete(ALL_UNREADABLE)
 
 
 class _Failures:

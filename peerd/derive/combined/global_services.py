@@ -9,6 +9,9 @@ from collections.abc import Iterable
 import msgspec
 
 from peerd.derive.addresses import GLOBAL_POOL
+from peerd.derive.attachments.closed_names import ClosedNames, closed_service
+from peerd.derive.attachments.protections import Pairing, Protections
+from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.combined.alias_owners import AliasOwners
 from peerd.derive.combined.takeovers import Takeovers
 from peerd.derive.imports.imported_services import Import, Imports, definition_of, same_description
@@ -39,6 +42,7 @@ from peerd.model.address import Mode, ServicePorts, Workload
 from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService, PeerView, Takeover
+from peerd.model.kube.attached import Attached
 from peerd.model.kube.core import Service
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
@@ -82,6 +86,8 @@ class GlobalServices:
         recorded: Input[str, Takeover],
         waypoints: Waypoints,
         pod_names: Input[str, PodName],
+        protections: Protections,
+        attached: Input[str, Attached],
     ) -> None:
         self._beside_istiod = not settings.mode.serves_ztunnels
         self._mesh = mesh
@@ -111,6 +117,16 @@ class GlobalServices:
         )
         # By `<namespace>/<name>` of the service.
         self.scoped = engine.union("scoped services and narrow names", scoped.table, self.narrow.scoped)
+        self.protections = protections
+        self.closed = ClosedNames(engine, protections, scoped.table, self.narrow.table)
+        self.traffic = TrafficObjects(
+            engine,
+            domain=settings.domain,
+            mesh=mesh,
+            waypoints=waypoints,
+            attached=attached,
+            scoped=scoped.table,
+        )
         # Finds the Service of a waypoint that is given by its IP address. ServiceEntries are left out,
         # because their authors can claim any address. A Service's address is allocated by Kubernetes.
         self.by_address = engine.index(
@@ -128,6 +144,7 @@ class GlobalServices:
             admissions=admissions,
             imports=imports,
             endpoints=imported_workloads,
+            pairing=self._pairing,
         )
         narrowed = NarrowImports(engine, imports=accepted.table, scoped=scoped.table)
         # By the Gateway's key and the service's `<namespace>/<name>`.
@@ -160,8 +177,12 @@ class GlobalServices:
         )
         # `names` also includes local names that are taken over.
         self.names = engine.derive("global names", self.definitions, lambda _ctx, _key, group: merge(group))
-        self.wire = engine.derive("global services", self.names, self._service, joined=(hostnames.table,))
-        self.local_wire = engine.derive("local services", hostnames.table, self._local)
+        self.wire = engine.derive(
+            "global services", self.names, self._service, joined=(hostnames.table, self.closed.names)
+        )
+        self.local_wire = engine.derive(
+            "local services", hostnames.table, self._local, joined=(self.closed.names,)
+        )
         # Thousands of remote endpoints depend on the ports. The ports have their own tables, so that these
         # endpoints are not derived again when only the identities change.
         self.ports = engine.derive("ports of global services", self.wire, _ports)
@@ -198,7 +219,17 @@ class GlobalServices:
             accepted.diagnostics,
             self.narrow.diagnostics,
             narrowed.diagnostics,
+            *self.closed.diagnostics,
+            self.traffic.diagnostics,
         )
+
+    def is_closed(self, ctx: Context, key: str) -> bool:
+        return ctx.get(self.closed.names, key) is not None
+
+    def _pairing(self, ctx: Context, theirs: FederatedService) -> Pairing:
+        own = ctx.get(self.scoped, theirs.resource_name)
+        key = f"{theirs.namespace}/{theirs.local_host}" if own is None else own.info.key
+        return self.protections.compare(ctx, key, theirs.protection)
 
     def own_service(self, ctx: Context, name: GlobalName) -> ServiceInfo | None:
         """Return our Service behind a global name, if we export it under that name."""
@@ -274,9 +305,10 @@ class GlobalServices:
         if self._beside_istiod and self._is_service_entry(ctx, name):
             return None
         network = self._mesh.of(ctx).network
-        return global_service(
+        service = global_service(
             name, self.distribution(ctx, name), allocation, network, self.own_service(ctx, name)
         )
+        return closed_service(service) if ctx.same(self.closed.names) and name.own else service
 
     def _wanted(self, ctx: Context, _key: str, name: GlobalName) -> dict[str, str]:
         if self._beside_istiod or self._is_defined_here(ctx):
@@ -296,6 +328,8 @@ class GlobalServices:
         """Return a local Service. If its name is taken over, the peers' identities are added (§3.4)."""
         name = ctx.get(self.names, key)
         service = info.service
+        if ctx.same(self.closed.names):
+            return closed_service(service)
         if info.source != SERVICE:
             shared = self._of_other_namespace(ctx, service)
             return service if shared is None else msgspec.structs.replace(service, canonical=False)
@@ -350,7 +384,7 @@ class GlobalServices:
         narrowed = ctx.same(self.narrow.table)
         of_cluster = None if narrowed is None else narrowed.services.get("")
         keys = (definition.key, *aliases, *(() if of_cluster is None else (of_cluster.info.key,)))
-        services = [service for key in keys if (service := ctx.get(self.wire, key)) is not None]
+        services = [service for key in keys if (service := ctx.get(self.wire, key)) and service.ports]
         if not services:
             return {}
         return {
@@ -372,5 +406,6 @@ def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnost
     return keyed(name.diagnostics, name.host)
 
 
-def _ports(_ctx: Context, key: str, service: WireService) -> ServicePorts:
-    return ServicePorts(key, service.ports)
+def _ports(_ctx: Context, key: str, service: WireService) -> ServicePorts | None:
+    """A closed name has no ports, and so gets no endpoints."""
+    return ServicePorts(key, service.ports) if service.ports else None

@@ -6,11 +6,11 @@ from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.differences.comparison import Exporter, Pod, compare
 from peerd.derive.differences.digests import Digests, OwnPolicies, label_hashes
 from peerd.derive.differences.groups import Groups
-from peerd.derive.differences.meanings import Meaning, Place, combine, unpack
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels, contains
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.policy.meanings import Meaning, Place, combine, unpack
 from peerd.derive.workloads.endpoints import Endpoints
 from peerd.model.differences import AppliedPolicy, Aspect, Comparison, PolicyDigests
 from peerd.model.federation import FederatedService

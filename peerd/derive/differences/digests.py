@@ -5,13 +5,24 @@ Pods, and equal files give equal digests. A policy that needs further labels is 
 these labels, and each receiver tries it on its own Pods (comparison.py).
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
 from peerd.derive import labels
+from peerd.derive.attachments.targets import WAYPOINT_CLASS
 from peerd.derive.differences.groups import Group, Groups, Rules
-from peerd.derive.differences.meanings import (
+from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.inputs import Inputs
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
+from peerd.derive.local.waypoints import Waypoints
+from peerd.derive.names.generated_names import service_entry_name
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.policy.meanings import (
     PODS,
     Mtls,
     Place,
@@ -20,22 +31,11 @@ from peerd.derive.differences.meanings import (
     distinct,
     hash_of,
 )
-from peerd.derive.exports.summaries import Summaries, waypoints_of
-from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.inputs import Inputs
-from peerd.derive.local.mesh import Mesh
-from peerd.derive.local.service_entries import Hostnames
-from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
-from peerd.derive.local.waypoints import Waypoints
-from peerd.derive.names.narrow_names import is_narrow
-from peerd.derive.names.scoped_services import ScopedService
 from peerd.model import keys
 from peerd.model.differences import EXCUSES, NO_POLICY, Aspect, PolicyDigests, SelectorDigest
 from peerd.model.federation import FederatedService
 from peerd.model.keys import MAY_DIFFER
 from peerd.model.record import Record, shared
-
-_WAYPOINT_CLASS = "istio-waypoint"  # istiod applies a policy for this class to all waypoints
 
 
 class OwnPolicies(Record, frozen=True):
@@ -55,10 +55,7 @@ def label_hashes(pairs: Iterable[tuple[str, str]]) -> tuple[int, ...]:
 
 
 class Digests:
-    """`table` has OwnPolicies under the `<namespace>/<name>` of each exported service.
-
-    *entry_name* returns the name of the ServiceEntry that istiod knows a global name by.
-    """
+    """`table` has OwnPolicies under the `<namespace>/<name>` of each exported service."""
 
     def __init__(
         self,
@@ -71,17 +68,13 @@ class Digests:
         hostnames: Hostnames,
         waypoints: Waypoints,
         summaries: Summaries,
-        entry_name: Callable[[str, str], str],
     ) -> None:
-        self._entry_name = entry_name
         self._mesh = mesh
         self._inputs = inputs
         self._groups = groups
         self._hostnames = hostnames
         self._summaries = summaries
-        self._waypoints = engine.index(
-            "waypoints by address", waypoints.table, lambda _key, each: filter(None, (each.address,))
-        )
+        self._waypoints = waypoints.by_address
         joined = (inputs.services, inputs.service_entries)
         self.table = engine.derive("digests of policies", scoped, self._own, joined=joined)
 
@@ -123,7 +116,7 @@ class Digests:
         addresses, namespace, name = waypoints_of(info), info.object.namespace, info.object.name
         if not addresses:
             return [], []
-        common = self._groups.at(ctx, Place("GatewayClass", root, _WAYPOINT_CLASS))
+        common = self._groups.at(ctx, Place("GatewayClass", root, WAYPOINT_CLASS))
         for address in addresses:
             services = self._summaries.waypoint_services(ctx, address)
             infos = filter(None, (ctx.get(self._hostnames.table, service) for service in services))
@@ -134,7 +127,7 @@ class Digests:
                 known = Place(PODS, namespace), Place(PODS, root)  # they count as those of the service's Pods
                 groups = self._groups.surely(ctx, waypoint.namespace, of_pods)
                 common += [group for group in groups if group.place not in known]
-        entry = Place(SERVICE_ENTRY, namespace, self._entry_name(namespace, name))
+        entry = Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
         return (
             [*common, *self._groups.at(ctx, Place(info.source, namespace, name))],
             [*common, *self._groups.at(ctx, entry)],

@@ -2,7 +2,10 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from peerd.derive.differences.meanings import (
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.labels import Labels, Selection, SelectorIndex
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.policy.meanings import (
     PODS,
     Meaning,
     Mtls,
@@ -14,9 +17,6 @@ from peerd.derive.differences.meanings import (
     pack,
     unpack,
 )
-from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.labels import Labels, Selection, SelectorIndex
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.policy.policies import Policies
 from peerd.limits import COMPARED_LABELS, COMPARED_SELECTORS, hit
 from peerd.model.differences import Digest

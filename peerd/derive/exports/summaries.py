@@ -158,6 +158,7 @@ class Summaries:
             pods=tuple(self._named_pods(ctx, narrowed)),
             steering=scoped.steering,
             audience=self._audiences.of(ctx, scoped),
+            protection=self._global_services.closed.protection(ctx, scoped, local_host),
         )
 
     def _named_pods(self, ctx: Context, narrowed: Narrowed) -> Iterable[NamedPod]:

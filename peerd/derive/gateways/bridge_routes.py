@@ -49,7 +49,9 @@ class BridgeRoutes:
             for way in Way
             for port in service.ports
         )
-        return {way.name: way for way in ways if callers}
+        return {
+            way.name: way for way in ways if callers and service.global_host not in service.protection.closed
+        }
 
     def _clusters(self, ctx: Context, _key: str, service: FederatedService) -> dict[str, GatewayCluster]:
         return {cluster.authority: cluster for way in Way for _, cluster in self._of(ctx, service, way)}

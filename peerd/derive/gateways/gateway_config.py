@@ -110,10 +110,9 @@ def clusters(
 ) -> dict[str, GatewayCluster]:
     """Return the authorities that callers can use for an exported service: each host with each port.
 
-    The service's local host name is always included, because any cluster may have taken that name over (D25).
     *names* maps each port to the name of its endpoints.
     """
-    hosts = dict.fromkeys((service.global_host, service.local_host, *aliases))
+    hosts = service.open_hosts(*aliases)
     authorities = {f"{host}:{port}": name for port, name in names.items() for host in hosts}
     return {authority: GatewayCluster(authority, name) for authority, name in authorities.items()}
 
@@ -238,7 +237,7 @@ class GatewayConfig:
             return None
         numbers = [port.number for port in service.ports]
         prefers = () if scoped.info.service.has_waypoint else preference(service.distribution)
-        hosts = (service.global_host, service.local_host, *self._owned_aliases(ctx, service))
+        hosts = service.open_hosts(*self._owned_aliases(ctx, service))
         names: dict[int, str] = {}
         endpoints: list[GatewayEndpoints] = []
         for ports, members in self._groups(ctx, scoped, service):

@@ -52,7 +52,7 @@ class SidecarEndpoints:
         self.endpoints = engine.derive_many("gateway endpoints with sidecars", exports, self._endpoints)
 
     def _hosts(self, ctx: Context, service: FederatedService) -> tuple[str, ...]:
-        return (service.global_host, service.local_host, *self._aliases(ctx, service))
+        return service.open_hosts(*self._aliases(ctx, service))
 
     def _clusters(self, ctx: Context, _key: str, service: FederatedService) -> dict[str, GatewayCluster]:
         if not service.sidecars and not service.bridge:

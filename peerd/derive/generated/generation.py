@@ -5,11 +5,13 @@ from typing import Any
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.generated.istiod_limits import check_flags, check_takeover
 from peerd.derive.generated.istiod_weights import IstiodWeights
+from peerd.derive.generated.ordinary_entries import OrdinaryEntries
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
 from peerd.derive.generated.reserves import Reserves
 from peerd.derive.generated.service_entries import GeneratedServices
 from peerd.derive.generated.service_imports import ServiceImports
+from peerd.derive.generated.waypoint_loops import WaypointLoops
 from peerd.derive.generated.workload_entries import GeneratedWorkloads
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Collection, Engine, Input
@@ -22,7 +24,7 @@ from peerd.derive.routing.weights import Weights
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
-from peerd.model.generated import IstiodFlags
+from peerd.model.generated import GeneratedServiceEntry, IstiodFlags
 from peerd.model.kube.core import Service
 from peerd.model.mesh import Settings
 
@@ -70,8 +72,15 @@ class Generation:
         imports = ServiceImports(
             engine, mesh=mesh, namespaces=namespaces, objects=objects, global_services=global_services
         )
-        self.tables: list[Collection[str, Any]] = [services.table, imports.table]
         self.diagnostics: list[Collection[str, Diagnostic]] = []
+        entries: Collection[str, GeneratedServiceEntry] = services.table
+        targets = services.targets
+        if settings.mode.istiod_serves_only_envoys:
+            ordinary = OrdinaryEntries(engine, global_services, hostnames, placement, routing)
+            entries = engine.union("all generated service entries", entries, ordinary.table)
+            targets = engine.union("all generated targets", targets, ordinary.targets)
+            self.diagnostics.append(ordinary.diagnostics)
+        self.tables: list[Collection[str, Any]] = [entries, imports.table]
         if mode.has_istiod:
             weighted = IstiodWeights(
                 engine,
@@ -94,9 +103,11 @@ class Generation:
                 )
                 endpoints += [sidecars.table, reserves.table]
                 self.diagnostics.append(sidecars.diagnostics)
+            loops = WaypointLoops(engine, global_services, routing)
             workloads = GeneratedWorkloads(
                 engine,
-                services=services,
+                targets=targets,
+                loops=loops,
                 imports=global_services.imports,
                 workloads=engine.union("all remote workloads", *endpoints),
                 sidecars=sidecars,
@@ -105,6 +116,7 @@ class Generation:
             self.diagnostics += [
                 services.diagnostics,
                 weighted.diagnostics,
+                loops.diagnostics,
                 engine.derive_many(
                     "istiod's flags", flags, lambda _ctx, _key, istiod: check_flags(istiod, mode)
                 ),

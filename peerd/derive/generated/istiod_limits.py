@@ -3,15 +3,13 @@
 from collections.abc import Iterable
 
 from peerd.derive.generated.istiod_flags import needed_flags
-from peerd.derive.generated.names import service_entry_name
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
 from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
-from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.several_uris import find_misread_rules
-from peerd.derive.problems import keyed, name_of
+from peerd.derive.problems import keyed
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
@@ -73,42 +71,6 @@ def _services_of_dual_stack(_uid: str, workload: Workload) -> Iterable[tuple[str
     return [(entry.service, 1) for entry in workload.services] if len(workload.addresses) > 1 else ()
 
 
-class PolicyTargets:
-    """Reports each waypoint policy that does not apply to calls from other clusters.
-
-    A policy whose target is a Service applies only to the Service's local name. Other clusters call the
-    global name, which istiod and its waypoints see as a ServiceEntry.
-    """
-
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        policies: Input[str, AuthorizationPolicy],
-        scoped: Collection[str, ScopedService],
-    ) -> None:
-        self._scoped = scoped
-        self.diagnostics = engine.derive_many("targets of policies", policies, self._check)
-
-    def _check(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> dict[str, Diagnostic]:
-        spec, namespace = policy.spec, policy.metadata.namespace
-        references = (*spec.target_refs, *(() if spec.target_ref is None else (spec.target_ref,)))
-        targets = {(reference.kind, reference.name) for reference in references}
-        missing: list[tuple[str, str]] = []
-        for kind, name in sorted(targets):
-            scoped = ctx.get(self._scoped, f"{namespace}/{name}") if kind == SERVICE else None
-            if scoped is None or scoped.definition is None or scoped.info.service.waypoint is None:
-                continue
-            entry = service_entry_name(namespace, name)
-            if (SERVICE_ENTRY, entry) not in targets:
-                missing.append((scoped.definition.host, entry))
-        if not missing:
-            return {}
-        hosts, entries = (", ".join(names) for names in zip(*missing, strict=True))
-        where = name_of("AuthorizationPolicy", policy)
-        return keyed([IstiodProblem.PolicyMissesGlobalName(where, "spec.targetRefs", hosts, entries)])
-
-
 class MisreadPolicies:
     """Reports the rules that waypoints and sidecars misread because certificates have placeholders (D63)."""
 
@@ -140,7 +102,7 @@ class MisreadPolicies:
             return {}
         scope = ONLY if namespace == self._mesh.of(ctx).config.root_namespace else namespace
         has_sidecars = ctx.get(self._sidecars, scope) is not None
-        if policy.spec.target_refs or policy.spec.target_ref or has_sidecars:
+        if policy.spec.references or has_sidecars:
             return keyed(find_misread_rules(policy, domains))
         return {}
 

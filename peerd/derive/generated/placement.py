@@ -77,7 +77,7 @@ class Placement:
         self._hostnames = hostnames
         self._global_services = global_services
         self._flags = flags
-        self._selections = engine.derive("selecting global services", global_services.scoped, _selection)
+        self._selections = engine.derive("selecting global services", global_services.scoped, self._selection)
         self._by_selector = SelectorIndex(
             engine,
             "global services by selector",
@@ -168,9 +168,10 @@ class Placement:
         )
         return one == other
 
-
-def _selection(_ctx: Context, key: str, scoped: ScopedService) -> _Selection | None:
-    info = scoped.info
-    if scoped.definition is None or info.source != SERVICE or not info.selector or is_narrow(key):
-        return None
-    return _Selection(key, info.service.namespace, info.selector, info.created, scoped.definition.key)
+    def _selection(self, ctx: Context, key: str, scoped: ScopedService) -> _Selection | None:
+        info = scoped.info
+        if scoped.definition is None or info.source != SERVICE or not info.selector or is_narrow(key):
+            return None
+        if self._global_services.is_closed(ctx, scoped.definition.key):
+            return None
+        return _Selection(key, info.service.namespace, info.selector, info.created, scoped.definition.key)

@@ -8,12 +8,17 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.generated.names import LOCAL, alias_label, label_value, service_entry_name
 from peerd.derive.generated.placement import Place, Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
+    LOCAL,
+    alias_label,
+    alias_role,
+    label_value,
+    service_entry_name,
+)
 from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
@@ -37,7 +42,7 @@ _DISTRIBUTIONS = {
     "any": "Any",
 }
 _UNKNOWN_TO_ISTIOD = {"prefernetwork", "preferregion"}
-_PROTOCOLS = {
+PROTOCOLS = {
     AppProtocol.HTTP11: "HTTP",
     AppProtocol.HTTP2: "HTTP2",
     AppProtocol.GRPC: "GRPC",
@@ -71,6 +76,7 @@ class _Host(Record, frozen=True):
     role: str
     name: GlobalName
     is_alias: bool = False
+    closed: bool = False
 
 
 class _Group(Record, frozen=True):
@@ -108,7 +114,12 @@ class GeneratedServices:
         self._hostnames = hostnames
         self._placement = placement
         self._weighted = weighted
-        hosts = engine.derive("generated hosts", global_services.names, self._host, joined=(hostnames.table,))
+        hosts = engine.derive(
+            "generated hosts",
+            global_services.names,
+            self._host,
+            joined=(hostnames.table, global_services.closed.names),
+        )
         by_service = engine.index("generated hosts by service", hosts, lambda _key, host: (host.service,))
         groups = engine.derive("generated groups", by_service, self._group)
         self.table = engine.derive_many("generated service entries", groups, _entries)
@@ -123,10 +134,23 @@ class GeneratedServices:
         service, prefix = f"{name.namespace}/{name.name}", f"{name.name}.{name.namespace}."
         if name.host == hostname(name.name, name.namespace, self._settings.domain):
             return _Host(service, LOCAL, name)
-        if not name.host.startswith(prefix):
-            return _Host(service, name.host, name, is_alias=True)
-        domain = name.host.removeprefix(prefix)
-        return _Host(service, "" if domain == self._segments.of(ctx).domain else domain, name)
+        role, is_alias = alias_role(name.namespace, name.name, name.host), not name.host.startswith(prefix)
+        closed = name.own and bool(
+            ctx.same(self._global_services.closed.names) or self._is_unguarded(ctx, name)
+        )
+        is_main = not is_alias and role == self._segments.of(ctx).domain
+        return _Host(service, "" if is_main else role, name, is_alias, closed)
+
+    def _is_unguarded(self, ctx: Context, name: GlobalName) -> bool:
+        """With wrong flags of istiod, the entry is in the system namespace, where no policy applies."""
+        own, protections = self._global_services.own_service(ctx, name), self._global_services.protections
+        if (
+            own is None
+            or not protections.policies.of_service(ctx, own)[1]
+            or protections.allows_gaps(ctx, own)
+        ):
+            return False
+        return self._placement.of(ctx, str(own.object), own=True).namespace != name.namespace
 
     def _group(self, ctx: Context, service: str, hosts: tuple[_Host, ...]) -> _Group:
         by_role = {host.role: host for host in hosts}
@@ -142,18 +166,18 @@ class GeneratedServices:
         for role in sorted(by_role.keys() - {host.role for host in joined}):
             host = by_role[role]
             own = self._global_services.own_service(ctx, host.name)
-            if own is not None and host is not main:
+            if own is not None and host is not main and not host.closed:
                 separate.append(host.name.host)
             # Only the main entry uses the Service's selector. With that selector, a second entry would also
             # get the endpoints of clusters that do not have the second entry's host.
-            place = self._placement.of(ctx, service, own=own is not None and host is main)
+            place = self._placement.of(ctx, service, own=own is not None and host is main and not host.closed)
             served = (host, *(joined if host is main else ()))
             entry = self._entry(ctx, host, own, place, served)
             entries += _split_if_refused(entry, served)
-            if place.has_workload_entries:
+            if place.has_workload_entries and not host.closed:
                 target = Target(entry.namespace, entry.selector, entry.ports)
                 targets += [(each.name.key, target) for each in served]
-        info = None if main is None else self._global_services.own_service(ctx, main.name)
+        info = None if main is None or main.closed else self._global_services.own_service(ctx, main.name)
         place = self._placement.of(ctx, service, own=info is not None)
         source = "" if info is None or is_narrow(service) else info.source
         by_waypoint = info is not None and info.service.ingress_use_waypoint
@@ -168,6 +192,7 @@ class GeneratedServices:
         }
         return (
             peers == other_peers
+            and main.closed == other.closed
             and len(distributions) == 1
             and main.name.ports == other.name.ports
             and main.name.common_ports == other.name.common_ports
@@ -187,7 +212,7 @@ class GeneratedServices:
             name=object_name,
             service=host.service,
             hosts=tuple(each.name.host for each in served),
-            ports=entry_ports(name, own),
+            ports=() if host.closed else entry_ports(name, own),
             selector=place.selector or ((private_label, label_value(object_name)),),
             subject_alt_names=name.identities,
             labels=waypoint_labels,
@@ -212,9 +237,8 @@ class GeneratedServices:
         """Return the labels and annotations that bind an entry to our Service's waypoint, if any (D30)."""
         if own is None or own.service.waypoint is None:
             return ((keys.USE_WAYPOINT, "none"),), {}
-        service = ctx.get(self._objects, str(own.object))
-        all_labels = {} if service is None else service.metadata.labels
-        weight = "" if service is None else CANARY_WEIGHT.read(service.metadata)
+        meta = self._global_services.protections.metadata_of(ctx, own)
+        all_labels, weight = {} if meta is None else meta.labels, CANARY_WEIGHT.read(meta)
         is_elsewhere = place.namespace != own.object.namespace
         if is_elsewhere and keys.USE_WAYPOINT not in all_labels:
             facts = ctx.get(self._namespaces, own.object.namespace)
@@ -314,6 +338,9 @@ def entry_ports(name: GlobalName, own: ServiceInfo | None) -> tuple[GeneratedPor
     names = {}
     if own is not None:
         names = dict(zip((port.service_port for port in own.service.ports), own.port_names, strict=True))
+    # If a peer could make a port plain TCP, our waypoint would check no tokens on it.
+    guarded = own.service.ports if own is not None and own.service.has_waypoint else ()
+    protocols = {port.service_port: port.app_protocol for port in guarded}
     generated: list[GeneratedPort] = []
     used: set[str] = set()
     for port in ports:
@@ -331,7 +358,7 @@ def entry_ports(name: GlobalName, own: ServiceInfo | None) -> tuple[GeneratedPor
             GeneratedPort(
                 number=port.number,
                 name=chosen or f"global-service-port-{port.number}",
-                protocol=_PROTOCOLS.get(port.app_protocol, ""),
+                protocol=PROTOCOLS.get(protocols.get(port.number, port.app_protocol), ""),
                 target=0 if target == port.number else target,
             )
         )

@@ -6,11 +6,12 @@ capacity. An entry on our own network stands for one Pod.
 """
 
 from peerd.derive import labels
-from peerd.derive.generated.names import workload_entry_name
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
-from peerd.derive.generated.service_entries import GeneratedServices, Target
+from peerd.derive.generated.service_entries import Target
+from peerd.derive.generated.waypoint_loops import WaypointLoops
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.names.generated_names import workload_entry_name
 from peerd.model import keys
 from peerd.model.address import IPFamilies, Locality, NamespacedHostname, Workload, WorkloadStatus, ip_text
 from peerd.model.bridge import Way
@@ -28,12 +29,13 @@ _UNUSABLE_ADDRESS = "255.255.255.255"
 
 class _Origin(Record, frozen=True):
     cluster: str
-    key: str  # the resource name of the global name
     gateway: str
     # The service account that all endpoints share, if it is in the service's own namespace. Otherwise empty.
     account: str
     ip_family: IPFamilies
     refuses_envoys: bool
+    behind_waypoint: str  # the service's `<namespace>/<name>`, if the peer has a waypoint for it
+    names: tuple[str, ...]  # the resource names of the global and the ordinary name
 
 
 class GeneratedWorkloads:
@@ -43,18 +45,20 @@ class GeneratedWorkloads:
         self,
         engine: Engine,
         *,
-        services: GeneratedServices,
+        targets: Collection[str, Target],
+        loops: WaypointLoops,
         imports: Collection[tuple[str, str], Import],
         workloads: Collection[str, Workload],
         sidecars: RemoteSidecars | None,
     ) -> None:
-        self._services = services
+        self._targets = targets
+        self._loops = loops
         self._sidecars = sidecars
         # By cluster and the global service's resource name.
         self._origins = engine.index(
             "origins of remote endpoints",
             engine.derive("origins of imports", imports, _origin),
-            lambda _key, origin: ((origin.cluster, origin.key),),
+            lambda _key, origin: [(origin.cluster, name) for name in origin.names],
         )
         self.table = engine.derive_many("generated workload entries", workloads, self._entry)
 
@@ -65,7 +69,7 @@ class GeneratedWorkloads:
         targets = [
             (target, {port.service_port: port.target_port for port in entry.ports})
             for entry in workload.services
-            if (target := ctx.get(self._services.targets, entry.service)) is not None
+            if (target := ctx.get(self._targets, entry.service)) is not None
         ]
         # A WorkloadEntry serves all ports of a ServiceEntry that selects it. So a ServiceEntry is skipped if
         # it has a port that the workload lacks.
@@ -83,6 +87,12 @@ class GeneratedWorkloads:
         origin = self._origin(ctx, workload)
         if origin is not None and origin.refuses_envoys and not workload.sidecar:
             return {}  # only our ztunnels can call it, and they get it from peerd (D63)
+        if (
+            origin is not None
+            and origin.behind_waypoint
+            and ctx.get(self._loops.table, origin.behind_waypoint)
+        ):
+            return {}
         way = None if self._sidecars is None or workload.sidecar else self._sidecars.way(ctx, workload)
         if way is Way.TO_SIDECARS:
             return {}  # Envoys reach these Pods with their own identity, through the entries of sidecars
@@ -119,7 +129,17 @@ def _origin(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Origin:
     has_own_account = len(identities) == 1 and identities[0].namespace == imported.service.namespace
     account = identities[0].service_account if has_own_account else ""
     origin, refuses = imported.origin, imported.refusal_of_envoys is not None
-    return _Origin(origin.cluster, imported.key, origin.peer, account, imported.ip_family, refuses)
+    service = imported.service
+    names = tuple(dict.fromkeys((imported.key, f"{service.namespace}/{service.local_host}")))
+    return _Origin(
+        origin.cluster,
+        origin.peer,
+        account,
+        imported.ip_family,
+        refuses,
+        service.waypoint and service.resource_name,
+        names,
+    )
 
 
 def _address(workload: Workload, family: IPFamilies) -> str:

@@ -5,10 +5,11 @@ file applies our own cluster's rules, which depend on the peer's istio-remote Ga
 and our segment.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
 
+from peerd.derive.attachments.protections import Pairing
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
@@ -125,6 +126,16 @@ class Import(Record, frozen=True):
     service: FederatedService
     aliases: tuple[str, ...] = ()  # the aliases that our own templates can make
     bridged: Way | None = None  # the calls that take the peer's bridge now
+    pairing: Pairing = Pairing()
+
+    def is_closed(self, key: str) -> bool:
+        """Return whether the peer has closed the name with the resource name *key*."""
+        closed = self.service.protection.closed
+        return bool(closed) and key.partition("/")[2] in closed
+
+    @property
+    def replaces_waypoint(self) -> bool:
+        return bool(self.service.waypoint) and self.pairing.in_place_of_ours
 
     @property
     def is_direct(self) -> bool:
@@ -146,12 +157,16 @@ class Import(Record, frozen=True):
     def refusal(self) -> Reason | None:
         """Why the peer would refuse our ztunnels' certificates."""
         admission = self.origin.admission
+        if admission.placeholders and self.service.protection.needs_single_uri:
+            return Reason.WHOLE_PRINCIPAL
         return admission.ztunnel_to_waypoint if self.service.waypoint else admission.ztunnel_to_pod
 
     @property
     def refusal_of_envoys(self) -> Reason | None:
         """The same for our waypoints and ingress gateways."""
         admission = self.origin.admission
+        if not self.pairing.behind_ours:
+            return Reason.OTHER_POLICIES
         return admission.envoy_to_envoy if self.service.waypoint else admission.envoy_to_pod
 
 
@@ -182,7 +197,9 @@ class Imports:
         admissions: Collection[str, Admission],
         imports: Input[tuple[str, str], FederatedService],
         endpoints: Input[tuple[str, str], Workload],
+        pairing: Callable[[Context, FederatedService], Pairing],
     ) -> None:
+        self._pairing = pairing
         self._settings = settings
         self._mesh = mesh
         self._segments = segments
@@ -246,6 +263,8 @@ class Imports:
         if (health := source.service_health.get(key[1])) is not None:
             origin = shared(msgspec.structs.replace(source.origin, service_health=health))
             imported = msgspec.structs.replace(imported, origin=origin)
+        if service.waypoint:
+            imported = msgspec.structs.replace(imported, pairing=shared(self._pairing(ctx, service)))
         if not service.bridge or not source.bridges:
             return imported
         direct = ctx.get(self.endpoints, key)

@@ -58,6 +58,7 @@ class LinkTrust:
         admission = find_admission(*ends)
         if not self._settings.mode.has_istiod:  # this cluster has no Envoys
             admission = msgspec.structs.replace(admission, envoy_to_pod=None, envoy_to_envoy=None)
+        admission = msgspec.structs.replace(admission, placeholders=bool(ends[0].in_certificates))
         return None if admission == Admission() else admission
 
     def _diagnostics(self, ctx: Context, key: str, ends: tuple[Party, Party]) -> dict[str, Diagnostic]:

@@ -16,6 +16,7 @@ from peerd.model.address import (
     GatewayAddress,
     NamespacedHostname,
     NetworkAddress,
+    Service,
     WeightedWaypoint,
     parse_number,
 )
@@ -139,6 +140,16 @@ class Waypoints:
         self._classes = classes
         self.table = engine.derive("waypoints", gateways, self._waypoint)
         self.diagnostics = engine.derive_many("waypoint diagnostics", gateways, self._diagnostics)
+        self.by_address = engine.index(
+            "waypoints by address", self.table, lambda _key, each: filter(None, (each.address,))
+        )
+
+    def of(self, ctx: Context, service: Service) -> list[Waypoint]:
+        """Return the waypoint of *service*, and its canary."""
+        addresses = dict.fromkeys(
+            (service.waypoint, *(each.destination for each in service.weighted_waypoints))
+        )
+        return [each for address in filter(None, addresses) for each in ctx.find(self.by_address, address)]
 
     def _waypoint(self, ctx: Context, _key: str, gateway: Gateway) -> Waypoint | None:
         """Every Gateway with status addresses can be a waypoint."""

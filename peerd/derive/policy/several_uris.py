@@ -6,6 +6,8 @@ rules against that text. The text begins and ends with the caller's identity.
 
 from collections.abc import Collection, Iterator
 
+from peerd.derive.policy.conditions import NAMESPACE, PRINCIPAL, Condition, conditions_of
+from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.derive.problems import name_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.istio import AuthorizationPolicy
@@ -15,24 +17,33 @@ from peerd.model.problems.policies import PolicyProblem
 def find_misread_rules(policy: AuthorizationPolicy, domains: Collection[str]) -> Iterator[Diagnostic]:
     """Yield the problems of a policy that an Envoy enforces. *domains* may occur in certificates."""
     where = name_of("AuthorizationPolicy", policy)
-    for field, values in _lists(policy, "principal"):
-        if exact := [each for each in values if "*" not in each and f"{each},*" not in values]:
-            forms = ", ".join(repr(f"{each},*") for each in exact)
-            yield PolicyProblem.PrincipalNeedsSecondForm(where, field, exact[0], forms)
-    for field, values in _lists(policy, "namespace"):
-        for value in values:
-            if value[:1] == "*" != value and (hits := [each for each in domains if each.endswith(value[1:])]):
-                yield PolicyProblem.NamespaceMatchesTrustDomain(where, field, value, min(hits))
+    for each in conditions_of(policy):
+        if whole := whole_principals(each):
+            yield PolicyProblem.PrincipalNeedsSecondForm(where, each.field, whole[0], _second_forms(whole))
+        for value, domain in _matched_domains(each, domains):
+            yield PolicyProblem.NamespaceMatchesTrustDomain(where, each.field, value, domain)
 
 
-def _lists(policy: AuthorizationPolicy, what: str) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield each list of principals, or of namespaces, with its field."""
-    for number, rule in enumerate(policy.spec.rules):
-        for at, origin in enumerate(rule.from_):
-            field = f"spec.rules[{number}].from[{at}].source"
-            yield f"{field}.{what}s", getattr(origin.source, f"{what}s")
-            yield f"{field}.not{what.title()}s", getattr(origin.source, f"not_{what}s")
-        for at, condition in enumerate(rule.when):
-            if condition.key == f"source.{what}":
-                yield f"spec.rules[{number}].when[{at}].values", condition.values
-                yield f"spec.rules[{number}].when[{at}].notValues", condition.not_values
+def whole_principals(condition: Condition) -> list[str]:
+    """Return the principals that match only a certificate without placeholders."""
+    values = condition.values if condition.attribute == PRINCIPAL else ()
+    return [each for each in values if "*" not in each and not condition.lists(f"{each},spiffe://{each}")]
+
+
+def change_against_gap(condition: Condition, own: Collection[str], domains: Collection[str]) -> str:
+    """If a list lets callers of the trust domains *own* pass by mistake, say how to correct it."""
+    if not condition.refuses:
+        return "name each namespace" if any(_matched_domains(condition, domains)) else ""
+    whole = whole_principals(condition)
+    is_ours = any(each.partition("/")[0] in {*own, DEFAULT_DOMAIN} for each in whole)
+    return f"add {_second_forms(whole)}" if is_ours else ""
+
+
+def _second_forms(principals: list[str]) -> str:
+    return ", ".join(repr(f"{each},*") for each in principals)
+
+
+def _matched_domains(condition: Condition, domains: Collection[str]) -> Iterator[tuple[str, str]]:
+    for value in condition.values if condition.attribute == NAMESPACE else ():
+        if value[:1] == "*" != value and (hits := [each for each in domains if each.endswith(value[1:])]):
+            yield value, min(hits)

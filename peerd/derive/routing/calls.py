@@ -12,6 +12,7 @@ from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.detours import Detours
 from peerd.derive.routing.drained_exports import DrainedExports
+from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
 from peerd.derive.routing.unusual_routes import UnusualRoutes
 from peerd.model.address import Service
@@ -46,7 +47,9 @@ class Calls:
             answering=gateways.answering,
             wishes=wishes,
             is_usable=istiod_has_ours if beside else None,
+            has_envoys=settings.mode.istiod_serves_only_envoys,
         )
+        self.conflicts = PolicyConflicts(engine, names)
         self.detours = detours = Detours(
             engine, global_services=names, routing=routing, for_machines=for_machines, beside=beside
         )

@@ -50,6 +50,7 @@ class Routing:
     Args:
         answering: has a record while any peer answers our probes.
         is_usable: says whether callers get our own endpoints of a service. By default they do.
+        has_envoys: whether an istiod serves the waypoints, but not the ztunnels.
 
     `plans` says what the annotations make of each name that they steer. `steered` has the keys of the
     imports in these plans.
@@ -66,7 +67,9 @@ class Routing:
         answering: Collection[str, Total],
         wishes: Collection[str, Wish],
         is_usable: Callable[[Context, str], bool] | None = None,
+        has_envoys: bool = False,
     ) -> None:
+        self._has_envoys = has_envoys
         self._cluster = cluster
         self._global_services = global_services
         self._exports = exports
@@ -74,6 +77,9 @@ class Routing:
         self._answering = answering
         self._is_usable = is_usable
         self.ranks = Ranks(engine, global_services, lambda service: service.capacity)
+        self._need_callers = engine.aggregate(
+            "peers that must see the caller", (global_services.imports,), _needs_caller
+        )
         self._own = engine.memo("our own part in names", self._find_own)
         self.plans = engine.derive_many("plans of steered names", wishes, self._plans)
         self.steered = engine.derive_many("imports that plans name", self.plans, _imports_of)
@@ -88,6 +94,32 @@ class Routing:
         names = self._global_services
         service = ctx.get(names.local_wire, key) or ctx.get(names.wire, key)
         return service is not None and service.has_waypoint
+
+    def skips_waypoint(self, ctx: Context, service: str, key: str) -> bool:
+        """Return whether the waypoints of peers should take the calls of a name, in place of ours.
+
+        They do while ours is down. They also do while ours could only pass each request on to them, if
+        routes would then run twice, or policies would not see the caller.
+        """
+        own, info, names = self.own(ctx, service, key), self._local(ctx, service, key), self._global_services
+        if own is not Reason.NO_ENDPOINTS or not self._has_envoys or info is None:
+            return own is Reason.WAYPOINT_DOWN
+        if not info.service.has_waypoint or not self.ranks.has(ctx, detour_key(key), range(FAILING)):
+            return False
+        objects = names.traffic.of(ctx, info, key.partition("/")[2])
+        backends = {each.host for route in objects for rule in route.rules for each in rule.backends}
+        if not all(self._is_idle(ctx, host) for host in sorted(backends)):
+            return False
+        if key == info.key:
+            return True
+        protection = ctx.get(names.protections.table, info.key)
+        names_callers = (protection and protection.names_callers) or ctx.get(self._need_callers, service)
+        return bool(backends or names_callers) and not any(each.leaves_ready_pods for each in objects)
+
+    def _is_idle(self, ctx: Context, host: str) -> bool:
+        """Return whether *host* is a Service of this cluster without a ready endpoint."""
+        services = (each for each in ctx.find(self._hostnames.by_host, host) if each.source == SERVICE)
+        return any(not self._exports.count_endpoints(ctx, each.key) for each in services)
 
     def route(self, ctx: Context, imported: Import, key: str) -> Route:
         """Return the route of an import for the name *key*."""
@@ -108,6 +140,8 @@ class Routing:
         return Route(Reason.NO_ENDPOINTS, route.share, route.scale)
 
     def _by_rank(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> Route:
+        if imported.is_closed(key):
+            return Route(Reason.CLOSED, 0)
         rank, share = rank_of(imported), imported.origin.share
         refusal = ranks.refusal(imported)
         if rank is None or refusal:
@@ -167,12 +201,12 @@ class Routing:
 
     def _plans(self, ctx: Context, key: str, wish: Wish) -> dict[str, Plan]:
         name = ctx.get(self._global_services.names, key)
-        if name is None or not name.peers:
+        if name is None or not name.peers or self._global_services.is_closed(ctx, key):
             return {}
         own, info = self.own(ctx, wish.service, key), self._local(ctx, wish.service, key)
         if info is not None and _stays_on_node(info):
             return {}
-        keys = (key, detour_key(key)) if own is Reason.WAYPOINT_DOWN else (key,)
+        keys = (key, detour_key(key)) if self.skips_waypoint(ctx, wish.service, key) else (key,)
         candidates = list(self._candidates(ctx, name, keys[-1]))
         steering = wish.steering
         if info is not None and own is Reason.SERVING:
@@ -197,7 +231,11 @@ class Routing:
         ports = frozenset(port.service_port for port in (() if served is None else served.ports))
         for each in ctx.find(names.definitions, name.key):
             imported = ctx.get(names.imports, (each.peer, f"{each.namespace}/{each.name}"))
-            if imported is None or (key != name.key and not imported.service.waypoint):
+            if (
+                imported is None
+                or imported.is_closed(name.key)
+                or (key != name.key and not imported.replaces_waypoint)
+            ):
                 continue
             usual = self._usual(ctx, imported, key)
             ready = self._ready(ctx, imported)
@@ -258,6 +296,10 @@ def _fault_of(imported: Import) -> Reason | None:
     if not imported.is_direct and origin.gateway_health < origin.service_health == Health.FAILING:
         return Reason.WORKLOADS_UNREACHABLE
     return _REASON_OF_HEALTH.get(imported.health)
+
+
+def _needs_caller(key: tuple[str, str], imported: Import) -> list[tuple[str, int]]:
+    return [] if imported.pairing.behind_ours else [(key[1], 1)]
 
 
 def _imports_of(_ctx: Context, _key: str, steered: Plan) -> dict[tuple[str, str], bool]:

@@ -1,4 +1,4 @@
-"""While our waypoint of a global name has no ready Pod, calls go to the waypoints of other clusters.
+"""While our waypoint of a name is down or has no Pods behind it, calls go to other clusters' waypoints.
 
 The name then gets another waypoint: a Service whose endpoints are the peers that have a waypoint for the
 name. ztunnel calls a waypoint on another network through that network's gateway. The name has a waypoint at
@@ -13,13 +13,12 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import detour_key
 from peerd.model.address import GatewayAddress, NamespacedHostname, Port, Service, ServicePorts
-from peerd.model.routing import Reason
 
 _PORTS = (Port(HBONE_PORT, HBONE_PORT),)
 
 
 class Detours:
-    """`down` has the Services of names whose waypoint is down, and `services` has what replaces them.
+    """`down` has the Services of names that skip our waypoint, and `services` has what replaces them.
 
     *for_machines* has other versions of some global Services (outside.py). Beside an istiod there are no
     detours, because istiod serves the names.
@@ -55,8 +54,7 @@ class Detours:
         name = ctx.get(self._global_services.names, key)
         if name is None:
             return None
-        is_down = self._routing.own(ctx, f"{name.namespace}/{name.name}", key) is Reason.WAYPOINT_DOWN
-        return service if is_down else None
+        return service if self._routing.skips_waypoint(ctx, f"{name.namespace}/{name.name}", key) else None
 
     def _services(self, ctx: Context, key: str, service: Service) -> dict[str, Service]:
         detour = detour_key(key)

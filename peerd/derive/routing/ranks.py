@@ -98,12 +98,16 @@ class Ranks:
 
 
 def _renamed(imported: Import | None, key: str) -> Import | None:
-    return None if imported is None else Import(imported.origin, key, imported.service)
+    return (
+        None if imported is None else Import(imported.origin, key, imported.service, pairing=imported.pairing)
+    )
 
 
 def _keys(imported: Import) -> Iterator[str]:
     """Yield the resource names of all names that an import offers endpoints for."""
     for key in (imported.key, *(f"{imported.service.namespace}/{alias}" for alias in imported.aliases)):
+        if imported.is_closed(key):
+            continue
         yield key
-        if imported.service.waypoint:
+        if imported.replaces_waypoint:
             yield detour_key(key)

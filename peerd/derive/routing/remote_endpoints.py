@@ -194,8 +194,9 @@ class RemoteEndpoints:
             for gateway in self._gateways.for_calls(ctx, imported.origin.peer, network)
         ]
         entries = [ServicePorts(to.service, remote_ports(imported.service.ports, to.ports)) for to in names]
-        if imported.service.waypoint:
-            entries += filter(None, [self._detours.of(ctx, name.service) for name in names])
+        if imported.replaces_waypoint:
+            keys = (name.service for name in names if not imported.is_closed(name.service))
+            entries += filter(None, [self._detours.of(ctx, key) for key in keys])
         route, entries = self._routing.choose(ctx, imported, entries)
         services = shared(tuple(sorted(entries, key=lambda entry: entry.service)))
         return remote_workloads(imported, gateways, services, own_network=own, route=route)

@@ -38,6 +38,7 @@ class UnusualRoutes:
         unusual = engine.filter("unusual imports", (global_services.imports,), _is_unusual)
         self.table = routes = engine.union(
             "unusual routes",
+            engine.derive_many("routes of closed names", global_services.closed.names, self._of_closed),
             engine.derive_many(
                 "routes of unusual imports", unusual, self._of_import, joined=(global_services.taken_over,)
             ),
@@ -61,17 +62,26 @@ class UnusualRoutes:
             if ctx.get(self._detours.down, key) is None
         }
 
-    def _around_waypoint(self, ctx: Context, key: str, _service: Service) -> _Routes:
+    def _of_closed(self, ctx: Context, key: str, _closed: object) -> _Routes:
+        return {
+            (key, each.peer): ClusterRoute(each.cluster, each.peer, Route(Reason.CLOSED, 0))
+            for each in ctx.find(self._global_services.definitions, key)
+        }
+
+    def _around_waypoint(self, ctx: Context, key: str, service: Service) -> _Routes:
         """All calls of this name need a waypoint, so only the peers that have one can get them."""
         detour = self._detours.of(ctx, key)
-        routes = {
-            (key, ""): ClusterRoute(self._cluster, "", Route(Reason.WAYPOINT_DOWN, 0, last=detour is None))
-        }
+        own = self._routing.own(ctx, f"{service.namespace}/{service.name}", key)
+        routes = {(key, ""): ClusterRoute(self._cluster, "", Route(own, 0, last=detour is None))}
         for each in ctx.find(self._global_services.definitions, key):
             imported = ctx.get(self._global_services.imports, (each.peer, f"{each.namespace}/{each.name}"))
             if imported is not None:
                 route = Route(Reason.NO_WAYPOINT, 0)
-                if detour is not None and imported.service.waypoint:
+                if imported.is_closed(key):
+                    route = Route(Reason.CLOSED, 0)
+                elif not imported.pairing.in_place_of_ours:
+                    route = Route(Reason.OTHER_POLICIES, 0)
+                elif detour is not None and imported.service.waypoint:
                     route = self._routing.route(ctx, imported, detour.service)
                 routes[key, each.peer] = ClusterRoute(each.cluster, each.peer, route)
         return routes
@@ -86,7 +96,7 @@ def _is_unusual(imported: Import) -> bool:
     return (
         imported.health is not Health.GOOD
         or imported.origin.share != WHOLE
-        or bool(imported.refusal or imported.refusal_of_envoys)
+        or bool(imported.refusal or imported.refusal_of_envoys or imported.service.protection.closed)
         or not count_healthy(imported.service.capacity)
     )
 

@@ -155,6 +155,10 @@ class AuthorizationPolicySpec(KubeRecord, frozen=True):
     doubtful: bool = False  # a field could not be read (peerd/sources/faulty_policies.py)
     provider: PolicyProvider = PolicyProvider()
 
+    @property
+    def references(self) -> tuple[TargetReference, ...]:
+        return self.target_refs or (() if self.target_ref is None else (self.target_ref,))
+
 
 class AuthorizationPolicy(KubeObject, frozen=True):
     """Allows or denies connections."""

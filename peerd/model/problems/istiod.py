@@ -28,9 +28,6 @@ class IstiodProblem(Area):
         "{callers} that call {host} in this network may reach its Pods on the other IP family",
         "let the program listen on both families",
     )
-    PolicyMissesGlobalName = Warn[str, str](
-        "does not apply to calls from other clusters: they call {hosts}", "add ServiceEntry {entries}"
-    )
     SidecarsStayInNetwork = Warn[()](
         "its Pods with a sidecar reach global names in this network only",
         "move Pods that call other clusters to ambient, or run peerd with --mode=split",

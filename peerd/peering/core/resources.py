@@ -31,6 +31,7 @@ from peerd.model.federation import (
     SharedView,
     Trust,
 )
+from peerd.model.protection import UNPROTECTED, Protection
 from peerd.model.record import shared
 from peerd.model.resource import (
     FEDERATED_SERVICE,
@@ -96,6 +97,9 @@ def service_payload(service: FederatedService) -> bytes:
                 pb.NamedPod(hostname=p.hostname, ready=p.ready, workloads=p.workloads) for p in service.pods
             ],
             policies=None if service.policies is None else encode_digests(service.policies),
+            protection=None
+            if service.protection == UNPROTECTED
+            else msgspec.structs.asdict(service.protection),
         ),
         capacity=[_encode_capacity(c, service.offered) for c in service.capacity if c.healthy],
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
@@ -140,7 +144,12 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
         steering=parse_steering(summary.failover, summary.weights, summary.min_ready),
         policies=decode_digests(summary.policies),
+        protection=_decode_protection(summary.protection) if summary.HasField("protection") else UNPROTECTED,
     )
+
+
+def _decode_protection(told: pb.Protection) -> Protection:
+    return Protection(tuple(told.closed), told.waypoint_digest, told.needs_caller, told.needs_single_uri)
 
 
 def split_summary(payload: bytes) -> tuple[bytes, bytes]:

@@ -5,7 +5,7 @@ import re
 import hypothesis.strategies as st
 from hypothesis import given
 
-from peerd.derive.generated.names import LOCAL, label_value, service_entry_name, workload_entry_name
+from peerd.derive.names.generated_names import LOCAL, label_value, service_entry_name, workload_entry_name
 
 SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")

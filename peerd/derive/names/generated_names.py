@@ -36,6 +36,11 @@ def service_entry_name(namespace: str, name: str, role: str = "") -> str:
     return _with_hash(["autogen", *(part.replace(".", "-") for part in parts)], exact)
 
 
+def alias_role(namespace: str, name: str, host: str) -> str:
+    """Return the role of a further *host*: only its domain, if it has the form of a global name."""
+    return host.removeprefix(f"{name}.{namespace}.")
+
+
 def workload_entry_name(uid: str, cluster: str, namespace: str, name: str) -> str:
     """Return the name of the WorkloadEntry for a remote Workload.
 

@@ -91,7 +91,7 @@ def of_authorization(policy: AuthorizationPolicy, own_domains: Collection[str]) 
 
 def _places(policy: AuthorizationPolicy) -> Iterator[Place]:
     spec, namespace = policy.spec, policy.metadata.namespace
-    if targets := spec.target_refs or ((spec.target_ref,) if spec.target_ref else ()):
+    if targets := spec.references:
         for each in targets:
             if each.kind != PODS and each.namespace in {"", namespace}:
                 yield Place(each.kind, namespace, each.name)

@@ -1,0 +1,221 @@
+"""Closes each name of a service under which a policy of the ordinary name would not apply (decision DXX).
+
+A closed name keeps its address, but has no port and no endpoint. Without a port, no proxy has a route for it.
+"""
+
+import json
+from collections.abc import Iterator, Sequence
+from ipaddress import ip_address, ip_network
+from itertools import islice
+from typing import NamedTuple
+
+import msgspec
+
+from peerd.derive.attachments.envoy_policies import EnvoyPolicy, PolicyGroup
+from peerd.derive.attachments.protections import ATTACHED_FIELD, OwnProtection, Protections
+from peerd.derive.attachments.targets import entry_reference
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
+from peerd.derive.names.generated_names import alias_role, service_entry_name
+from peerd.derive.names.narrow_names import Narrowed
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.policy.conditions import ADDRESS, Condition
+from peerd.derive.policy.meanings import Place
+from peerd.derive.problems import keyed, some_of
+from peerd.limits import STATUS_NAMES
+from peerd.model.address import Service
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.waypoints import ClosedProblem, WaypointProblem
+from peerd.model.protection import UNPROTECTED, Protection
+from peerd.model.record import Record
+
+# peerd and istiod take the addresses of global names from these ranges.
+_VIRTUAL_RANGES = ("240.0.0.0/8", "2001:2::/48", "fdf0:6d65:7368::/48")
+
+
+class Closure(Record, frozen=True):
+    """The closed hosts of one exported service, and all problems with its policies."""
+
+    hosts: tuple[str, ...]
+    problems: tuple[Diagnostic, ...]
+
+
+class _Name(NamedTuple):
+    host: str
+    entry: str  # the ServiceEntry by which istiod may know it; empty for a name that has no waypoint
+    pattern: str  # what a list of hosts needs for it
+    pod: str = ""
+
+
+_Gap = tuple[bool, Diagnostic]  # whether it closes the name
+
+
+def closed_service(service: Service) -> Service:
+    """Return what ztunnels get for a closed name. A waypoint or passthrough would not need a port."""
+    return msgspec.structs.replace(
+        service, ports=(), waypoint=None, weighted_waypoints=(), load_balancing=None
+    )
+
+
+class ClosedNames:
+    """`table` is keyed like *scoped*. `names` has the `<namespace>/<host>` of each closed name."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        protections: Protections,
+        scoped: Collection[str, ScopedService],
+        narrow: Collection[str, Narrowed],
+    ) -> None:
+        self._protections = protections
+        self._policies = protections.policies
+        self._narrow = narrow
+        self.table = engine.derive("closures", scoped, self._closure, joined=(narrow,))
+        misread = engine.derive("services that misread callers", protections.table, _misread)
+        self.names = engine.union(
+            "closed names",
+            engine.derive_many("closed global names", self.table, _resource_names),
+            engine.derive("closed ordinary names", misread, lambda _ctx, _key, _problem: True),
+        )
+        self.diagnostics = (
+            engine.derive_many("problems of closures", self.table, _problems),
+            engine.derive_many("problems of misread callers", misread, lambda _c, _k, each: keyed((each,))),
+        )
+
+    def protection(self, ctx: Context, scoped: ScopedService, local_host: str) -> Protection:
+        """Return what peers and gateways must know about an exported service."""
+        own = ctx.get(self._protections.table, scoped.info.key)
+        told = UNPROTECTED if own is None else own.told
+        closure = ctx.get(self.table, str(scoped.info.object))
+        if closure is None or scoped.definition is None:
+            return told
+        hosts = set(closure.hosts)
+        if scoped.definition.host in hosts and not self._keeps_ordinary_name(ctx, scoped.info):
+            hosts.add(local_host)
+        return msgspec.structs.replace(told, closed=tuple(sorted(hosts)))
+
+    def _keeps_ordinary_name(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Without a waypoint, peers reach the ordinary name through the endpoints of the global one."""
+        return info.service.has_waypoint and info.source == SERVICE and not self._skipped(ctx, info)
+
+    def _skipped(self, ctx: Context, info: ServiceInfo) -> list[str]:
+        """Callers dial the Pods of a headless Service, so the Pods' waypoints apply to its ordinary name."""
+        is_headless = info.source == SERVICE and not info.service.addresses
+        return sorted(map(str, self._policies.skipped_waypoints(ctx, info))) if is_headless else []
+
+    def _closure(self, ctx: Context, _key: str, scoped: ScopedService) -> Closure | None:
+        info, names = scoped.info, list(_names(scoped, ctx.same(self._narrow)))
+        if not names:
+            return None
+        gaps = [list(self._gaps(ctx, info, name)) for name in names]
+        own = ctx.get(self._protections.table, info.key)
+        is_misread = own is not None and own.misread is not None
+        if not (is_misread or any(gaps)) or self._protections.allows_gaps(ctx, info):
+            return None
+        closes = [is_misread or any(closing for closing, _ in each) for each in gaps]
+        # All other names use the endpoints of the global name.
+        hosts = tuple(name.host for name, closed in zip(names, closes, strict=True) if closed or closes[0])
+        is_spare = scoped.reach.takeover and self._keeps_ordinary_name(ctx, info)
+        problems = dict.fromkeys(
+            ClosedProblem.AddedNameClosed(each.object, each.field, each.message, each.fix)
+            if closing and is_spare
+            else each
+            for closing, each in sorted((gap for each in gaps for gap in each), key=lambda gap: not gap[0])
+        )
+        return Closure(hosts, tuple(islice(problems, STATUS_NAMES.value)))
+
+    def _gaps(self, ctx: Context, info: ServiceInfo, name: _Name) -> Iterator[_Gap]:
+        at = info.where, ATTACHED_FIELD, name.pattern
+        common, own = self._policies.of_service(ctx, info)
+        if own:
+            yield from self._missing_targets(ctx, info, name, common, own[0])
+        by_name = (policy for group in (*common, *own) for policy in group.by_name)
+        for policy in dict.fromkeys((*by_name, *self._policies.of_sidecars(ctx, info))):
+            if not policy.key:
+                yield True, ClosedProblem.PolicyKindForbidden(*at, policy.kind)
+            elif policy.unreadable:
+                yield True, ClosedProblem.WaypointPolicyUnreadable(*at, str(policy))
+            for each in policy.of_name:
+                if values := ", ".join(map(json.dumps, self._missing_values(ctx, each, info, name))):
+                    problem = (
+                        ClosedProblem.RuleMissesName if each.refuses else WaypointProblem.AllowMissesName
+                    )
+                    yield each.refuses, problem(*at, str(policy), each.field, values)
+        for waypoint in self._skipped(ctx, info):
+            yield True, ClosedProblem.NameSkipsPodWaypoint(*at, waypoint)
+
+    def _missing_targets(
+        self, ctx: Context, info: ServiceInfo, name: _Name, common: Sequence[PolicyGroup], own: PolicyGroup
+    ) -> Iterator[_Gap]:
+        """A second policy with the same rules is as good as a second target."""
+        at = info.where, ATTACHED_FIELD, name.host
+        groups = [*common, *self._policies.at(ctx, Place(SERVICE_ENTRY, info.object.namespace, name.entry))]
+        missing = [each for each in own.policies if not _is_covered(each, groups)]
+        reference = entry_reference(name.entry)
+        # Once any ALLOW applies, a further one can only admit more.
+        if all(each.allows for each in missing) and any(group.allows for group in groups):
+            for each in missing:
+                yield False, WaypointProblem.AllowMissesName(*at, str(each), "spec.targetRefs", reference)
+        elif missing:
+            yield True, ClosedProblem.PolicyMissesName(*at, some_of(map(str, missing)), reference)
+
+    def _missing_values(self, ctx: Context, listed: Condition, info: ServiceInfo, name: _Name) -> list[str]:
+        """Return what a list needs to treat *name* as it treats the ordinary name."""
+        services = [each.service for each in self._protections.hosts_of(ctx, info)]
+        if listed.attribute == ADDRESS:
+            addresses = (str(ip_address(each.address)) for service in services for each in service.addresses)
+            is_named = any(_contains(listed, each) for each in addresses)
+            return [each for each in _VIRTUAL_RANGES if is_named and not _contains(listed, each)]
+        spellings = [each.hostname for each in services]
+        if info.source == SERVICE:
+            parts = info.service.hostname.split(".")
+            spellings += [".".join(parts[:count]) for count in (1, 2, 3)]
+        if name.pod:
+            spellings += [f"{name.pod}.{each}" for each in spellings]
+        return [
+            name.pattern + port
+            for port in ("", *(f":{each.service_port}" for each in info.service.ports))
+            if not listed.lists(name.host + port) and any(listed.lists(each + port) for each in spellings)
+        ]
+
+
+def _names(scoped: ScopedService, narrowed: Narrowed | None) -> Iterator[_Name]:
+    """Yield the global name first. An alias often shares its entry, but a peer can end that at any time."""
+    definition = scoped.definition
+    if definition is None:
+        return
+    service = definition.namespace, definition.name
+    yield _Name(definition.host, service_entry_name(*service), definition.host)
+    for alias in scoped.aliases:
+        yield _Name(alias, service_entry_name(*service, alias_role(*service, alias)), alias)
+    for pod, each in () if narrowed is None else narrowed.services.items():
+        for host in (each.info.service.hostname, *each.aliases):
+            yield _Name(host, "", f"*.{host.split('.', 2 if pod else 1)[-1]}", pod)
+
+
+def _is_covered(policy: EnvoyPolicy, groups: Sequence[PolicyGroup]) -> bool:
+    return all(any(rule in group.rules for group in groups) for rule in policy.rules)
+
+
+def _contains(listed: Condition, block: str) -> bool:
+    inner = ip_network(block)
+    for value in listed.values:
+        try:
+            outer = ip_network(value, strict=False)
+        except ValueError:
+            continue
+        if inner[0] in outer and inner[-1] in outer:
+            return True
+    return False
+
+
+def _misread(_ctx: Context, _key: str, own: OwnProtection) -> Diagnostic | None:
+    return own.misread
+
+
+def _resource_names(_ctx: Context, key: str, closure: Closure) -> dict[str, bool]:
+    return {f"{key.partition('/')[0]}/{host}": True for host in closure.hosts}
+
+
+def _problems(_ctx: Context, key: str, closure: Closure) -> dict[str, Diagnostic]:
+    return {f"closure {key} {number}": each for number, each in enumerate(closure.problems)}

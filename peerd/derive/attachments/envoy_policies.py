@@ -1,0 +1,173 @@
+"""The objects by which a waypoint or a sidecar refuses requests, and which of them apply to a service."""
+
+from collections.abc import Iterable, Sequence
+
+import msgspec
+
+from peerd.derive import labels
+from peerd.derive.attachments.targets import GATEWAY, GATEWAY_CLASS, WAYPOINT_CLASS, targets_of
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.inputs import Inputs
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.local.pod_facts import PodFacts
+from peerd.derive.local.services import ServiceInfo
+from peerd.derive.local.waypoints import Waypoint, Waypoints
+from peerd.derive.policy import conditions
+from peerd.derive.policy.conditions import Condition, conditions_of
+from peerd.derive.policy.meanings import PODS, Place, hash_of, of_authorization
+from peerd.model import keys
+from peerd.model.kube.attached import ALL_UNREADABLE, Attached, can_refuse
+from peerd.model.kube.istio import AuthorizationPolicy, WorkloadEntry
+from peerd.model.record import Record
+
+_EVERY_WAYPOINT = Place(GATEWAY, "")
+_OF_NAME = {conditions.HOST, conditions.ADDRESS}
+_OF_CALLER = {conditions.PRINCIPAL, conditions.NAMESPACE, conditions.ACCOUNT, conditions.TRUST_DOMAIN}
+_MARKS_OF_ENVOYS = frozenset({keys.TLS_MODE, keys.USE_WAYPOINT})
+
+
+class EnvoyPolicy(Record, frozen=True):
+    """An AuthorizationPolicy, a RequestAuthentication or an extension."""
+
+    kind: str
+    key: str  # empty if it stands for all objects of a kind that peerd may not read
+    targets: tuple[Place, ...]
+    rules: frozenset[int]  # a hash of each
+    allows: bool = False
+    unreadable: bool = False
+    selector: labels.Labels = ()
+    of_name: tuple[Condition, ...] = ()  # its conditions on the called host or address
+    of_caller: tuple[Condition, ...] = ()  # its conditions on the caller's identity
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.key}"
+
+
+class PolicyGroup(Record, frozen=True):
+    """The policies of one target. It is summed up once, because thousands of services may share it."""
+
+    policies: tuple[EnvoyPolicy, ...]
+    rules: frozenset[int]
+    total: int
+    allows: bool
+    by_name: tuple[EnvoyPolicy, ...]  # those that depend on the name, or may do so
+    by_caller: tuple[EnvoyPolicy, ...]
+
+
+class EnvoyPolicies:
+    """Finds the policies that istiod gives to the waypoints and sidecars of a service."""
+
+    def __init__(self, engine: Engine, inputs: Inputs, mesh: Mesh, waypoints: Waypoints) -> None:
+        self._mesh = mesh
+        self._waypoints = waypoints
+        policies = (
+            engine.derive("authorization policies of Envoys", inputs.authorizations, _of_authorization),
+            engine.derive("other policies of Envoys", inputs.attached, _of_attached),
+        )
+        members = engine.index("policies of Envoys by target", policies, lambda _key, each: each.targets)
+        self._groups = engine.derive("policy groups of Envoys", members, _group)
+        counts = engine.aggregate("workloads with Envoys", (inputs.pods, inputs.workload_entries), _labels_of)
+        label_sets = engine.derive("labels of workloads with Envoys", counts, lambda _c, key, _total: key[1])
+        self._label_sets = engine.index("these labels by namespace", label_sets, lambda key, _set: key[:1])
+
+    def at(self, ctx: Context, *targets: Place) -> list[PolicyGroup]:
+        return [group for each in targets if (group := ctx.get(self._groups, each)) is not None]
+
+    def of_waypoints(self, ctx: Context, waypoints: Sequence[Waypoint]) -> list[PolicyGroup]:
+        """Return the policies that *waypoints* apply to every call, whatever its name."""
+        if not waypoints:
+            return []
+        of_class = Place(GATEWAY_CLASS, self._mesh.of(ctx).config.root_namespace, WAYPOINT_CLASS)
+        own = (Place(GATEWAY, each.namespace, each.name) for each in waypoints)
+        return self.at(ctx, _EVERY_WAYPOINT, of_class, *own)
+
+    def of_service(self, ctx: Context, info: ServiceInfo) -> tuple[list[PolicyGroup], list[PolicyGroup]]:
+        """Return the policies at a service's waypoint: those for every name, and those for its own name."""
+        if not info.service.has_waypoint:
+            return [], []
+        own = self.at(ctx, Place(info.source, info.object.namespace, info.object.name))
+        return self.of_waypoints(ctx, self._waypoints.of(ctx, info.service)), own
+
+    def of_sidecars(self, ctx: Context, info: ServiceInfo, *, over_hbone: bool = False) -> list[EnvoyPolicy]:
+        """Return the policies of a service's sidecars that depend on the name or on the caller."""
+        sidecars = [
+            each
+            for each in self._workload_labels(ctx, info)
+            if labels.has_sidecar(each) and (not over_hbone or labels.speaks_hbone_itself(each))
+        ]
+        if not sidecars:
+            return []
+        namespaces = dict.fromkeys((info.object.namespace, self._mesh.of(ctx).config.root_namespace))
+        return [
+            policy
+            for group in self.at(ctx, *(Place(PODS, each) for each in namespaces))
+            for policy in group.policies
+            if any(labels.contains(each, policy.selector) for each in sidecars)
+        ]
+
+    def skipped_waypoints(self, ctx: Context, info: ServiceInfo) -> list[Waypoint]:
+        """Return the waypoints with policies that a service's Pods use, but the service does not."""
+        bindings = (
+            self._waypoints.for_workload(ctx, info.object.namespace, each)
+            for each in (dict(info.selector), *self._workload_labels(ctx, info))
+        )
+        own = self._waypoints.of(ctx, info.service)
+        others = (each.waypoint for each in bindings if each.waypoint and each.waypoint not in own)
+        return [each for each in others if self.of_waypoints(ctx, [each])]
+
+    def _workload_labels(self, ctx: Context, info: ServiceInfo) -> list[dict[str, str]]:
+        label_sets = map(dict, ctx.find(self._label_sets, info.object.namespace))
+        return [each for each in label_sets if labels.contains(each, info.selector)]
+
+
+def _of_authorization(_ctx: Context, key: str, policy: AuthorizationPolicy) -> EnvoyPolicy | None:
+    spec, namespace, found = policy.spec, policy.metadata.namespace, conditions_of(policy)
+    of_name = tuple(each for each in found if each.attribute in _OF_NAME)
+    of_caller = tuple(each for each in found if each.attribute in _OF_CALLER)
+    meaning = of_authorization(policy, ()) if spec.references or of_name or of_caller else None
+    if meaning is None:
+        return None
+    return EnvoyPolicy(
+        "AuthorizationPolicy",
+        key,
+        targets_of(spec.references, namespace) if spec.references else (Place(PODS, namespace),),
+        meaning.rules,
+        allows=spec.action in {"", "ALLOW"},
+        unreadable=spec.doubtful,
+        selector=meaning.places[0].selector,
+        of_name=of_name,
+        of_caller=of_caller,
+    )
+
+
+def _of_attached(_ctx: Context, name: str, obj: Attached) -> EnvoyPolicy | None:
+    kind, _, key = name.partition("/")
+    if not can_refuse(kind, obj):
+        return None
+    if key == str(ALL_UNREADABLE):
+        return EnvoyPolicy(kind, "", (_EVERY_WAYPOINT,), frozenset({hash_of(kind)}), unreadable=True)
+    content = {field: value for field, value in obj.spec.items() if not field.startswith("targetRef")}
+    rule = hash_of(kind, msgspec.json.encode(content, order="sorted"))
+    return EnvoyPolicy(kind, key, targets_of(obj.references, obj.metadata.namespace), frozenset({rule}))
+
+
+def _group(_ctx: Context, _target: Place, members: tuple[EnvoyPolicy, ...]) -> PolicyGroup:
+    rules = frozenset().union(*(each.rules for each in members))
+    return PolicyGroup(
+        members,
+        rules,
+        sum(rules),
+        any(each.allows for each in members),
+        tuple(each for each in members if each.of_name or each.unreadable),
+        tuple(each for each in members if each.of_caller),
+    )
+
+
+def _labels_of(_key: str, workload: PodFacts | WorkloadEntry) -> Iterable[tuple[labels.Selection, int]]:
+    """Count only the workloads that have a sidecar or name a waypoint. Most have neither."""
+    if isinstance(workload, PodFacts):
+        namespace, pairs = workload.shape.namespace, workload.shape.labels
+    else:
+        meta = workload.metadata
+        namespace, pairs = meta.namespace, labels.freeze(workload.spec.labels | meta.labels)
+    return () if _MARKS_OF_ENVOYS.isdisjoint(dict(pairs)) else (((namespace, pairs), 1),)

@@ -1,0 +1,135 @@
+"""Which callers the waypoints and sidecars of our services can judge."""
+
+from collections.abc import Iterable
+
+from peerd.derive.attachments.envoy_policies import EnvoyPolicies, EnvoyPolicy
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.inputs import Inputs
+from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
+from peerd.derive.names.generated_names import service_entry_name
+from peerd.derive.policy.conditions import ACCOUNT, PRINCIPAL, Condition
+from peerd.derive.policy.meanings import Place, hash_of
+from peerd.derive.policy.several_uris import change_against_gap, whole_principals
+from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import Trust
+from peerd.model.keys import POLICY_GAPS
+from peerd.model.kube.meta import ObjectMeta
+from peerd.model.mesh import Settings
+from peerd.model.problems.waypoints import ClosedProblem
+from peerd.model.protection import Protection
+from peerd.model.record import Record
+from peerd.model.trust_domains import Party
+
+ATTACHED_FIELD = "(attached objects)"
+
+
+class OwnProtection(Record, frozen=True):
+    """One of our services that has policies at a waypoint, or policies for callers at a sidecar."""
+
+    told: Protection  # to peers, without the closed hosts
+    digest: int
+    names_callers: bool = False
+    misread: Diagnostic | None = None  # a policy misses our own callers, so all names are closed
+    allows_gaps: bool = False
+
+
+class Pairing(Record, frozen=True):
+    """How a peer's waypoint may be used with ours, so that no policy of either is lost."""
+
+    in_place_of_ours: bool = True
+    behind_ours: bool = True
+
+
+class Protections:
+    """`table` is keyed like `hostnames.table`. Only the Envoys of an istiod misread placeholders."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        inputs: Inputs,
+        mesh: Mesh,
+        policies: EnvoyPolicies,
+        hostnames: Hostnames,
+        *,
+        settings: Settings,
+    ) -> None:
+        self._inputs = inputs
+        self._mesh = mesh
+        self._settings = settings
+        self._hostnames = hostnames
+        self.policies = policies
+        self.table = engine.derive("protections", hostnames.table, self._protection)
+
+    def hosts_of(self, ctx: Context, info: ServiceInfo) -> tuple[ServiceInfo, ...]:
+        """Return a record for each host of the object behind *info*. A ServiceEntry may have several."""
+        return ctx.find(self._hostnames.by_object, (info.source, str(info.object))) or (info,)
+
+    def metadata_of(self, ctx: Context, info: ServiceInfo) -> ObjectMeta | None:
+        inputs, key = self._inputs, str(info.object)
+        own = (
+            ctx.get(inputs.services, key) if info.source == SERVICE else ctx.get(inputs.service_entries, key)
+        )
+        return None if own is None else own.metadata
+
+    def allows_gaps(self, ctx: Context, info: ServiceInfo) -> bool:
+        namespace = ctx.get(self._inputs.namespaces, info.object.namespace)
+        return POLICY_GAPS.read(self.metadata_of(ctx, info), namespace) == "allow"
+
+    def compare(self, ctx: Context, key: str, theirs: Protection) -> Pairing:
+        """Compare a peer's waypoint with that of our service *key*."""
+        info, own = ctx.get(self._hostnames.table, key), ctx.get(self.table, key)
+        digest = 0 if own is None else own.digest
+        if info is None or not info.service.has_waypoint or 0 != digest == theirs.waypoint_digest:
+            return Pairing()
+        return Pairing(own is None or own.allows_gaps or not digest, not theirs.needs_caller)
+
+    def _protection(self, ctx: Context, _key: str, info: ServiceInfo) -> OwnProtection | None:
+        common, own = self.policies.of_service(ctx, info)
+        namespace, name = info.object.namespace, info.object.name
+        entry = Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
+        of_entry = self.policies.at(ctx, entry) if info.service.has_waypoint else []
+        sidecars = self.policies.of_sidecars(ctx, info, over_hbone=True)
+        if not (common or own or of_entry or sidecars):
+            return None
+        by_caller = [policy for group in (*common, *own, *of_entry) for policy in group.by_caller]
+        conditions = [each for policy in by_caller for each in policy.of_caller]
+        # To istiod, cluster.local means its own trust domain.
+        is_relative = any(value.startswith(DEFAULT_DOMAIN) for each in conditions for value in each.values)
+        totals = [sum(group.total for group in (*common, *each)) for each in (own, of_entry)]
+        digest = hash_of(totals, is_relative and self._mesh.of(ctx).identity_domain) if any(totals) else 0
+        sent = digest if self._settings.sends_digests else 0
+        if self.allows_gaps(ctx, info):
+            return OwnProtection(Protection(waypoint_digest=sent), digest, allows_gaps=True)
+        joining = (*by_caller, *sidecars) if self._settings.mode.has_istiod else ()
+        told = Protection(
+            waypoint_digest=sent,
+            needs_caller=not all(map(_admits_by_name, conditions)),
+            needs_single_uri=any(
+                c.refuses and whole_principals(c) for each in joining for c in each.of_caller
+            ),
+        )
+        return OwnProtection(told, digest, bool(conditions), self._misread(ctx, info, joining))
+
+    def _misread(self, ctx: Context, info: ServiceInfo, policies: Iterable[EnvoyPolicy]) -> Diagnostic | None:
+        mesh = self._mesh.of(ctx)
+        domains = Party(
+            "", mesh.identity_domain, ctx.get(self._inputs.trust, ONLY) or Trust()
+        ).in_certificates
+        own = {mesh.identity_domain, *mesh.config.trust_domain_aliases}
+        for policy in policies if domains else ():
+            for each in policy.of_caller:
+                if change := change_against_gap(each, own, domains):
+                    return ClosedProblem.PolicyMissesCallers(
+                        info.where, ATTACHED_FIELD, str(policy), each.field, change
+                    )
+        return None
+
+
+def _admits_by_name(condition: Condition) -> bool:
+    """Such a list admits another cluster's waypoint only if its author has named that waypoint."""
+    is_exact = condition.attribute in {PRINCIPAL, ACCOUNT}
+    has_wildcard = any("*" in value.removesuffix(",*") for value in condition.values)
+    return not condition.refuses and is_exact and not has_wildcard

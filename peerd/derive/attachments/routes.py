@@ -1,0 +1,182 @@
+"""Routes and traffic settings of every kind, in one form."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import msgspec
+
+from peerd.derive.attachments.targets import HOSTNAME, targets_of
+from peerd.derive.local.services import hostname
+from peerd.derive.policy.meanings import Place
+from peerd.model.kube.attached import Attached
+from peerd.model.kube.meta import TargetReference
+from peerd.model.record import Record
+
+_Tree = Mapping[str, Any]
+_ISTIO_MATCHES = {"uri": ":path", "method": ":method", "authority": ":authority"}
+
+
+class HeaderMatch(Record, frozen=True):
+    """A condition on one header. Method, path and host are headers too, as in HTTP/2."""
+
+    name: str
+    how: str  # exact, prefix or pathprefix; anything else is not understood
+    value: str
+
+
+class Backend(Record, frozen=True):
+    """Where a rule sends a part of its requests."""
+
+    host: str
+    port: int
+    weight: int
+    subset: str = ""
+
+    def __str__(self) -> str:
+        return f"subset {self.subset} of {self.host}" if self.subset else self.host
+
+
+class RouteRule(Record, frozen=True):
+    """It takes the requests that meet all `matches`."""
+
+    matches: tuple[HeaderMatch, ...]
+    backends: tuple[Backend, ...]
+    sets: tuple[HeaderMatch, ...] = ()  # the headers that it puts on a request
+
+
+class TrafficObject(Record, frozen=True):
+    """A route, or an object with settings that refuse no request."""
+
+    kind: str
+    key: str
+    created: str
+    field: str  # where it names its targets
+    targets: tuple[Place, ...]
+    rules: tuple[RouteRule, ...] = ()
+    leaves_ready_pods: bool = False  # it can move requests away from Pods that are ready
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.key}"
+
+
+def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
+    spec, namespace = obj.spec, obj.metadata.namespace
+    head = kind, str(obj.key), obj.metadata.creation_timestamp
+    if kind == "DestinationRule":
+        policy = spec.get("trafficPolicy", {})
+        leaves = any(
+            "outlierDetection" in each or "localityLbSetting" in each.get("loadBalancer", ())
+            for each in (policy, *policy.get("portLevelSettings", ()))
+        )
+        target = Place(HOSTNAME, namespace, _full(spec.get("host", ""), namespace, domain))
+        return TrafficObject(*head, "spec.host", (target,), leaves_ready_pods=leaves)
+    if kind == "VirtualService":
+        hosts = spec.get("hosts", ()) if "mesh" in (spec.get("gateways") or ["mesh"]) else ()
+        targets = dict.fromkeys(Place(HOSTNAME, namespace, _full(each, namespace, domain)) for each in hosts)
+        return TrafficObject(
+            *head, "spec.hosts", tuple(targets), tuple(_istio_rules(spec, namespace, domain))
+        )
+    if "parentRefs" not in spec:
+        return TrafficObject(*head, "spec.targetRefs", targets_of(obj.references, namespace))
+    # A waypoint ignores the routes that other namespaces attach to a service.
+    parents = [each for each in spec["parentRefs"] if each.get("namespace", namespace) == namespace]
+    rules = _gateway_rules(spec, namespace, domain, tuple(_only_some_ports(parents)))
+    references = msgspec.convert(parents, list[TargetReference])
+    return TrafficObject(*head, "spec.parentRefs", targets_of(references, namespace), tuple(rules))
+
+
+def _full(host: str, namespace: str, domain: str) -> str:
+    return host if "." in host or host == "*" else hostname(host, namespace, domain)
+
+
+def _other(name: str) -> HeaderMatch:
+    return HeaderMatch(name, "", "")
+
+
+def _istio_rules(spec: _Tree, namespace: str, domain: str) -> Iterator[RouteRule]:
+    for protocol in ("http", "tls", "tcp"):
+        for rule in spec.get(protocol, ()):
+            destinations = [(each["destination"], each.get("weight", 0)) for each in rule.get("route", ())]
+            backends = tuple(
+                Backend(
+                    _full(to["host"], namespace, domain),
+                    to.get("port", {}).get("number", 0),
+                    weight if len(destinations) > 1 else 1,
+                    to.get("subset", ""),
+                )
+                for to, weight in destinations
+            )
+            headers = rule.get("headers", {}).get("request", {}).get("set", {})
+            sets = tuple(HeaderMatch(name.lower(), "exact", value) for name, value in headers.items())
+            more = () if protocol == "http" else (_other(protocol),)
+            for match in rule.get("match") or [{}]:
+                yield RouteRule((*_istio_matches(match), *more), backends, sets)
+
+
+def _istio_matches(match: _Tree) -> Iterator[HeaderMatch]:
+    for field, value in match.items():
+        if field == "headers" or (field in _ISTIO_MATCHES and "ignoreUriCase" not in match):
+            for name, test in value.items() if field == "headers" else [(_ISTIO_MATCHES[field], value)]:
+                yield HeaderMatch(name.lower(), *next(iter(test.items()), ("prefix", "")))
+        elif field != "name":
+            yield _other(field)
+
+
+def _only_some_ports(parents: list[_Tree]) -> Iterator[HeaderMatch]:
+    ports = {each.get("port") for each in parents}
+    if len(ports) > 1 or any("sectionName" in each for each in parents):
+        yield _other("port")
+    elif port := next(iter(ports), None):
+        yield HeaderMatch(":port", "exact", str(port))
+
+
+def _gateway_rules(
+    spec: _Tree, namespace: str, domain: str, common: tuple[HeaderMatch, ...]
+) -> Iterator[RouteRule]:
+    for rule in spec.get("rules", ()):
+        backends = tuple(
+            Backend(
+                _full(each["name"], each.get("namespace", namespace), domain),
+                each.get("port", 0),
+                each.get("weight", 1),
+            )
+            for each in rule.get("backendRefs", ())
+        )
+        modifiers = (each.get("requestHeaderModifier", {}) for each in rule.get("filters", ()))
+        sets = tuple(_header(each) for modifier in modifiers for each in modifier.get("set", ()))
+        for match in rule.get("matches") or [{}]:
+            yield RouteRule((*common, *_gateway_matches(match)), backends, sets)
+
+
+def _gateway_matches(match: _Tree) -> Iterator[HeaderMatch]:
+    for field, value in match.items():
+        if field == "headers":
+            yield from map(_header, value)
+        elif field == "path":
+            path = HeaderMatch(":path", value.get("type", "PathPrefix").lower(), value.get("value", "/"))
+            if (path.how, path.value) != ("pathprefix", "/"):
+                yield path
+        elif field == "method" and isinstance(value, str):
+            yield HeaderMatch(":method", "exact", value)
+        else:
+            yield _other(field)
+
+
+def _header(header: _Tree) -> HeaderMatch:
+    return HeaderMatch(header["name"].lower(), header.get("type", "Exact").lower(), header["value"])
+
+
+def in_order(routes: list[TrafficObject]) -> list[tuple[TrafficObject, RouteRule]]:
+    """Return the rules of *routes* in the order in which a waypoint tries them."""
+    oldest_first = sorted(routes, key=lambda each: (each.created, each.key))
+    rules = [(route, rule) for route in oldest_first for rule in route.rules]
+    if any(each.kind == "VirtualService" for each in routes):
+        return rules
+    return sorted(rules, key=lambda each: _precedence(each[1]))
+
+
+def _precedence(rule: RouteRule) -> tuple[int, ...]:
+    """The Gateway API prefers an exact path, a longer path, a method, and then more conditions."""
+    matches = {each.name: each for each in rule.matches if each.name != ":port"}
+    path = matches.pop(":path", _other(""))
+    return path.how != "exact", -len(path.value), ":method" not in matches, -len(matches)

@@ -1,0 +1,81 @@
+"""Which routes and traffic settings apply to a name, and which of them a global name lacks."""
+
+from collections import defaultdict
+
+from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.routes import TrafficObject, read_traffic_object
+from peerd.derive.attachments.targets import entry_reference, host_targets
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import Mesh
+from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo
+from peerd.derive.local.waypoints import Waypoints
+from peerd.derive.names.generated_names import service_entry_name
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.policy.meanings import Place
+from peerd.derive.problems import some_of
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.kube.attached import Attached, can_refuse
+from peerd.model.problems.waypoints import WaypointProblem
+
+
+class TrafficObjects:
+    """Looks in the namespaces in which a service's waypoint looks."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        domain: str,
+        mesh: Mesh,
+        waypoints: Waypoints,
+        attached: Collection[str, Attached],
+        scoped: Collection[str, ScopedService],
+    ) -> None:
+        self._domain = domain
+        self._mesh = mesh
+        self._waypoints = waypoints
+        objects = engine.derive("traffic objects", attached, self._read)
+        self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
+        self.diagnostics = engine.derive_many("routes that global names lack", scoped, self._check)
+
+    def of(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
+        """Return the objects for *host*, which is any name of the service *info*."""
+        namespace, name = info.object.namespace, info.object.name
+        own = Place(info.source, namespace, name)
+        if host != info.service.hostname:
+            own = Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
+        of_waypoints = (each.namespace for each in self._waypoints.of(ctx, info.service))
+        namespaces = dict.fromkeys((namespace, *of_waypoints, self._mesh.of(ctx).config.root_namespace))
+        targets = (own, *(target for each in namespaces for target in host_targets(host, each)))
+        return list(dict.fromkeys(each for target in targets for each in ctx.find(self._by_target, target)))
+
+    def _read(self, _ctx: Context, name: str, obj: Attached) -> TrafficObject | None:
+        kind = name.partition("/")[0]
+        return None if can_refuse(kind, obj) else read_traffic_object(kind, obj, self._domain)
+
+    def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """An object that is made for the global name replaces all objects of its kind."""
+        if scoped.definition is None or is_narrow(key):
+            return {}
+        info, problems = scoped.info, {}
+        ordinary = self.of(ctx, info, info.service.hostname)
+        for host in (scoped.definition.host, *scoped.aliases) if ordinary else ():
+            present = self.of(ctx, info, host)
+            replaced = {each.kind for each in present if each not in ordinary}
+            missing: dict[str, list[str]] = defaultdict(list)
+            for each in ordinary:
+                if each not in present and each.kind not in replaced:
+                    missing[each.field].append(str(each))
+            for field, names in missing.items():
+                problems[f"missed {key} {host} {field}"] = WaypointProblem.RouteMissesName(
+                    f"{info.source}/{key}", ATTACHED_FIELD, host, some_of(names), _change(field, info, host)
+                )
+        return problems
+
+
+def _change(field: str, info: ServiceInfo, host: str) -> str:
+    if field == "spec.host":
+        return f"make a copy with spec.host: {host}"
+    entry = entry_reference(service_entry_name(info.object.namespace, info.object.name))
+    return f"add to {field}: {host if field == 'spec.hosts' else entry}"

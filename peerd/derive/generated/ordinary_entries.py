@@ -1,0 +1,96 @@
+"""Lets waypoints and ingress gateways reach other clusters by a Service's ordinary name (`--mode=split`).
+
+If a ServiceEntry has the host of a Service, istiod keeps the Service with all that is attached to it, and
+adds the entry's endpoints. It cannot be told to prefer the Service's own. So the entry exists only while
+there are
+none.
+"""
+
+from peerd.derive import labels
+from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.generated.placement import Placement
+from peerd.derive.generated.service_entries import PROTOCOLS, Target
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.local.services import SERVICE
+from peerd.derive.names.generated_names import LOCAL, label_value, service_entry_name
+from peerd.derive.names.global_names import GlobalName
+from peerd.derive.problems import keyed
+from peerd.derive.routing.decision import Routing
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
+from peerd.model.keys import AUTO_ALLOCATE, LOCAL_ENTRY_LABEL, USE_WAYPOINT
+from peerd.model.problems.waypoints import WaypointProblem
+from peerd.model.routing import Reason
+
+
+class OrdinaryEntries:
+    """`table` and `targets` are keyed like those of `GeneratedServices`."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        names: GlobalServices,
+        hostnames: Hostnames,
+        placement: Placement,
+        routing: Routing,
+    ) -> None:
+        self._hostnames = hostnames
+        self._placement = placement
+        self._routing = routing
+        wanted = engine.derive(
+            "entries of ordinary names", names.names, self._entry, joined=(hostnames.table,)
+        )
+        entries = engine.filter("valid entries of ordinary names", (wanted,), _has_port_names)
+        self.table = engine.derive_many(
+            "entries of ordinary names by key",
+            entries,
+            lambda _ctx, _key, entry: {f"ServiceEntry/{entry.namespace}/{entry.name}": entry},
+        )
+        self.targets = engine.derive(
+            "targets of ordinary names",
+            entries,
+            lambda _c, _k, entry: Target(entry.namespace, entry.selector, entry.ports),
+        )
+        self.diagnostics = engine.derive_many("ordinary names without port names", wanted, _check)
+
+    def _entry(self, ctx: Context, key: str, name: GlobalName) -> GeneratedServiceEntry | None:
+        info = ctx.same(self._hostnames.table)
+        if info is None or info.source != SERVICE or not info.service.addresses:
+            return None
+        service, object_name = str(info.object), service_entry_name(name.namespace, name.name, LOCAL)
+        ports = {
+            port.service_port: GeneratedPort(
+                port.service_port, port_name, PROTOCOLS.get(port.app_protocol, "")
+            )
+            for port, (port_name, _) in zip(info.service.ports, info.port_names, strict=True)
+            if port.service_port in name.common_ports
+        }
+        is_beside_service = self._placement.of(ctx, service, own=False).namespace == name.namespace
+        if (
+            not ports
+            or not is_beside_service
+            or self._routing.own(ctx, service, key) is not Reason.NO_ENDPOINTS
+        ):
+            return None
+        return GeneratedServiceEntry(
+            namespace=name.namespace,
+            name=object_name,
+            service=service,
+            hosts=(name.host,),
+            ports=tuple(ports.values()),
+            selector=((LOCAL_ENTRY_LABEL, label_value(object_name)),),
+            subject_alt_names=name.identities,
+            labels=labels.freeze({AUTO_ALLOCATE: "false", USE_WAYPOINT: "none"}),
+        )
+
+
+def _has_port_names(entry: GeneratedServiceEntry) -> bool:
+    """Istiod matches the ports of the two objects by name, and a ServiceEntry's port must have one."""
+    return all(port.name for port in entry.ports)
+
+
+def _check(_ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, Diagnostic]:
+    if _has_port_names(entry):
+        return {}
+    return keyed([WaypointProblem.PortNeedsName(f"Service/{entry.service}", "spec.ports", entry.hosts[0])])

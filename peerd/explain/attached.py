@@ -1,0 +1,148 @@
+"""What a waypoint does with a request: the policies and routes that are attached to the called name."""
+
+from collections.abc import Iterator
+from fractions import Fraction
+
+import msgspec
+
+from peerd.derive import labels
+from peerd.derive.attachments.routes import RouteRule, TrafficObject, in_order, read_traffic_object
+from peerd.derive.attachments.targets import GATEWAY, GATEWAY_CLASS, WAYPOINT_CLASS, host_targets, targets_of
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
+from peerd.derive.names.generated_names import service_entry_name
+from peerd.derive.policy.meanings import Place
+from peerd.explain.facts import dig
+from peerd.explain.hops import Finding, Hop, Result, Step, listed, percent
+from peerd.explain.name import is_ordinary
+from peerd.explain.request import Answer, Request, policy_matches, route_matches
+from peerd.explain.view import View
+from peerd.model import keys
+from peerd.model.address import Service, Workload
+from peerd.model.kube.attached import ATTACHED_KINDS, Attached, can_refuse
+from peerd.model.kube.istio import AuthorizationPolicy
+from peerd.model.kube.kinds import AUTHORIZATION_POLICY
+from peerd.sources.decode import decode_checked
+
+_DESCRIBE = "describe the request with --method, --path and --header"
+
+
+def target_of(service: Service, view: View) -> Place:
+    """Return the object by which istiod knows the called name."""
+    namespace = service.namespace
+    if is_ordinary(service.hostname, view):
+        return Place(SERVICE, namespace, service.name)
+    entries = view.objects.of(SERVICE_ENTRY, namespace)
+    names = (each["metadata"]["name"] for each in entries if service.hostname in dig(each, "spec", "hosts"))
+    usual = service_entry_name(namespace, service.name) if view.is_global(service.hostname) else service.name
+    return Place(SERVICE_ENTRY, namespace, next(names, usual))
+
+
+def authorization_policies(view: View, targets: set[Place]) -> Iterator[AuthorizationPolicy]:
+    for namespace in sorted({each.namespace for each in targets}):
+        for tree in view.objects.of(AUTHORIZATION_POLICY.name, namespace):
+            policy = decode_checked(AUTHORIZATION_POLICY, dict(tree))[0]
+            if (
+                isinstance(policy, AuthorizationPolicy)
+                and not targets.isdisjoint(targets_of(policy.spec.references, namespace))
+                and not labels.is_true(policy.metadata.annotations.dry_run)
+            ):
+                yield policy
+
+
+def _attached(view: View, namespaces: set[str]) -> Iterator[tuple[str, Attached]]:
+    for namespace in sorted(namespaces):
+        for kind in ATTACHED_KINDS:
+            yield from ((kind, msgspec.convert(each, Attached)) for each in view.objects.of(kind, namespace))
+
+
+def policy_findings(service: Service | None, pod: Workload, request: Request, view: View) -> list[Finding]:
+    """Judge *request* at the waypoint with this *pod*. Without policies, there is no finding."""
+    name = dig(view.pod(pod), "metadata", "labels", keys.GATEWAY_NAME) or pod.canonical_name
+    targets = {Place(GATEWAY, pod.namespace, name), *(() if service is None else (target_of(service, view),))}
+    unread = sorted(
+        {each.namespace for each in targets if not view.objects.has("AuthorizationPolicy", each.namespace)}
+    )
+    targets.add(Place(GATEWAY_CLASS, view.root_namespace, WAYPOINT_CLASS))
+    answers = [(each, policy_matches(each, request)) for each in authorization_policies(view, targets)]
+
+    def named(action: str, *wanted: Answer) -> list[str]:
+        matching = (each for each, answer in answers if answer in wanted)
+        return [f"AuthorizationPolicy {each.key}" for each in matching if each.spec.action == action]
+
+    what = f"{request} from {str(request.caller).removeprefix('spiffe://')}"
+    allowing, allowed = named("ALLOW", *Answer), named("ALLOW", Answer.YES)
+    if denying := named("DENY", Answer.YES):
+        return [
+            (Result.FAILED, f"at the waypoint, {denying[0]} denies {what}", "change or delete that policy")
+        ]
+    if allowing and allowing == named("ALLOW", Answer.NO) and not unread:
+        return [
+            (
+                Result.FAILED,
+                f"at the waypoint, no rule of {listed(allowing)} allows {what}",
+                "add such a rule",
+            )
+        ]
+    doubts = [
+        *named("DENY", Answer.PERHAPS),
+        *named("CUSTOM", Answer.PERHAPS, Answer.YES),
+        *(() if allowed else named("ALLOW", Answer.PERHAPS)),
+        *_other_policies(view, targets, request),
+    ]
+    if doubts:
+        fix = "if requests get status 401 or 403, look there" if request.is_described else _DESCRIBE
+        return [(Result.UNKNOWN, f"only the waypoint can judge {listed(doubts)}", fix)]
+    if unread:
+        return [
+            (
+                Result.UNKNOWN,
+                f"the waypoint may have policies in namespace {unread[0]}, which were not read",
+                "",
+            )
+        ]
+    text = f"{allowed[0]} allows {what}" if allowed else f"no policy refuses {what}"
+    return [(Result.OK, f"at the waypoint, {text}", "")] if answers else []
+
+
+def _other_policies(view: View, targets: set[Place], request: Request) -> Iterator[str]:
+    """A RequestAuthentication refuses only a request with a token, and a token needs a header."""
+    may_have_token = not request.is_described or any(each[0] != ":" for each in request.headers)
+    for kind, each in _attached(view, {each.namespace for each in targets}):
+        applies = not targets.isdisjoint(targets_of(each.references, each.metadata.namespace))
+        if applies and can_refuse(kind, each) and (may_have_token or kind != "RequestAuthentication"):
+            yield f"{kind} {each.key}"
+
+
+def routes_of(service: Service, view: View) -> list[TrafficObject]:
+    """Return the routes that the waypoint of *service* applies."""
+    waypoints = (view.records.gateway(each, "") for each in view.records.waypoints(service))
+    namespaces = {service.namespace, *(each.namespace for each in waypoints if each is not None)}
+    targets = {target_of(service, view)}.union(*(host_targets(service.hostname, each) for each in namespaces))
+    objects = (read_traffic_object(*each, view.served.domain) for each in _attached(view, namespaces))
+    return [each for each in objects if each.rules and not targets.isdisjoint(each.targets)]
+
+
+def choose_rule(
+    routes: list[TrafficObject], request: Request, view: View, share: Fraction
+) -> tuple[Hop, RouteRule | None]:
+    """Return the hop of *routes*, and the rule that sends the request on, if that is known."""
+
+    def hop(result: Result, text: str, fix: str = "") -> Hop:
+        return view.hop(Step.WAYPOINT, result, text, fix, share)
+
+    rules = in_order(routes)
+    # A port without any rule has the default route.
+    is_unclear = len({each.kind for each in routes}) > 1 or all(
+        any(each.name == ":port" and each.value != request.header(":port") for each in rule.matches)
+        for _, rule in rules
+    )
+    for route, rule in rules:
+        answer, total = route_matches(rule, request), sum(each.weight for each in rule.backends)
+        if is_unclear or answer is Answer.PERHAPS or (answer and not total):
+            fix = "explain the names of its backends" if request.is_described else _DESCRIBE
+            return hop(Result.UNKNOWN, f"only the waypoint knows what {route} does with {request}", fix), None
+        if answer is Answer.YES:
+            parts = (f"{each} ({percent(Fraction(each.weight, total))})" for each in rule.backends)
+            return hop(Result.OK, f"{route} sends {request} to {listed(parts)}"), rule
+    text = f"no rule of {listed(routes)} matches {request}, so it gets status 404"
+    return hop(Result.FAILED, text, "add a rule without matches"), None

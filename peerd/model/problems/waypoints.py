@@ -1,0 +1,81 @@
+"""Problems of the policies and routes that are attached to a global service."""
+
+from peerd.model.problems.base import Area, Error, Warn
+
+_RESTORE = "; or accept the gap with the annotation peering.peerd.io/policy-gaps=allow"
+
+
+class ClosedProblem(Area):
+    """Names that are closed, because they would skip a policy."""
+
+    guide = "waypoints.md#policies"
+
+    PolicyMissesName = Error[str, str, str](
+        "{hosts} is closed, because its calls would skip {policies}",
+        "add to the list spec.targetRefs of each: {references}" + _RESTORE,
+    )
+    RuleMissesName = Error[str, str, str, str](
+        "{hosts} is closed, because {policy} refuses requests only by the ordinary name",
+        "add to its {path}: {values}" + _RESTORE,
+    )
+    NameSkipsPodWaypoint = Error[str, str](
+        "{hosts} is closed, because its calls would skip the waypoint {waypoint} of this headless"
+        " Service's Pods",
+        "label that waypoint istio.io/waypoint-for=all, and let the Service use it too" + _RESTORE,
+    )
+    WaypointPolicyUnreadable = Error[str, str](
+        "{hosts} is closed, because peerd cannot read all of {policy}",
+        "correct the fields reported for that policy" + _RESTORE,
+    )
+    PolicyKindForbidden = Error[str, str](
+        "{hosts} is closed, because peerd may not read the kind {kind}",
+        "let peerd's ClusterRole list and watch it" + _RESTORE,
+    )
+    AddedNameClosed = Warn[str, str](
+        "the ordinary name spans clusters with all its policies, but {problem}",
+        "if you need that name too, {fix}",
+    )
+    PolicyMissesCallers = Error[str, str, str](
+        "it is closed under all names, because this cluster lists other trust domains, and {policy} then"
+        " admits callers that it should refuse",
+        "in its {path}, {change}" + _RESTORE,
+    )
+
+
+class WaypointProblem(Area):
+    """Waypoints and routes."""
+
+    guide = "waypoints.md"
+
+    AllowMissesName = Warn[str, str, str, str](
+        "{hosts} refuses requests that {policy} allows by the ordinary name", "add to its {path}: {values}"
+    )
+    RouteMissesName = Warn[str, str, str](
+        "calls to {host} do not get {objects}",
+        "{change}; or call the ordinary name, with the scope global-only",
+    )
+    WaypointsCouldLoop = Warn[str, str](
+        "while its Pods here are ready, {host} does not lead to other clusters' waypoints: because"
+        " of {cause},"
+        " they could send a request back",
+        "add the route that marks each request (docs/failover.md#retries-and-waypoints-in-several-clusters)",
+    )
+    PeerMissesCallers = Warn[str, str](
+        "calls to {service} do not go to {clusters}: a policy there refuses a whole principal, and would"
+        " miss our callers, because this cluster lists other trust domains",
+        "in that policy, repeat each refused principal with `,*` at its end" + _RESTORE + " there",
+    )
+    WaypointHidesCallers = Warn[str, str](
+        "our waypoint of {service} does not call {clusters}: policies there refuse some callers, and"
+        " would see only our waypoint",
+        "give both waypoints the same policies, or remove ours" + _RESTORE + " there",
+    )
+    WaypointNotReplaced = Warn[str, str](
+        "the waypoint of {service} in {clusters} cannot replace ours, because it may lack our policies."
+        " So calls there pass the routes of both, and fail while ours is down",
+        "give both waypoints the same policies" + _RESTORE,
+    )
+    PortNeedsName = Warn[str](
+        "waypoints and ingress gateways do not reach other clusters by {host}, because its port has no name",
+        "name the port, for example http",
+    )

@@ -1,0 +1,17 @@
+"""What a cluster must know to call a service without passing its policies (docs/waypoints.md)."""
+
+from peerd.model.record import Record
+
+
+class Protection(Record, frozen=True):
+    """A part of a service's summary."""
+
+    closed: tuple[str, ...] = ()  # the service's hosts that take no calls, sorted
+    waypoint_digest: int = 0  # of all policies at its waypoint; 0 if there are none, or if we are not told
+    # A policy at its waypoint refuses some callers, and could admit another waypoint that calls for them.
+    needs_caller: bool = False
+    # A policy refuses a whole principal, and misses it if the certificate has placeholders (D63).
+    needs_single_uri: bool = False
+
+
+UNPROTECTED = Protection()
