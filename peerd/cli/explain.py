@@ -32,6 +32,7 @@ Examples:
   peerd explain reviews.shop.mesh.internal:9080 --from web-0 -n shop
   peerd explain reviews.shop.mesh.internal --from shop/web-0 --contexts east,west
   peerd explain svc/reviews --from deploy/web -n shop
+  peerd explain http://reviews.shop.mesh.internal/admin --method POST --from shop/web-0
 
 \b
 Exit code: 0 nothing that is known stops the call; 1 calls fail; 2 wrong usage;
@@ -58,6 +59,16 @@ _SCHEME_PORTS = {"http": 80, "https": 443}
     show_default="that of the context",
     help="The Pod's namespace.",
 )
+@click.option("-X", "--method", default="", help="The method of an HTTP request, for the rules of waypoints.")
+@click.option("--path", default="", help="Its path. NAME may also be a URL with a path.")
+@click.option(
+    "-H",
+    "--header",
+    "headers",
+    multiple=True,
+    metavar="'NAME: VALUE'",
+    help="One of its headers, such as Host.",
+)
 @kubeconfig_option
 @system_namespace_option
 @click.option(
@@ -80,6 +91,9 @@ def explain(
     name: str,
     source: str,
     namespace: str | None,
+    method: str,
+    path: str,
+    headers: tuple[str, ...],
     kubeconfig: str,
     context: str,
     contexts: tuple[str, ...],
@@ -103,7 +117,8 @@ def explain(
                 for cluster in (clusters[:1] if context else clusters)
             }
             home, space, pod = await _find_caller(source, callers, places)
-            call = Call(*await _settle_slash(name, target, home, space), space, pod)
+            host, port = await _settle_slash(name, target, home, space)
+            call = Call(host, port, space, pod, _request(name, host, method, path, headers))
             explanation, complete = await explain_call(call, home, clusters, connect=connect)
         if output == "json":
             say_json(report.tree(explanation))
@@ -115,6 +130,26 @@ def explain(
         return 0 if complete else NOT_ASKED
 
     run(command)
+
+
+def _request(
+    name: str, host: str, method: str, path: str, lines: tuple[str, ...]
+) -> tuple[tuple[str, str], ...]:
+    """Return the headers of the request, or nothing if no part of one is given."""
+    url = urlsplit(name if "://" in name else f"//{name}")
+    in_name = url.path if (url.hostname or "").removesuffix(".") == host else ""
+    if path and in_name not in {"", "/", path}:
+        fail(f"--path {path}: {name} has another path; leave one out")
+    headers = {
+        ":method": method.upper() or "GET",
+        ":path": "/" + (path or in_name).partition("?")[0].removeprefix("/"),
+    }
+    for line in lines:
+        key, colon, value = (part.strip() for part in line.partition(":"))
+        if not colon or not key:
+            fail(f"--header {line}: is not a header; write 'NAME: VALUE'")
+        headers[":authority" if key.lower() == "host" else key.lower()] = value
+    return tuple(headers.items()) if method or path or in_name or lines else ()
 
 
 async def _find_caller(

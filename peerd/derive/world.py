@@ -529,6 +529,7 @@ class World:
             unusual=self._calls.unusual.by_name,
             plans=self._calls.routing.plans,
             differences=differences,
+            mesh=self.mesh,
         )
 
     def _configure_gateways(self) -> None:

@@ -18,6 +18,7 @@ from peerd.explain.request import Answer, Request, policy_matches, route_matches
 from peerd.explain.view import View
 from peerd.model import keys
 from peerd.model.address import Service, Workload
+from peerd.model.keys import DRY_RUN
 from peerd.model.kube.attached import ATTACHED_KINDS, Attached, can_refuse
 from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.kube.kinds import AUTHORIZATION_POLICY
@@ -44,7 +45,7 @@ def authorization_policies(view: View, targets: set[Place]) -> Iterator[Authoriz
             if (
                 isinstance(policy, AuthorizationPolicy)
                 and not targets.isdisjoint(targets_of(policy.spec.references, namespace))
-                and not labels.is_true(policy.metadata.annotations.dry_run)
+                and not labels.is_true(DRY_RUN.read(policy.metadata))
             ):
                 yield policy
 

@@ -19,6 +19,7 @@ from peerd.model.changes import AllocationChange, Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GENERATED_KINDS, is_generated
 from peerd.model.keys import ENTRY_CLUSTERS, ENTRY_SERVICE, SCOPE
+from peerd.model.kube.attached import ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
@@ -84,6 +85,8 @@ def derived_view(call: Call, objects: Objects, context: str) -> View:
 
 def _changes(objects: Objects) -> Iterator[Change]:
     for (name, namespace), trees in objects.lists.items():
+        if name in ATTACHED_KINDS:
+            yield from (ObjectChange(name, each.key, each) for each in msgspec.convert(trees, list[Attached]))
         kind = KINDS_BY_NAME.get(name)
         if kind is None or (name == "Service" and not objects.has_services(namespace)):
             continue

@@ -19,6 +19,7 @@ class Call(Record, frozen=True):
     port: int = 0  # 0: the first port of the service
     namespace: str = ""
     pod: str = ""
+    headers: tuple[tuple[str, str], ...] = ()  # of an HTTP request, with `:method` and `:path`
 
 
 class Share(Record, frozen=True):
@@ -52,6 +53,8 @@ class Served(Record, frozen=True, rename="camel"):
     domain: str = "cluster.local"
     global_domain: str = DEFAULT_DOMAIN
     mode: str = ""
+    root_namespace: str = ""
+    placeholders: bool = False  # the certificates of its ztunnels have some
     ztunnel: str = ""  # the oldest version among the connected ztunnels
     addresses: tuple[bytes, ...] = ()
     policies: tuple[bytes, ...] = ()

@@ -2,12 +2,13 @@
 
 import difflib
 from collections.abc import Iterator, Sequence
+from fractions import Fraction
 
 import msgspec
 
 from peerd.explain.facts import Call, Tree, dig
 from peerd.explain.hops import Hop, Result, Step, listed
-from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, service_of
+from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, object_of, service_of
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
 from peerd.model.audience import EVERYBODY, NOBODY
@@ -15,6 +16,7 @@ from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.key_values import split_list
 from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, SCOPE, TO_NOBODY
 from peerd.model.problems.names import NarrowNameProblem
+from peerd.model.problems.waypoints import ClosedProblem
 
 _DNS_CAPTURE = "ambient.istio.io/dns-capture"
 _Cause = tuple[str, str]  # a text and its fix
@@ -64,6 +66,8 @@ def resolved(call: Call, service: Service, port: int, home: View) -> Hop:
         return home.hop(
             Step.NAME, Result.OK, f"{host} is headless, and resolves to the addresses of its Pods"
         )
+    if (hop := closed(service, home)) is not None:
+        return hop
     if port not in ports:
         fix = f"call port {listed(ports)}" if ports else "give the Service a TCP port"
         if meant := [each.service_port for each in service.ports if each.target_port == port]:
@@ -73,6 +77,15 @@ def resolved(call: Call, service: Service, port: int, home: View) -> Hop:
     text = f"{host} resolves" if address is None else f"{host} resolves to {ip_text(address)}"
     others = "" if call.port or len(ports) == 1 else f" (the first of its {len(ports)} ports)"
     return home.hop(Step.NAME, Result.OK, f"{text}, and has port {port}{others}")
+
+
+def closed(service: Service, view: View, share: Fraction = Fraction(1)) -> Hop | None:
+    """Return the hop of a name that the cluster has closed. Such a name has no ports."""
+    objects = ("/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry"))
+    problem = next(filter(ClosedProblem.has, view.served.problems_of(*objects)), None)
+    if service.ports or problem is None:
+        return None
+    return view.hop(Step.POLICY, Result.FAILED, problem.message, problem.fix, share)
 
 
 def _no_dns(call: Call, home: View) -> _Cause | None:

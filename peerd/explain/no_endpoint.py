@@ -9,6 +9,7 @@ from peerd.explain.clusters import CHECK, no_port, unseen
 from peerd.explain.facts import Share, Tree, condition, dig
 from peerd.explain.hops import Hop, Result, Step
 from peerd.explain.hostnames import object_of
+from peerd.explain.name import closed
 from peerd.explain.records import own_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service, TunnelProtocol
@@ -41,7 +42,8 @@ def causes(
     """Return why each cluster has no endpoint for a call from *home*. The most telling cause comes first."""
     peers = {each.cluster: each for each in home.served.shares if each.link}
     ranked = [
-        _of_peer(cluster, peers.get(cluster), service, port, home)
+        _closed_in(others.get(cluster), service)
+        or _of_peer(cluster, peers.get(cluster), service, port, home)
         or _inside(cluster, others.get(cluster), service, port, home)
         for cluster in (*peers, *exporters)
     ]
@@ -52,12 +54,20 @@ def causes(
     return [hop for _, hop in sorted(ranked, key=lambda each: each[0])]
 
 
+def _closed_in(far: View | None, called: Service) -> _Ranked | None:
+    service = None if far is None else far.same(called)
+    hop = None if far is None or service is None else closed(service, far, Fraction())
+    return None if hop is None else (_CLEAR, hop)
+
+
 def _of_peer(cluster: str, share: Share | None, service: Service, port: int, home: View) -> _Ranked | None:
     """Return the cause if *home* itself knows why it does not call a peer."""
     if any(each.cluster_id == cluster and not each.addresses for each in home.records.ready(service)):
         text, fix = no_port(cluster, port)
     elif share is None or share.reason in {Reason.SERVING, Reason.NO_ENDPOINTS}:
         return None
+    elif share.reason == Reason.CLOSED:
+        text, fix = f"{cluster} {share.text}", "the status of the Service there has the fix"
     elif share.reason == Reason.NO_GATEWAY:
         text, fix = f"{cluster} {share.text}", "run `peerd multicluster expose` there"
     else:

@@ -66,6 +66,7 @@ def collect(
             Share(each.cluster, each.gateway, each.reason.value, each.reason.text)
             for each in (() if served is None else served.clusters)
         ),
+        root_namespace=names.root_namespace,
         steered_by="" if served is None else served.steered_by,
         problems=tuple(problem for problem in cluster.problems if problem.object in objects),
         exported_to=None if served is None else served.exported_to,

@@ -1,13 +1,14 @@
 """Follows a call from its caller to the Pods that answer, through all clusters that are known."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from fractions import Fraction
 
 import msgspec
 
+from peerd.derive.attachments.routes import Backend
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.explain import name, waypoint
+from peerd.explain import attached, name, waypoint
 from peerd.explain.arrival import arrive, policy_hops
 from peerd.explain.bridge import behind_bridge, bridge_hop
 from peerd.explain.caller import Caller, find_caller
@@ -25,10 +26,12 @@ from peerd.explain.records import (
     own_port,
     target_port,
 )
+from peerd.explain.request import Request
 from peerd.explain.view import View
-from peerd.model.address import GatewayAddress, LoadBalancing, Mode, Service, Workload
+from peerd.model.address import AppProtocol, GatewayAddress, LoadBalancing, Mode, Service, Workload
 from peerd.model.audience import EVERYBODY
 from peerd.model.keys import EXPORT_TO, IMPORTERS
+from peerd.model.mode import RunMode
 
 _ALL = Fraction(1)
 
@@ -54,7 +57,7 @@ def explain(call: Call, home: View, others: Sequence[View] = ()) -> Explanation:
         second = name.direct(call, target, home)
     if second.result in {Result.FAILED, Result.UNKNOWN}:
         return Explanation((first, second))
-    trace = _Trace(home, others, port)
+    trace = _Trace(home, others, port, _headers(call, port))
     hops = trace.to_service(caller, target) if isinstance(target, Service) else trace.to_pods(caller, target)
     return Explanation((first, second, *hops), exact=not home.from_objects)
 
@@ -71,13 +74,19 @@ def _unresolved(call: Call, caller: Caller, home: View, others: Sequence[View]) 
     status = Routed(
         f"{service.hostname} is exported by {listed(clusters)}", others=clusters, exporters=clusters
     )
-    yield from _Trace(home, others, port).by_status(caller, service, status, _ALL)
+    yield from _Trace(home, others, port, _headers(call, port)).by_status(caller, service, status, _ALL)
+
+
+def _headers(call: Call, port: int) -> dict[str, str]:
+    """Clients leave the default port out of the Host header."""
+    return {":authority": call.host if port == 80 else f"{call.host}:{port}", **dict(call.headers)}
 
 
 class _Trace:
     """Each method yields the hops of the *share* of all calls that takes its way."""
 
-    def __init__(self, home: View, others: Sequence[View], port: int) -> None:
+    def __init__(self, home: View, others: Sequence[View], port: int, headers: dict[str, str]) -> None:
+        self._headers = headers
         self._home = home
         self._others = {view.cluster: view for view in others}
         self._port = port
@@ -92,8 +101,10 @@ class _Trace:
             elif pods := waypoint.pods(home, caller.workload, workload.waypoint):
                 text = f"{workload.name} has the waypoint {key_of(workload.waypoint)}"
                 yield home.hop(Step.WAYPOINT, Result.OK, text, share=share)
-                yield from waypoint.waypoint_policies(None, pods[0], home, share)
-                yield from arrive(home, Caller.of(pods[0], home), {workload: share}, lambda _: self._port, 0)
+                if (yield from self._judge(home, caller, None, pods[0], share)):
+                    yield from arrive(
+                        home, Caller.of(pods[0], home), {workload: share}, lambda _: self._port, 0
+                    )
             else:
                 yield waypoint.down(home, workload.waypoint, share)
         for cluster, chosen in _by_cluster(direct, home).items():
@@ -138,8 +149,7 @@ class _Trace:
         if own:
             yield from self._through(home, caller, service, own)
         if detour := {each: part for each, part in pods.items() if each not in own}:
-            text = "it has no ready Pod, so the waypoints of other clusters take over"
-            yield home.hop(Step.WAYPOINT, Result.WARNING, text, "repair the waypoint", share)
+            yield waypoint.replaced(home, share)
             yield from self._spread(caller, service, detour)
         elif not own and home.from_objects and (status := routed(service, home)).others and not status.fault:
             yield from self.by_status(caller, service, status, share)
@@ -157,16 +167,66 @@ class _Trace:
             if hop.result is not Result.OK:
                 yield hop
                 share -= hop.share if hop.result is Result.FAILED else 0
-        if not share:
+        if not share or not (yield from self._judge(view, caller, service, first, share)):
             return
-        yield from waypoint.waypoint_policies(service, first, view, share)
-        if routes := waypoint.routes_of(service, view):
-            text = f"only the waypoint knows where {listed(routes)} sends a request"
-            yield view.hop(Step.WAYPOINT, Result.UNKNOWN, text, "explain the names of its backendRefs", share)
-        elif view is self._home:
-            yield from self._choose(Caller.of(first, view), service, share)
+        routes, proxy = attached.routes_of(service, view), Caller.of(first, view)
+        if not routes:
+            yield from self._onward(view, proxy, service, share)
+            return
+        hop, rule = attached.choose_rule(routes, self._request(view, caller, service), view, share)
+        yield hop
+        if rule is None:
+            return
+        headers = self._headers | {each.name: each.value for each in rule.sets}
+        for backend in (each for each in rule.backends if each.weight):
+            part = share * backend.weight / sum(each.weight for each in rule.backends)
+            trace = _Trace(self._home, list(self._others.values()), backend.port or self._port, headers)
+            yield from trace.to_backend(view, proxy, service, backend, part)
+
+    def _request(self, view: View, caller: Caller, service: Service | None) -> Request:
+        """On a port without HTTP, the waypoint reads no headers."""
+        ports = () if service is None else service.ports
+        is_opaque = any(
+            e.service_port == self._port and e.app_protocol in {AppProtocol.TCP, AppProtocol.TLS}
+            for e in ports
+        )
+        headers = {**({} if is_opaque else self._headers), ":port": str(self._port)}
+        by_ztunnel = behind_ztunnel(caller.workload)
+        home = self._home.served
+        return Request(
+            headers,
+            caller.identity,
+            by_ztunnel and home.placeholders,
+            home.trust_domain and view.served.trust_domain,
+        )
+
+    def _judge(
+        self, view: View, caller: Caller, service: Service | None, pod: Workload, share: Fraction
+    ) -> Generator[Hop, None, bool]:
+        """Yield what the policies of a waypoint say, and return whether the request may go on."""
+        findings = attached.policy_findings(service, pod, self._request(view, caller, service), view)
+        yield from (view.hop(Step.POLICY, *each, share) for each in findings)
+        return all(result is not Result.FAILED for result, _, _ in findings)
+
+    def to_backend(
+        self, view: View, proxy: Caller, called: Service, backend: Backend, share: Fraction
+    ) -> Iterator[Hop]:
+        """Other clusters were asked only about the called name."""
+        service = view.records.service(Call(backend.host, namespace=called.namespace))
+        ready = () if service is None else view.records.ready(service)
+        is_remote = bool(ready) and not any(map(view.owns, ready))
+        if service is None or backend.subset or (service != called and is_remote):
+            text = f"the request is not followed to {backend}"
+            yield view.hop(Step.PODS, Result.UNKNOWN, text, f"explain {backend.host}", share)
         else:
-            yield from self._to_own(view, Caller.of(first, view), service, share)
+            yield from (self._onward if service == called else self._to_own)(view, proxy, service, share)
+
+    def _onward(self, view: View, proxy: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
+        """Istiod gives an ordinary name the endpoints of other clusters only while it has none here."""
+        is_istiods = view.served.mode == RunMode.SPLIT and name.is_ordinary(service.hostname, view)
+        if view is not self._home or (is_istiods and any(map(view.owns, view.records.ready(service)))):
+            return self._to_own(view, proxy, service, share)
+        return self._choose(proxy, service, share)
 
     def _tunnel_port(self, pod: Workload) -> int:
         return (pod.application_tunnel and pod.application_tunnel.port) or self._port
@@ -280,6 +340,9 @@ class _Trace:
             yield self._unseen(cluster, share)
             return
         service = far.same(called)
+        if service is not None and (closed := name.closed(service, far, share)) is not None:
+            yield closed
+            return
         if service is None or all(each.service_port != self._port for each in service.ports):
             missing = f"{cluster} no longer serves {called.hostname}", f"if that lasts, {CHECK}"
             text, fix = missing if service is None else no_port(cluster, self._port)

@@ -38,6 +38,10 @@ class View:
             for tree in trees
         }
 
+    @property
+    def root_namespace(self) -> str:
+        return self.served.root_namespace or self.objects.system_namespace
+
     def pod(self, workload: Workload) -> Tree | None:
         return self._pods.get((workload.namespace, workload.name)) if "//Pod/" in workload.uid else None
 

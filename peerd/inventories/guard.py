@@ -12,7 +12,6 @@ import msgspec
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.names.clusterset import DOMAIN as CLUSTERSET
-from peerd.derive.names.generated_names import ENTRY_LABEL, LOCAL_ENTRY_LABEL
 from peerd.derive.workloads.workload_entries import merged_labels
 from peerd.inventories.entries import Entry, Key, inventory_of
 from peerd.inventories.settings import Namespaces

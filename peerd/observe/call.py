@@ -3,8 +3,9 @@
 from peerd.derive.routing.served_names import ServedNames
 from peerd.explain.facts import Call, Link, Served
 from peerd.explain.served import collect
-from peerd.model.federation import DEFAULT_DOMAIN
+from peerd.model.federation import DEFAULT_DOMAIN, Trust
 from peerd.model.resource import AUTHORIZATION
+from peerd.model.trust_domains import Party
 from peerd.model.ztunnel_features import release_of
 from peerd.observe.debug import Snapshot
 from peerd.observe.http import Query, QueryError
@@ -31,6 +32,7 @@ def _cluster(snapshot: Snapshot) -> Served:
         for stream in snapshot.streams
         if any(each.type_url == AUTHORIZATION for each in stream.types)  # only ztunnels ask for this type
     }
+    trust = (snapshot.info and snapshot.info.trust) or Trust()
     return Served(
         cluster=snapshot.cluster,
         network=snapshot.network,
@@ -39,6 +41,7 @@ def _cluster(snapshot: Snapshot) -> Served:
         global_domain=DEFAULT_DOMAIN if snapshot.info is None else snapshot.info.segment_domain,
         mode=snapshot.mode,
         ztunnel=min(filter(release_of, versions), key=lambda each: release_of(each) or (), default=""),
+        placeholders=bool(Party("", snapshot.trust_domain, trust).in_certificates),
         importers=snapshot.importers,
         links=tuple(
             Link(

@@ -5,18 +5,19 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from peerd.explain.attached import routes_of
 from peerd.explain.derived import derived_view
 from peerd.explain.facts import Call, Door, Objects, Served, dig
 from peerd.explain.hops import Explanation
 from peerd.explain.hostnames import service_of
 from peerd.explain.trace import explain
 from peerd.explain.view import View
-from peerd.explain.waypoint import ROUTE_KINDS
 from peerd.kube import resources
 from peerd.kube.base import FORBIDDEN, NOT_FOUND, ApiError, ApiUnreachableError
 from peerd.kube.resources import Resource, resource_of
 from peerd.model import forms
 from peerd.model.kube import kinds
+from peerd.model.kube.attached import ATTACHED_KINDS
 from peerd.model.resource import DecodeError
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, find_replicas, read_page, searched
@@ -31,17 +32,17 @@ _FOR_CAUSES = [
     resources.SERVICE,
     _POLICIES[0],
     Resource("networking.k8s.io", "v1", "networkpolicies", "NetworkPolicy"),
-    *(Resource(kinds.GATEWAY.group, "v1", f"{kind.lower()}s", kind) for kind in ROUTE_KINDS),
+    resources.SERVICE_ENTRY,
 ]
 _FOR_DERIVATION = [
     _POLICIES[1],
     resources.GATEWAY,
-    resources.SERVICE_ENTRY,
     resources.WORKLOAD_ENTRY,
     resources.SERVICE_EXPORT,
     resource_of(kinds.ENDPOINT_SLICE),
 ]
 _TEST_CONNECTIONS = 8
+_BACKENDS = 8
 
 _Lists = dict[tuple[str, str], tuple[Tree, ...]]
 
@@ -102,18 +103,51 @@ async def _view(cluster: Cluster, call: Call, notes: list[str]) -> View:
         wanted = [*_FOR_CAUSES, *_FOR_DERIVATION]
     # The guess from a name outside the mesh may be no namespace at all.
     namespaces = {each for each in namespaces if forms.fits(forms.NAMESPACE, each)}
+    root = (isinstance(answer, View) and answer.served.root_namespace) or system
     lists: _Lists = {}
     await asyncio.gather(
         *(_read(cluster, lists, resource, namespace) for namespace in namespaces for resource in wanted),
-        *(_read(cluster, lists, resource, system) for resource in _POLICIES),
+        *(_read(cluster, lists, resource, root) for resource in _POLICIES),
         *(_read(cluster, lists, NAMESPACE, each, each) for each in {*namespaces, call.namespace}),
     )
     if call.pod and ("Pod", call.namespace) not in lists:
         await _read(cluster, lists, resources.POD, call.namespace, call.pod)
+    if (
+        not isinstance(answer, View)
+        or any(e.waypoint for e in answer.records.services.values())
+        or any(e.waypoint for e in answer.records.workloads.values())
+    ):
+        await asyncio.gather(*(_read_attached(cluster, lists, each) for each in {*namespaces, root}))
     if not isinstance(answer, View):
         return derived_view(call, Objects(lists, system), cluster.context)
     nodes, dns = await _components(cluster)
-    return View(answer.served, Objects(lists, system, nodes, dns), cluster.context)
+    view = View(answer.served, Objects(lists, system, nodes, dns), cluster.context)
+    return await _with_backends(cluster, call, view)
+
+
+async def _read_attached(cluster: Cluster, lists: _Lists, namespace: str) -> None:
+    async def read(kind: kinds.Kind) -> None:
+        for version in kind.versions:
+            if not lists.get((kind.name, namespace)):
+                await _read(cluster, lists, resource_of(kind, version), namespace)
+
+    await asyncio.gather(*map(read, ATTACHED_KINDS.values()))
+
+
+async def _with_backends(cluster: Cluster, call: Call, view: View) -> View:
+    """Add the services to which the routes of the called name lead."""
+    service, served = view.records.service(call), view.served
+    if service is None or not service.has_waypoint:
+        return view
+    hosts = {
+        each.host for route in routes_of(service, view) for rule in route.rules for each in rule.backends
+    }
+    for host in sorted(hosts - {service.hostname})[:_BACKENDS]:
+        if isinstance(more := await _ask_peerd(cluster, Call(host, namespace=service.namespace)), View):
+            addresses = tuple(dict.fromkeys((*served.addresses, *more.served.addresses)))
+            policies = tuple(dict.fromkeys((*served.policies, *more.served.policies)))
+            served = msgspec.structs.replace(served, addresses=addresses, policies=policies)
+    return View(served, view.objects, view.context)
 
 
 async def _ask_peerd(cluster: Cluster, call: Call) -> View | str:

@@ -58,7 +58,7 @@ def closed_service(service: Service) -> Service:
 
 
 class ClosedNames:
-    """`table` is keyed like *scoped*. `names` has the `<namespace>/<host>` of each closed name."""
+    """`names` has each closed `<namespace>/<host>`, `ordinary` only local ones."""
 
     def __init__(
         self,
@@ -71,7 +71,7 @@ class ClosedNames:
         self._policies = protections.policies
         self._narrow = narrow
         self.table = engine.derive("closures", scoped, self._closure, joined=(narrow,))
-        misread = engine.derive("services that misread callers", protections.table, _misread)
+        self.ordinary = misread = engine.derive("services that misread callers", protections.table, _misread)
         self.names = engine.union(
             "closed names",
             engine.derive_many("closed global names", self.table, _resource_names),

@@ -181,7 +181,7 @@ class GlobalServices:
             "global services", self.names, self._service, joined=(hostnames.table, self.closed.names)
         )
         self.local_wire = engine.derive(
-            "local services", hostnames.table, self._local, joined=(self.closed.names,)
+            "local services", hostnames.table, self._local, joined=(self.closed.ordinary,)
         )
         # Thousands of remote endpoints depend on the ports. The ports have their own tables, so that these
         # endpoints are not derived again when only the identities change.
@@ -328,7 +328,7 @@ class GlobalServices:
         """Return a local Service. If its name is taken over, the peers' identities are added (§3.4)."""
         name = ctx.get(self.names, key)
         service = info.service
-        if ctx.same(self.closed.names):
+        if ctx.same(self.closed.ordinary) is not None:
             return closed_service(service)
         if info.source != SERVICE:
             shared = self._of_other_namespace(ctx, service)

@@ -13,6 +13,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
+from peerd.derive.names.generated_names import (
     LOCAL,
     alias_label,
     alias_role,
@@ -135,8 +136,8 @@ class GeneratedServices:
         if name.host == hostname(name.name, name.namespace, self._settings.domain):
             return _Host(service, LOCAL, name)
         role, is_alias = alias_role(name.namespace, name.name, name.host), not name.host.startswith(prefix)
-        closed = name.own and bool(
-            ctx.same(self._global_services.closed.names) or self._is_unguarded(ctx, name)
+        closed = name.own and (
+            ctx.same(self._global_services.closed.names) is not None or self._is_unguarded(ctx, name)
         )
         is_main = not is_alias and role == self._segments.of(ctx).domain
         return _Host(service, "" if is_main else role, name, is_alias, closed)

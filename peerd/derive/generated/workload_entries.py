@@ -90,7 +90,7 @@ class GeneratedWorkloads:
         if (
             origin is not None
             and origin.behind_waypoint
-            and ctx.get(self._loops.table, origin.behind_waypoint)
+            and ctx.get(self._loops.table, origin.behind_waypoint) is not None
         ):
             return {}
         way = None if self._sidecars is None or workload.sidecar else self._sidecars.way(ctx, workload)

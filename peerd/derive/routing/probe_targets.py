@@ -72,13 +72,14 @@ class ProbeTargets:
         ports = tuple(port.number for port in service.ports if port.protocol == "TCP")
         if (
             not ports
+            or not service.open_hosts()
             or not count_healthy(service.capacity)
             or imported.origin.gateway_health >= Health.FAILING
         ):
             return None
         return shared(
             ProbedService(
-                is_shared, service.global_host, shared(ports), service.identities, bool(service.waypoint)
+                is_shared, service.open_hosts()[0], shared(ports), service.identities, bool(service.waypoint)
             )
         )
 

@@ -11,6 +11,7 @@ import msgspec
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.differences.differences import Differences
 from peerd.derive.incremental.engine import Collection
+from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
@@ -36,7 +37,9 @@ class ServedNames:
         unusual: Collection[str, tuple[ClusterRoute, ...]],
         plans: Collection[str, Plan],
         differences: Differences,
+        mesh: Mesh,
     ) -> None:
+        self._mesh = mesh.facts.values
         self.differences = differences
         self._cluster = cluster
         self._names = global_services.names.values
@@ -46,6 +49,10 @@ class ServedNames:
         self._hostnames = hostnames.table.values
         self._unusual = unusual.values
         self._plans = plans.values
+
+    @property
+    def root_namespace(self) -> str:
+        return self._mesh[ONLY].config.root_namespace if self._mesh else ""
 
     def keys(self) -> list[str]:
         """Return `<namespace>/<host>` of all names, sorted."""

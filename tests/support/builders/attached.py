@@ -8,7 +8,7 @@ TO_ENTRY = {"group": "networking.istio.io", "kind": "ServiceEntry", "name": "aut
 TO_WAYPOINT = {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "wp"}
 TO_CLASS = {"group": "gateway.networking.k8s.io", "kind": "GatewayClass", "name": "istio-waypoint"}
 CLIENT = pod("client", "client", "10.1.0.9")
-SERVER = pod("reviews-1", "reviews", "10.1.0.1")
+SERVER = pod("reviews-1", "reviews", "10.1.0.1", ports={"http": 8080})
 
 
 def labelled(tree, labels):

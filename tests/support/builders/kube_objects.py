@@ -1,11 +1,14 @@
 """Builds objects as an API server returns them, such as the Pods, Services and links of small clusters."""
 
+from peerd.model.kube.attached import ATTACHED_KINDS
 from peerd.model.kube.kinds import KINDS
 
 SYSTEM = "istio-system"
 NODE = "node-1"
 HTTP = {"name": "http", "port": 80, "targetPort": 8080}
-_VERSIONS = {kind.name: f"{kind.group}/{kind.versions[0]}".lstrip("/") for kind in KINDS} | {
+_VERSIONS = {
+    kind.name: f"{kind.group}/{kind.versions[0]}".lstrip("/") for kind in (*KINDS, *ATTACHED_KINDS.values())
+} | {
     "CustomResourceDefinition": "apiextensions.k8s.io/v1",
     "HorizontalPodAutoscaler": "autoscaling/v2",
     "Lease": "coordination.k8s.io/v1",

@@ -317,7 +317,7 @@ def _membership_violations(workload, services):
         broken += [
             f"{workload.uid}: maps port {port.service_port}, unknown to {entry.service} (§3.3)"
             for port in entry.ports
-            if port.service_port not in known
+            if known and port.service_port not in known  # a closed name has no ports on purpose
         ]
     return broken
 

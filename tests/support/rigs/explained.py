@@ -16,9 +16,10 @@ from peerd.explain.facts import Call, Link, Objects, Served
 from peerd.explain.served import collect
 from peerd.explain.trace import explain
 from peerd.explain.view import View
-from peerd.model.changes import TrustChange
+from peerd.model.changes import IstiodChange, TrustChange
 from peerd.model.federation import ListedDomain, Root, Trust
-from peerd.model.generated import GeneratedServiceEntry
+from peerd.model.generated import GeneratedServiceEntry, IstiodFlags
+from peerd.model.kube.attached import ATTACHED_KINDS
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
@@ -62,7 +63,8 @@ class Mesh:
     With *trusted*, each cluster has its name as its trust domain, and lists these trust domains.
     """
 
-    def __init__(self, networks=None, trusted=None, **trees):
+    def __init__(self, networks=None, trusted=None, mode=RunMode.STANDALONE, **trees):
+        self._mode = mode
         self.trees = {name: [kube_objects.namespace("shop"), *each] for name, each in trees.items()}
         self.home, *self.others = trees
         self.links = {name: Link(f"istio-system/{name}", name) for name in self.others}
@@ -71,21 +73,27 @@ class Mesh:
         for name, each in self.trees.items():
             known = {(tree["kind"], *map(tree["metadata"].get, ("namespace", "name"))): tree for tree in each}
             self.trees[name] = list(known.values())
-            changes = [put(tree["kind"], tree) for tree in known.values() if tree["kind"] in KINDS_BY_NAME]
+            changes = [
+                put(tree["kind"], tree)
+                for tree in known.values()
+                if tree["kind"] in KINDS_BY_NAME | ATTACHED_KINDS
+            ]
             domain = "cluster.local" if trusted is None else name
             listed = tuple(ListedDomain(each) for each in trusted or () if each != name)
             trust = Trust((Root("root", trust_domain=domain),), "root", listed=listed, signs=True)
-            changes += [system(networks[name]), TrustChange(trust)]
-            self.clusters[name] = Cluster(name, changes, mode=RunMode.STANDALONE, trust_domain=domain)
+            changes += [system(networks[name]), TrustChange(trust), IstiodChange(IstiodFlags(safe=True))]
+            self.clusters[name] = Cluster(name, changes, mode=mode, trust_domain=domain)
             self.clusters[name].info = msgspec.structs.replace(self.clusters[name].info, trust=trust)
         for number, name in enumerate(self.others, 1):
             self.clusters[self.home].apply([remote_gateway(name, networks[name], f"198.51.100.{number}")])
             self.clusters[self.home].pull(name, self.clusters[name])
 
-    def explain(self, name, pod="client", *, contexts=True, developer=False, hidden=(), **facts):
+    def explain(
+        self, name, pod="client", *, contexts=True, developer=False, hidden=(), headers=None, **facts
+    ):
         """Explain a call of the Pod `shop/<pod>`. The user may not list the *hidden* kinds."""
         host, _, port = name.partition(":")
-        call = Call(host, int(port or 0), "shop", pod)
+        call = Call(host, int(port or 0), "shop", pod, tuple((headers or {}).items()))
 
         def view(cluster, asked):
             objects = Objects(self._lists(cluster, hidden, developer=developer), **facts)
@@ -104,6 +112,8 @@ class Mesh:
             name,
             cluster.network,
             cluster.info.trust_domain,
+            mode=self._mode,
+            placeholders=bool(cluster.info.trust.listed),
             links=tuple(self.links.values()) if name == self.home else (),
             problems=tuple(cluster.diagnostics.values()),
         )
@@ -139,5 +149,9 @@ class Mesh:
                 )
                 yield tree | {
                     "kind": "ServiceEntry",
-                    "status": {"addresses": [{"host": host, "value": "240.64.0.1"} for host in entry.hosts]},
+                    "status": {
+                        "addresses": [
+                            {"host": host, "value": f"240.64.0.{len(host)}"} for host in entry.hosts
+                        ]
+                    },
                 }

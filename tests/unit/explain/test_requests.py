@@ -90,7 +90,8 @@ def test_a_closed_name_fails_with_its_fix_and_the_ordinary_name_is_judged(develo
     answers = [
         result([policy(TO_SERVICE)], each, ORDINARY, developer=developer) for each in ("GET /", "GET /admin")
     ]
-    assert answers == ["ok", "failed"]
+    # A developer cannot read the policies of the root namespace.
+    assert answers == ["unknown" if developer else "ok", "failed"]
 
 
 def test_routes_share_a_request_among_their_backends():

@@ -251,25 +251,10 @@ def test_without_contexts_knowledge_ends_at_the_gateway():
     assert "west offers no ready endpoint" in empty.verdict
 
 
-@pytest.mark.parametrize(
-    ("objects", "words"),
-    [
-        ([GUARDED, *waypoint(), FOR_WAYPOINT], "only the waypoint can judge AuthorizationPolicy shop/rules"),
-        ([REVIEWS, policy(source(ipBlocks=["10.0.0.1"]))], "that of west's gateway"),
-    ],
-)
-def test_what_cannot_be_judged_is_named_and_not_guessed(objects, words):
-    explanation = in_west(server(), *objects).explain(NAME)
+def test_what_cannot_be_judged_is_named_and_not_guessed():
+    explanation = in_west(server(), REVIEWS, policy(source(ipBlocks=["10.0.0.1"]))).explain(NAME)
     assert outcome(explanation) == "unknown policy west"
-    assert words in explanation.verdict
-
-
-def test_a_route_ends_what_is_known_behind_a_waypoint():
-    spec = {"parentRefs": [{"kind": "Service", "name": "reviews"}]}
-    route = {"kind": "HTTPRoute", "metadata": {"name": "split", "namespace": "shop"}, "spec": spec}
-    explanation = Mesh(east=[CLIENT, GUARDED, *waypoint(), route]).explain("reviews")
-    assert outcome(explanation) == "unknown waypoint east"
-    assert "HTTPRoute shop/split" in explanation.verdict
+    assert "that of west's gateway" in explanation.verdict
 
 
 @pytest.mark.parametrize(

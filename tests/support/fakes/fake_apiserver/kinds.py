@@ -1,5 +1,6 @@
 """All kinds that peerd uses, and helpers that build common manifests."""
 
+from peerd.model.kube.attached import ATTACHED_KINDS
 from peerd.model.kube.kinds import KINDS
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_apiserver.server import FakeApiServer
@@ -20,7 +21,7 @@ BUILT_IN = (
 )
 DEFINED = tuple(
     Definition(kind.group, kind.versions[0], kind.plural, kind.name, kind.namespaced)
-    for kind in KINDS
+    for kind in (*KINDS, *ATTACHED_KINDS.values())
     if kind.group not in {each.group for each in BUILT_IN}
 )
 
