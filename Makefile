@@ -40,7 +40,8 @@ demo: $(if $(wildcard $(STAMP)),$(STAMP),$(DEMO_STAMP))  ## run two linked clust
 test:  ## lint, types, layers, generated code, all tests, the simulation's fixed seeds
 	@$(MAKE) --no-print-directory --jobs=2 install apiserver helm h2spec
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync collect lint layers proto-check types
-	@$(MAKE) --no-print-directory --jobs=2 --output-sync --keep-going test-clusters test-alone simulation
+	@export PEERD_TEST_SKIPS=$$(mktemp); trap '$(BIN)/python -m tests.support.skips; rm $$PEERD_TEST_SKIPS' EXIT; \
+		$(MAKE) --no-print-directory --jobs=2 --output-sync --keep-going test-clusters test-alone simulation
 
 lint: $(STAMP)
 	$(BIN)/ruff check .

@@ -21,9 +21,9 @@ from peerd.identity import ca_create
 from tests.support.apiserver import ApiServer, MissingError, find
 from tests.support.apiserver.binaries import Binaries
 from tests.support.builders.mesh_certs import Authority
-from tests.support.go_build import EVERYTHING
+from tests.support.skips import cannot_run
 
-pytest_plugins = ["tests.support.problems"]
+pytest_plugins = ["tests.support.problems", "tests.support.skips"]
 collect_ignore = ["real"]  # only `make test-real` runs these
 
 # Use the same examples each time, even on a slow machine, so that only code changes affect the result.
@@ -68,10 +68,8 @@ def api_binaries() -> Binaries:
     """The API server's programs. If they are missing, skip or fail the test, and say why."""
     try:
         return find()
-    except MissingError as missing:
-        if os.environ.get(EVERYTHING):
-            pytest.fail(f"no API server: {missing}")
-        pytest.skip(f"NO REAL API SERVER: {missing}")
+    except MissingError as error:
+        cannot_run(f"no API server: {error}")
 
 
 @pytest.fixture(scope="session")

@@ -1,27 +1,22 @@
 """The port for ztunnels passes h2spec, the conformance suite for HTTP/2 and HPACK."""
 
 import asyncio
-import os
 import re
 from dataclasses import replace
-
-import pytest
 
 from peerd.transport.address import split_address
 from peerd.transport.http2 import Http2Server
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tls import FixedTls
 from tests.support.builders.mesh_certs import Authority
-from tests.support.go_build import EVERYTHING
 from tests.support.h2spec.build import RECIPE
+from tests.support.skips import cannot_run
 
 
 async def test_h2spec_passes():
     program = RECIPE.built() / "h2spec"
     if not program.exists():
-        (pytest.fail if os.environ.get(EVERYTHING) else pytest.skip)(
-            "NO H2SPEC: run `make h2spec`, it needs Go"
-        )
+        cannot_run("NO H2SPEC: run `make h2spec`, it needs Go")
     # h2spec counts a closed connection as a right answer, so no timer may close one. With few streams, it
     # reaches their limit before the first ones have ended.
     options = replace(FOR_ZTUNNELS, admits=False, keepalive=600.0, max_streams=20)

@@ -4,7 +4,6 @@ The tests add nothing to the objects that the charts render (see tests/support/r
 """
 
 import asyncio
-import os
 import re
 import time
 from contextlib import ExitStack, suppress
@@ -18,10 +17,10 @@ from tests.integration.test_charts import with_values
 from tests.integration.test_documented_commands import BLOCK, ROOT
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes.kubelet import Kubelet
-from tests.support.go_build import EVERYTHING
 from tests.support.rigs.installed import Ends, InstalledCluster, Internet, Shell, missing
 from tests.support.rigs.installed.controllers import NODE
 from tests.support.rigs.installed.machine import Machine
+from tests.support.skips import cannot_run
 
 pytestmark = pytest.mark.timeout(600)
 ADDRESSES = {"east": "203.0.113.8", "west": "203.0.113.7"}  # in the manual, east dials west's address
@@ -61,7 +60,7 @@ class Clusters:
 @pytest.fixture
 def clusters(tmp_path):
     if why := missing():
-        pytest.fail(why) if os.environ.get(EVERYTHING) else pytest.skip(f"NO INSTALLED CLUSTERS: {why}")
+        cannot_run(f"no installed clusters: {why}")
     with ExitStack() as stack:
         yield Clusters(tmp_path, stack)
 

@@ -74,10 +74,10 @@ class Recipe:
 
     def main(self) -> int:
         """Build, or say in one line which tests will not run."""
+        if self.instead and os.environ.get(self.instead):
+            print(f"{self.name}: tests use what {self.instead} names")
+            return 0
         if shutil.which("go") is None:
-            if self.instead and os.environ.get(self.instead):
-                print(f"{self.name}: no Go, tests use what {self.instead} names")
-                return 0
             missing = ", no ".join(filter(None, ("Go", self.instead)))
             print(f"{self.name}: SKIPPED, no {missing}: {self.skipped} will not run")
             return 1 if os.environ.get(EVERYTHING) else 0

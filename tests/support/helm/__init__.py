@@ -8,11 +8,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-import pytest
 import yaml
 
-from tests.support.go_build import EVERYTHING
 from tests.support.helm.build import built
+from tests.support.skips import cannot_run
 
 CHARTS = Path(__file__).parents[3] / "manifests" / "charts"
 _KUBERNETES = "1.34.0"  # otherwise helm assumes Kubernetes 1.20
@@ -66,7 +65,5 @@ def promtool(*arguments: str, stdin: str = "") -> str:
 def _binary(name: str) -> Path:
     binary = built() / name
     if not binary.exists():
-        if os.environ.get(EVERYTHING):
-            pytest.fail(f"no {name}: run `make helm`")
-        pytest.skip(f"NO {name.upper()}: run `make helm`, it needs Go")
+        cannot_run(f"no {name}: run `make helm`, which needs Go")
     return binary
