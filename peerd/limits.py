@@ -528,6 +528,9 @@ GATEWAY_REVOKED = Limit("gateway_revoked", 10_000, "certificates",
 GATEWAY_WITHDRAWN = Limit("gateway_withdrawn", 2_000, "names",
     "The oldest names are forgotten. A tunnel to such a name continues, if it has not ended yet.",
     "Counts the names and ports whose export has ended. Gateways need them for 30 s, to end open tunnels.")
+HOP_LINKS = Limit("hop_links", 250, "links",
+    "The calls of newer links take no local hop. The east-west Gateway reports that.",
+    "Each replica of the gateway has the configuration of all these links, and keeps connections to them.")
 GATEWAY_ISSUERS = Limit("gateway_issuers", 20_000, "certificates",
     "A thread of the gateway forgets which CAs signed its callers' certificates, and checks them again.",
     "The issuer of a certificate is verified once, not for each tunnel. No metric counts this limit.")

@@ -18,6 +18,7 @@ from peerd.transport.base import Channel, Handler, Server
 from peerd.transport.handshakes import HANDSHAKE_SHARE
 from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.http2_options import FOR_PEERS, FOR_ZTUNNELS
+from peerd.transport.relay import Relay
 from peerd.transport.tasks import Turns
 from peerd.transport.tls import TlsSource
 
@@ -28,6 +29,9 @@ if TYPE_CHECKING:  # `peerd gateway` uses this module, and needs no client of th
 
 class Network(Protocol):
     """Listeners and connections."""
+
+    relay: Relay
+    """Connections to peers and probes ask it first."""
 
     def listen(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource | None) -> Server:
         """Return a server for ztunnels and command-line tools. It requests no client certificate."""
@@ -53,6 +57,7 @@ class SystemNetwork:
 
     def __init__(self) -> None:
         self._dialled_handshakes = Turns(HANDSHAKE_SHARE)
+        self.relay = Relay()
 
     def listen(self, address: str, handlers: Mapping[str, Handler], tls: TlsSource | None) -> Server:
         return Http2Server(address, handlers, tls=tls, options=FOR_ZTUNNELS)
@@ -61,10 +66,10 @@ class SystemNetwork:
         return Http2Server(address, handlers, tls=tls, options=FOR_PEERS)
 
     def connect(self, host: str, port: int, tls: TlsSource) -> Channel:
-        return Http2Channel(host, port, tls=tls, turns=self._dialled_handshakes)
+        return Http2Channel(host, port, tls=tls, turns=self._dialled_handshakes, relay=self.relay)
 
     def probe(self, tls: TlsSource) -> Probe:
-        return TlsProbe(tls)
+        return TlsProbe(tls, self.relay)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,8 @@
 """One peerd: objects come in, resources go out to ztunnels, and peers exchange services."""
 
 import asyncio
-from collections.abc import Coroutine, Sequence
+import dataclasses
+from collections.abc import Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from peerd.app.identity import Identity
 from peerd.app.intake import Intake, LineageCheck
 from peerd.app.inventories import build_inventories
 from peerd.app.listeners import Listeners, check_clash
+from peerd.app.local_hop import LocalHop
 from peerd.app.own_cluster import OwnCluster
 from peerd.app.parts import Parts
 from peerd.app.peer_paths import PeerPaths
@@ -37,6 +39,7 @@ from peerd.model.resource import (
     CREATE_CERTIFICATE_METHOD,
     DELTA_METHOD,
     RENEW_TOKEN_METHOD,
+    ResourceChange,
 )
 from peerd.observe.debug import Snapshot, StreamView
 from peerd.observe.own_traffic import OwnTraffic
@@ -74,7 +77,8 @@ class Peerd:
 
     def __init__(self, config: ServeConfig, parts: Parts) -> None:
         self._config = config
-        self._parts = parts
+        resolve = parts.network.relay.watching(parts.resolve or resolve_host)
+        self._parts = parts = dataclasses.replace(parts, resolve=resolve)
         self._not_ready = "the sources have not been read yet"
         self._ready = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
@@ -91,7 +95,8 @@ class Peerd:
         self.gateways = self._build_gateways(state)
         self.store = ResourceStore((AUTHORIZATION, ADDRESS, *self.gateways.types), self.instance)
         self._world = World(derivation_settings(config))
-        self.pipeline = Pipeline(self._world, self.store, self._committed, self.gateways.resources)
+        self.pipeline = Pipeline(self._world, self.store, self._committed, self._for_gateways)
+        self._hop = LocalHop(config, parts, self.pipeline.submit)
 
         self._own_cluster = own_cluster = self._build_own_cluster()
         publishing = None if own_cluster is None else own_cluster.publishing
@@ -163,7 +168,7 @@ class Peerd:
         )
         self._links = self._build_links(state)
         self._awaited_peers = AwaitedPeers()
-        self._dials = PeerDials(self.federation.table, parts.clock)
+        self._dials = PeerDials(self.federation.table, parts.clock, parts.network.relay)
         self._traffic = OwnTraffic(config, self._world.inputs.pods.values, parts.clock)
         self._views = Views(
             self.snapshot,
@@ -215,6 +220,11 @@ class Peerd:
             lambda problems: self.problems.replace("revocations", problems),
         )
         return Gateways(lambda: self.trust_domain, revocations, active=bool(self._config.gateway_addr))
+
+    def _for_gateways(self, commit: Commit) -> Iterator[ResourceChange]:
+        yield from self.gateways.resources(commit)
+        if self._config.gateway_addr:
+            yield from self._hop.resources.changes(commit, self.gateways.revocations.serials)
 
     def _build_own_cluster(self) -> OwnCluster | None:
         if self._parts.kube is None:
@@ -410,6 +420,7 @@ class Peerd:
         """Pass a commit to all parts. Return the newly recorded addresses, which go into the next batch."""
         for key, diagnostic in commit.diagnostics:
             self.problems.replace(f"{DERIVED}{key}", () if diagnostic is None else (diagnostic,))
+        self._hop.committed(commit)
         self.federation.committed(commit)
         self._dials.committed(commit)
         self.paths.committed(commit)
@@ -493,6 +504,7 @@ class Peerd:
 
     async def _begin_peering(self) -> None:
         tls = await self.identity.peer_tls()
+        self._run(self._hop.run(tls))
         self._trust.update()
         info = self.federation.info
         assert info is not None  # noqa: S101 (the first commit has it)

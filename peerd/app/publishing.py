@@ -151,6 +151,9 @@ class Publishing:
         self._statuses.update_names(commit.federation)
         if self._gateways is not None and commit.info is not None:
             self._gateways.join(commit.info.trust_domain)
+        for _, issuer in commit.issuer:
+            if self._gateways is not None:
+                self._gateways.record_issuer(issuer or "")
         if commit.federation:
             self._changed.set()
 
@@ -241,7 +244,13 @@ class Publishing:
         )
         roots = self._other_roots.current
         return GatewayController(
-            objects, self.writer, self.lease, installation, self.peer_changed, other_roots=roots
+            objects,
+            self.writer,
+            self.lease,
+            installation,
+            self.peer_changed,
+            other_roots=roots,
+            now=self._clock.time,
         )
 
     def _gateway_facts(self, key: ObjectKey) -> GatewayFacts | None:

@@ -20,6 +20,7 @@ from peerd.model.gateway_config import (
     OwnGateway,
 )
 from peerd.model.generated import Generated
+from peerd.model.hop import HopCallers, HopRelay, HopRoute, HopTarget
 from peerd.model.record import Record
 from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService
 from peerd.model.trust_domains import Refusal
@@ -98,3 +99,17 @@ class Commit(Record, frozen=True):
     gateway_bridges: tuple[tuple[str, GatewayBridge | None], ...] = ()
     gateway_clusters: tuple[tuple[str, GatewayCluster | None], ...] = ()
     gateway_endpoints: tuple[tuple[str, GatewayEndpoints | None], ...] = ()
+
+    # -- for the local hop -------------------------------------------------------------------------------
+
+    hop_listeners: tuple[tuple[str, GatewayListener | None], ...] = ()
+    # By the link's key.
+    hop_targets: tuple[tuple[str, HopTarget | None], ...] = ()
+    # By `<host>:<port>`.
+    hop_routes: tuple[tuple[str, HopRoute | None], ...] = ()
+    # The replicas to probe, with keys like those of `paths`.
+    hop_replicas: tuple[tuple[tuple[str, str, str], NetworkGateway | None], ...] = ()
+    # Each of these has at most one record.
+    hop_callers: tuple[tuple[str, HopCallers | None], ...] = ()
+    hop_relay: tuple[tuple[str, HopRelay | None], ...] = ()
+    issuer: tuple[tuple[str, str | None], ...] = ()

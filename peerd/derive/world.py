@@ -43,6 +43,9 @@ from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
 from peerd.derive.generated.istiod_limits import LostFields, MisreadPolicies, SidecarCallers
 from peerd.derive.generated.placement import Placement
+from peerd.derive.hop.links import HopLinks
+from peerd.derive.hop.replicas import Replicas
+from peerd.derive.hop.targets import Targets
 from peerd.derive.imports.link_trust import LinkTrust
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.imports.peers import Peers
@@ -63,6 +66,7 @@ from peerd.derive.problems import fault, keyed
 from peerd.derive.routing.annotations import Wishes
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
+from peerd.derive.routing.hop_routes import HopRoutes
 from peerd.derive.routing.name_status import NameStatus
 from peerd.derive.routing.probe_targets import ProbeTargets
 from peerd.derive.routing.served_names import ServedNames
@@ -101,6 +105,7 @@ class World:
         self._combine_services()
         self._derive_workloads()
         self._export()
+        self._offer_hop()
         self._route()
         self._choose_probes()
         self._find_obstacles()
@@ -374,6 +379,35 @@ class World:
         self._commit_as("importers", audiences.importers)
         self._report(*audiences.diagnostics)
 
+    def _offer_hop(self) -> None:
+        engine, settings, inputs, gateways = self.engine, self._settings, self.inputs, self.gateways
+        self._hop = links = HopLinks(
+            engine,
+            settings=settings,
+            mesh=self.mesh,
+            inputs=inputs,
+            own=self._info.gateways,
+            links=gateways.remote,
+        )
+        replicas = Replicas(engine, mesh=self.mesh, inputs=inputs, links=links)
+        self._hop_targets = targets = Targets(
+            engine,
+            cluster=settings.cluster_id,
+            links=links,
+            replicas=replicas,
+            gateways=gateways,
+            views=inputs.views,
+            peers=self._peers.table,
+        )
+        self._commit_as("addresses", targets.addresses)
+        self._commit_as("hop_listeners", links.listeners)
+        self._commit_as("hop_callers", links.callers)
+        self._commit_as("hop_replicas", replicas.probed)
+        self._commit_as("hop_targets", targets.table)
+        self._commit_as("hop_relay", targets.relay)
+        self._commit_as("issuer", inputs.own_issuer)
+        self._report(*links.diagnostics, replicas.diagnostics)
+
     def _route(self) -> None:
         engine, settings, inputs, names = self.engine, self._settings, self.inputs, self.global_services
         self._placement = Placement(
@@ -407,6 +441,7 @@ class World:
             own_draining=self._info.draining,
             wishes=wishes.table,
             for_machines=for_machines,
+            hop=self._hop,
             istiod_has_ours=self._placement.selects_ours,
         )
         self.flat = flat = FlatEndpoints(
@@ -432,7 +467,19 @@ class World:
             services=services,
             workloads=workloads,
         )
-        services = engine.union("services as ztunnels get them", weights.services, services)
+        hop = HopRoutes(
+            engine,
+            links=self._hop,
+            targets=self._hop_targets.table,
+            names=names,
+            routing=calls.routing,
+            wishes=wishes.table,
+            exports=self._exports.table,
+            services=(weights.services, services),
+            workloads=(calls.remote.wire, weights.copies),
+        )
+        self._commit_as("hop_routes", hop.table)
+        services = engine.union("services as ztunnels get them", hop.services, weights.services, services)
         self._commit_as("addresses", services, gateways, *workloads, weights.copies)
         self._commit_as("routes", calls.unusual.table)
         self._commit_as("affected", calls.unusual.affected)

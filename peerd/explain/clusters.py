@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from fractions import Fraction
 
 from peerd.explain.hops import Destination, Finding, Hop, Result, Step, listed, percent
-from peerd.explain.records import Chosen, key_of, own_port, target_port
+from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, target_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
 from peerd.model.keys import IMPORTERS
@@ -51,9 +51,11 @@ def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home
     )
 
 
-def gateway_hop(service: Service | None, port: int, chosen: Chosen, home: View) -> Hop:
+def gateway_hop(service: Service | None, port: int, chosen: Chosen, home: View, caller: Workload) -> Hop:
     """Return the way to the *chosen* endpoints, which are in one other cluster or network."""
     result, text, fix = _way(service, port, list(chosen), home)
+    if result is Result.OK:
+        text += _local_hop(next(iter(chosen)), caller, home)
     cluster = next(iter(chosen)).cluster_id or home.cluster
     return Hop(Step.GATEWAY, result, text, fix, cluster, sum(chosen.values(), Fraction()))
 
@@ -74,11 +76,23 @@ def _failed_probes(cluster: str, silent: str, home: View) -> Finding | None:
     return None
 
 
+def _local_hop(endpoint: Workload, caller: Workload, home: View) -> str:
+    replicas, behind = home.records.hop(endpoint)
+    if not behind:
+        return ""
+    if not behind_ztunnel(caller):
+        return "; it takes no local hop, because istiod configures the caller"
+    if not replicas:
+        return "; it goes directly, because the local hop has no replica that answers"
+    return f"; it takes the local hop at {listed(replicas)}, which retries if that fails"
+
+
 def _way(service: Service | None, port: int, endpoints: list[Workload], home: View) -> Finding:
     first = endpoints[0]
     cluster, link = first.cluster_id, home.served.link(first.cluster_id)
     gateways = [each.network_gateway for each in endpoints if each.network_gateway is not None]
     places = listed(f"{key_of(each).rpartition('/')[2]}:{each.hbone_mtls_port}" for each in gateways)
+    places = listed(home.records.hop(first)[1]) or places
     way, silent = f"the call enters at {places}", f"{cluster}'s gateway {places} does not answer"
     if first.network == home.served.network:
         way, silent = "none, because the clusters share a network", f"{cluster}'s Pods do not answer"

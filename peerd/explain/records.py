@@ -22,9 +22,11 @@ from peerd.model.address import (
     Visibility,
     Workload,
     WorkloadStatus,
+    ip_text,
     parse_ip,
 )
 from peerd.model.authorization import Authorization
+from peerd.model.hop import is_hop
 from peerd.model.identity import SpiffeId
 from peerd.model.steering import copy_of
 from peerd.model.ztunnel_features import release_of
@@ -156,6 +158,14 @@ class Records:
         )
         return self.services.get(key_of(gateway)) or next(named, None)
 
+    def hop(self, endpoint: Workload) -> tuple[list[str], list[str]]:
+        """Return the replicas of an endpoint's local hop, and the gateways behind it, as `host:port`."""
+        gateway, replicas, behind = endpoint.network_gateway, list[str](), list[str]()
+        for each in self._members.get(key_of(gateway), ()) if gateway and is_hop(gateway) else ():
+            place = f"{each.hostname or ip_text(each.addresses[0])}:{each.services[0].ports[0].target_port}"
+            (replicas if each.network == self._cluster.network else behind).append(place)
+        return replicas, behind
+
     def waypoints(self, service: Service) -> dict[GatewayAddress, Fraction]:
         """Return the waypoints of a service, each with its share."""
         total = 0 if self._is_old else sum(each.weight for each in service.weighted_waypoints)
@@ -196,12 +206,14 @@ class Records:
         if balancing.mode not in {Mode.STRICT, Mode.FAILOVER}:
             return candidates
         ours = _places(caller)
+        # The local hop chooses among other clusters as a newer ztunnel does.
+        is_old = self._is_old and not all(self.hop(each)[0] for each in candidates)
 
         def rank(workload: Workload) -> tuple[bool, ...]:
             """A preference counts only if all earlier ones are met, except for a leading network."""
             theirs, met = _places(workload), list[bool]()
             for scope in scopes:
-                earlier = met[1:] if scopes[0] is Scope.NETWORK and not self._is_old else met
+                earlier = met[1:] if scopes[0] is Scope.NETWORK and not is_old else met
                 met.append(all(earlier) and ours[scope] == theirs[scope])
             return tuple(met)
 

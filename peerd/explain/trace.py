@@ -260,7 +260,7 @@ class _Trace:
             elif near:
                 yield from self._on_our_network(caller, cluster, near, service)
             if distant := {each: part for each, part in endpoints.items() if each not in near}:
-                yield (hop := gateway_hop(service, self._port, distant, home))
+                yield (hop := gateway_hop(service, self._port, distant, home, caller.workload))
                 if hop.result is Result.OK:
                     yield from self._enter(caller, cluster, service, hop.share)
 
@@ -314,7 +314,7 @@ class _Trace:
     def _on_our_network(
         self, caller: Caller, cluster: str, chosen: Chosen, service: Service | None
     ) -> Iterator[Hop]:
-        yield (hop := gateway_hop(service, self._port, chosen, self._home))
+        yield (hop := gateway_hop(service, self._port, chosen, self._home, caller.workload))
         if hop.result is not Result.OK:
             return
         far = self._others.get(cluster)

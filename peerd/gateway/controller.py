@@ -6,6 +6,7 @@ Kubernetes objects has reported all Gateways.
 """
 
 import asyncio
+import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -14,6 +15,7 @@ import structlog
 
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.imports.network_gateways import gateway_service_account
+from peerd.gateway.issuers import with_issuer
 from peerd.gateway.manifests import RESOURCES, Installation, ParameterError, workloads
 from peerd.gateway.parameters import read
 from peerd.identity.trusted_domains import Entry
@@ -25,7 +27,8 @@ from peerd.kube.pace import keep_working
 from peerd.kube.resources import AUTOSCALER, CONFIG_MAP, DEPLOYMENT, SERVICE, Resource
 from peerd.kube.writer import Writer
 from peerd.model.address import parse_number
-from peerd.model.keys import REPLICAS_LEFT
+from peerd.model.key import BareMetadata
+from peerd.model.keys import ISSUERS, REPLICAS_LEFT
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.publish.gateway_conditions import GatewayFacts, service_addresses
@@ -54,6 +57,7 @@ class GatewayController:
         changed: Callable[[ObjectKey], None],
         *,
         other_roots: Callable[[], Mapping[str, bytes]] = dict,
+        now: Callable[[], float] = time.time,
     ) -> None:
         self._objects = objects
         self._writer = writer
@@ -63,6 +67,8 @@ class GatewayController:
         self._namespaces = tuple(dict.fromkeys((installation.system_namespace, *installation.namespaces)))
         self._changed = changed
         self._other_roots = other_roots
+        self._now = now
+        self._issuer = ""
         self._listed: tuple[Entry, ...] = ()
         self._gateways: dict[ObjectKey, Gateway] = {}
         self._wanted: dict[ObjectKey, frozenset[Ref]] = {}
@@ -93,6 +99,11 @@ class GatewayController:
         if listed != self._listed:
             self._listed = listed
             self._wake.set()
+
+    def record_issuer(self, issuer: str) -> None:
+        """Receive the key of our CA."""
+        self._issuer = issuer
+        self._wake.set()
 
     def settle(self) -> None:
         """Record that the source has reported all Gateways."""
@@ -184,10 +195,14 @@ class GatewayController:
         *other* is the name of an older Gateway with the same service account, or empty. *left* is the number
         of replicas that an autoscaler has set; see `workloads`.
         """
+        service = await self._objects.get(SERVICE, key.namespace, key.name)
+        ours = service is not None and live_object(service).generated
+        noted = BareMetadata(annotations=service["metadata"].get("annotations", {})) if service else None
+        issuers = with_issuer(ISSUERS.read(noted), self._issuer, self._now())
         problem = ""
         try:
             _check_account(gateway, other)
-            self._want(key, gateway, await self._parameters(gateway), left)
+            self._want(key, gateway, await self._parameters(gateway), left, issuers)
         except ParameterError as error:
             problem = f"the Gateway cannot be run: {error}"
         refused = self._writer.problems()
@@ -196,14 +211,20 @@ class GatewayController:
         ):
             if ref in refused and not problem:
                 problem = f"{ref} could not be written: {refused[ref]}"
-        service = await self._objects.get(SERVICE, key.namespace, key.name)
-        ours = service is not None and live_object(service).generated
         return GatewayFacts(addresses=service_addresses(service) if service and ours else (), problem=problem)
 
-    def _want(self, key: ObjectKey, gateway: Gateway, parameters: dict[str, Any], left: int) -> None:
+    def _want(
+        self, key: ObjectKey, gateway: Gateway, parameters: dict[str, Any], left: int, issuers: str
+    ) -> None:
         """Write the objects of a Gateway. After a ParameterError the existing objects stay."""
         manifests = workloads(
-            gateway, parameters, self._installation, self._other_roots(), left=left, listed=self._listed
+            gateway,
+            parameters,
+            self._installation,
+            self._other_roots(),
+            left=left,
+            listed=self._listed,
+            issuers=issuers,
         )
         for ref, manifest in manifests.items():
             self._writer.ensure(ref, manifest, order=RESOURCES.index(ref.resource), exact=False)

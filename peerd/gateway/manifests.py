@@ -14,6 +14,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from peerd.derive.gateways.gateway_config import exposed_port
+from peerd.derive.hop.links import wants_hop
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.gateway.pod_settings import EXIT_SECONDS, PodSettings, pod_settings
@@ -24,7 +25,8 @@ from peerd.limits import GATEWAY_TRUST_BYTES, hit
 from peerd.model import keys
 from peerd.model.gateway_config import HEALTH_PORT, READY_PATH, STATS_PORT, envoy_command
 from peerd.model.generated import GENERATED_VALUE
-from peerd.model.keys import GENERATED_LABEL, REPLICAS_LEFT, SERVICE_TYPE
+from peerd.model.hop import HOP_PORT, HOP_PORT_NAME
+from peerd.model.keys import GENERATED_LABEL, ISSUERS, REPLICAS_LEFT, SERVICE_TYPE
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
 
@@ -91,6 +93,7 @@ def workloads(
     *,
     left: int = 0,
     listed: Sequence[Entry] = (),
+    issuers: str = "",
 ) -> dict[Ref, dict[str, Any]]:
     """Return every object of one Gateway, in the order of RESOURCES.
 
@@ -116,7 +119,8 @@ def workloads(
     scaled = "horizontalPodAutoscaler" in parameters
     bodies = {
         resources.SERVICE_ACCOUNT: {},
-        resources.SERVICE: _service(gateway),
+        resources.SERVICE: _service(gateway)
+        | ({"metadata": {"annotations": {ISSUERS.name: issuers}}} if issuers else {}),
         resources.DEPLOYMENT: _deployment(
             gateway,
             installation,
@@ -323,6 +327,8 @@ def _deployment(
     }
     arguments = ["gateway", *_arguments(gateway, installation, settings)]
     token = {"audience": "istio-ca", "expirationSeconds": 43_200, "path": "istio-token"}
+    # The Service lacks this port, because only our own ztunnels call it.
+    hop = {HOP_PORT_NAME: HOP_PORT} if wants_hop(gateway) else {}
     envoy = {
         "name": "envoy",
         "image": installation.envoy_image,
@@ -331,7 +337,7 @@ def _deployment(
         "workingDir": _DIRECTORY,
         "ports": [
             {"name": name, "containerPort": port, "protocol": "TCP"}
-            for name, port in (_ports(gateway) | {"metrics": STATS_PORT}).items()
+            for name, port in (_ports(gateway) | hop | {"metrics": STATS_PORT}).items()
         ],
         "readinessProbe": {
             "httpGet": {"path": READY_PATH, "port": HEALTH_PORT},

@@ -1,5 +1,6 @@
 """The configuration of an east-west gateway: listeners, endpoints and the names that callers may use."""
 
+import re
 from enum import StrEnum
 
 from peerd.model.address import Locality, Scope
@@ -30,10 +31,11 @@ PLACE = "LOCALITY"  # `<region>/<zone>/<subzone>`; empty: that of the Pod's node
 class ListenerKind(StrEnum):
     """`hbone` terminates the outer tunnel of workloads in other clusters; `peers` forwards TLS to peerd.
 
-    `sidecars` forwards TLS to Pods with a sidecar.
+    `sidecars` forwards TLS to Pods with a sidecar. `hop` takes our own ztunnels' calls to other clusters.
     """
 
     HBONE = "hbone"
+    HOP = "hop"
     PEERS = "peers"
     SIDECARS = "sidecars"
 
@@ -163,6 +165,12 @@ class OwnGateway(Record, frozen=True):
     # Open tunnels end this many seconds after a drain has begun, or after they were opened; 0: never.
     drain_grace: int = 0  # 0 unless the Gateway is fully drained
     max_age: int = 0
+
+
+def is_older_envoy(image: str, minor: int) -> bool:
+    """Whether the tag of *image* names a version before 1.*minor*."""
+    version = re.search(r":(?:[a-z]+-)*v?1\.(\d+)[^/]*$", image)
+    return version is not None and int(version[1]) < minor
 
 
 def envoy_command(concurrency: int = 0, drain_seconds: float = DRAIN_SECONDS) -> list[str]:

@@ -86,6 +86,12 @@ def sha256(text: str) -> str:
     return digits
 
 
+def issuers(text: str) -> dict[str, int]:
+    """Each entry is `<issuer>`, or `<issuer>=<end>` in seconds since 1970."""
+    entries = (each.partition("=") for each in split_list(text))
+    return {sha256(issuer): int(end or 0) for issuer, _, end in entries}
+
+
 def callers(text: str) -> tuple[Callers, ...]:
     entries = sorted(set(split_list(text, BRIDGE_CALLERS)))
     if entries == [ANY]:

@@ -159,6 +159,15 @@ MAX_CONNECTION_AGE = Key(
 PREFERRED_SERVICE_TYPE = Key(
     "peering.solo.io/preferred-data-plane-service-type", (LINK,), _SERVICE_TYPE, "",
     "`NodePort`: call the nodes that the peer announces, not the link's addresses", example="NodePort")
+LOCAL_HOP = Key(
+    "peering.peerd.io/local-hop", (EAST_WEST, LINK),
+    values.one_of("true", "false", "per-link", any_case=True), "",
+    "Calls to other clusters take [a local hop](local-hop.md) that retries. With `per-link` on the east-west"
+    " Gateway, only links with `true` do", example="true")
+ISSUERS = Key[dict[str, int]](
+    "peering.peerd.io/issuers", ("Service",), values.issuers, {},
+    "peerd writes it on a gateway's Service: the [recent keys of our CA](local-hop.md#who-may-use-it)",
+    example="0123456789abcdef" * 4)
 SERVICE_TYPE = Key(
     "peering.solo.io/data-plane-service-type", (EAST_WEST,), _SERVICE_TYPE, "LoadBalancer",
     "The type of [the gateway's](gateway.md) Service. Default: `LoadBalancer`", example="NodePort")

@@ -19,6 +19,7 @@ from peerd.peering.targets import Resolve
 from peerd.transport.address import join_address
 from peerd.transport.base import PeerCertificate
 from peerd.transport.dial import DialError, Step, dial
+from peerd.transport.relay import Relay
 from peerd.transport.tls import TlsSource
 
 PAUSE = 5.0
@@ -34,7 +35,8 @@ class PeerDials:
     Call `committed` for each commit, and `start` as soon as peerd has its certificates.
     """
 
-    def __init__(self, table: PeerTable, clock: Clock) -> None:
+    def __init__(self, table: PeerTable, clock: Clock, relay: Relay | None = None) -> None:
+        self._relay = relay
         self._table = table
         self._clock = clock
         self._tls: TlsSource | None = None
@@ -142,8 +144,7 @@ class PeerDials:
             tls,
         )
 
-    @staticmethod
-    async def _dial(places: Iterable[_Place], tls: TlsSource) -> list[dict[str, str]]:
+    async def _dial(self, places: Iterable[_Place], tls: TlsSource) -> list[dict[str, str]]:
         results: list[dict[str, str]] = []
         dials = []
         for host, port, resolve, check in places:
@@ -153,20 +154,21 @@ class PeerDials:
                 reason = f"cannot be resolved: {error.strerror or error}"
                 results.append(_result(host, port, host, DialError(Step.NAME, reason)))
             else:
-                dials += [_dial_once(host, port, ip, check, tls) for ip in ips]
+                dials += [self._dial_once(host, port, ip, check, tls) for ip in ips]
         if len(dials) > PEER_ADDRESSES.value:
             hit(PEER_ADDRESSES)
             for unused in dials[PEER_ADDRESSES.value :]:
                 unused.close()
         return results + await asyncio.gather(*dials[: PEER_ADDRESSES.value])
 
-
-async def _dial_once(host: str, port: int, ip: str, check: _Check, tls: TlsSource) -> dict[str, str]:
-    try:
-        await dial(ip, port, tls.current(), check)
-    except DialError as error:
-        return _result(host, port, ip, error)
-    return _result(host, port, ip, None)
+    async def _dial_once(
+        self, host: str, port: int, ip: str, check: _Check, tls: TlsSource
+    ) -> dict[str, str]:
+        try:
+            await dial(ip, port, tls.current(), check, self._relay)
+        except DialError as error:
+            return _result(host, port, ip, error)
+        return _result(host, port, ip, None)
 
 
 def _result(host: str, port: int, ip: str, error: DialError | None) -> dict[str, str]:

@@ -13,6 +13,7 @@ from contextlib import suppress
 from peerd.probes.base import GatewayConnection, Probe, ProbeError, identity_problem
 from peerd.probes.tunnels import Pool
 from peerd.transport.dial import DialError, connected
+from peerd.transport.relay import Relay
 from peerd.transport.tls import TlsError, TlsSource, peer_certificate, shared_client_context
 
 _HANDSHAKE_RECORD = b"\x16"  # RFC 8446 §5.1
@@ -21,10 +22,11 @@ _HANDSHAKE_RECORD = b"\x16"  # RFC 8446 §5.1
 class TlsProbe:
     """The real Probe. It shows our control plane's certificate."""
 
-    def __init__(self, source: TlsSource) -> None:
+    def __init__(self, source: TlsSource, relay: Relay | None = None) -> None:
+        self._relay = relay
         self._source = source
         self._hello = _client_hello(source)
-        self._pool = Pool()
+        self._pool = Pool(relay)
 
     async def enter(self, ip: str, port: int, identity: str, *, new: bool) -> GatewayConnection:
         return await self._pool.take((ip, port, identity), self._source.current(), new=new)
@@ -35,7 +37,7 @@ class TlsProbe:
     async def handshake(self, ip: str, port: int) -> tuple[str, ...]:
         material = self._source.current()
         try:
-            async with connected(ip, port, material) as (_, writer):
+            async with connected(ip, port, material, self._relay) as (_, writer):
                 # A Pod's certificate may have placeholders after its identity (D63).
                 return peer_certificate(writer.get_extra_info("ssl_object"), material, first_uri=True).uris
         except (DialError, TlsError) as error:
@@ -44,9 +46,11 @@ class TlsProbe:
     async def partial_handshake(self, ip: str, port: int) -> None:
         loop = asyncio.get_running_loop()
         try:
-            with socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET) as connection:
+            relayed = None if self._relay is None else await self._relay.open(ip, port)
+            with relayed or socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET) as connection:
                 connection.setblocking(False)
-                await loop.sock_connect(connection, (ip, port))
+                if relayed is None:
+                    await loop.sock_connect(connection, (ip, port))
                 await loop.sock_sendall(connection, self._hello)
                 answer = await loop.sock_recv(connection, 1)
         except OSError as error:

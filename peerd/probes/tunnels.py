@@ -19,6 +19,7 @@ from peerd.limits import PROBE_FRAMES, hit
 from peerd.probes.base import GatewayError, ProbeError, identity_problem
 from peerd.transport.dial import DialError, connect
 from peerd.transport.http2_frames import MAX_PAYLOAD
+from peerd.transport.relay import Relay
 from peerd.transport.tls import (
     TlsError,
     TlsMaterial,
@@ -165,7 +166,8 @@ def _has_finished(tls: ssl.SSLObject) -> bool:
 class Pool:
     """Keeps connections to gateways between probes, which halves the cost of a probe."""
 
-    def __init__(self) -> None:
+    def __init__(self, relay: Relay | None = None) -> None:
+        self._relay = relay
         self._idle: dict[_Gateway, dict[Connection, asyncio.TimerHandle]] = {}
         self._is_closed = False
 
@@ -177,7 +179,7 @@ class Pool:
         ip, port, identity = gateway
         try:
             connection = Connection(
-                *await connect(ip, port, material), material, partial(self._keep, gateway)
+                *await connect(ip, port, material, self._relay), material, partial(self._keep, gateway)
             )
             try:
                 await connection.start(identity)

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager, contextmanager
 from enum import StrEnum
 
 from peerd.transport.base import PeerCertificate
+from peerd.transport.relay import Relay
 from peerd.transport.tls import (
     TlsError,
     TlsMaterial,
@@ -45,7 +46,13 @@ class DialError(Exception):
         self.step = step
 
 
-async def dial(ip: str, port: int, material: TlsMaterial, check: Callable[[PeerCertificate], str]) -> None:
+async def dial(
+    ip: str,
+    port: int,
+    material: TlsMaterial,
+    check: Callable[[PeerCertificate], str],
+    relay: Relay | None = None,
+) -> None:
     """Connect to an IP address, get one answer, and hang up.
 
     *check* returns an empty string if the certificate belongs to the expected server. Otherwise it returns
@@ -53,7 +60,7 @@ async def dial(ip: str, port: int, material: TlsMaterial, check: Callable[[PeerC
 
     Raises DialError: a step failed.
     """
-    async with connected(ip, port, material) as (reader, writer):
+    async with connected(ip, port, material, relay) as (reader, writer):
         with _step(Step.IDENTITY):
             problem = check(peer_certificate(writer.get_extra_info("ssl_object"), material))
         if problem:
@@ -69,10 +76,10 @@ async def dial(ip: str, port: int, material: TlsMaterial, check: Callable[[PeerC
 
 @asynccontextmanager
 async def connected(
-    host: str, port: int, material: TlsMaterial
+    host: str, port: int, material: TlsMaterial, relay: Relay | None = None
 ) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
     """Yield a connection with mutual TLS, and abort it when the block ends. Raises DialError."""
-    reader, writer = await connect(host, port, material)
+    reader, writer = await connect(host, port, material, relay)
     try:
         yield reader, writer
     finally:
@@ -80,12 +87,15 @@ async def connected(
 
 
 async def connect(
-    host: str, port: int, material: TlsMaterial
+    host: str, port: int, material: TlsMaterial, relay: Relay | None = None
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Return a connection with mutual TLS. Raises DialError."""
     with _step(Step.TCP):
         async with asyncio.timeout(SECONDS):
-            reader, writer = await asyncio.open_connection(host, port)
+            if relay is not None and (relayed := await relay.open(host, port)):
+                reader, writer = await asyncio.open_connection(sock=relayed)
+            else:
+                reader, writer = await asyncio.open_connection(host, port)
     try:
         await _start_tls(writer, host, port, material)
     except BaseException:

@@ -19,6 +19,7 @@ from peerd.transport.http2_options import Http2Options
 from peerd.transport.http2_stream import Http2Stream
 from peerd.transport.lobby import Arrival, Lobby
 from peerd.transport.log_limit import LogLimit
+from peerd.transport.relay import Relay
 from peerd.transport.tasks import Turns
 from peerd.transport.tls import (
     TlsError,
@@ -193,7 +194,9 @@ class Http2Channel:
         options: Http2Options = _OPTIONS,
         connect_timeout: float = 10.0,
         turns: Turns | None = None,
+        relay: Relay | None = None,
     ) -> None:
+        self._relay = relay
         self._host = host
         self._port = port
         self._tls = tls
@@ -241,6 +244,7 @@ class Http2Channel:
                         context,
                         handshake_timeout=timeout,
                         turns=self._turns,
+                        relay=self._relay,
                     )
         except ssl.SSLCertVerificationError as error:
             reason = await explain(error, self._host, self._port, self._tls.current()) if self._tls else ""

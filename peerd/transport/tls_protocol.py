@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import Any, cast
 
 from peerd.limits import PEER_UNREAD_BYTES, hit
+from peerd.transport.relay import Relay
 from peerd.transport.tasks import Turns
 
 _SLICE = 4 << 10
@@ -237,6 +238,7 @@ async def connect(
     *,
     handshake_timeout: float,
     turns: Turns | None = None,
+    relay: Relay | None = None,
 ) -> None:
     """Connect *protocol* to `host:port`. Return after the handshake and `connection_made`.
 
@@ -249,7 +251,10 @@ async def connect(
         protocol, context, server_side=False, handshake_timeout=handshake_timeout, done=done, turns=turns
     )
     try:
-        await loop.create_connection(lambda: tls, host, port)
+        if relay is not None and (relayed := await relay.open(host, port)):
+            await loop.create_connection(lambda: tls, sock=relayed)
+        else:
+            await loop.create_connection(lambda: tls, host, port)
         await done
     except BaseException:
         done.cancel()  # otherwise asyncio would log the exception of `done`, which nobody awaits now

@@ -40,13 +40,24 @@ def cut_off(cluster, verdict, others, callers=()):
         ports = {port["name"]: port["containerPort"] for port in pod["spec"]["containers"][0]["ports"]}
         outer = [ports[name] for name in ("hbone", "peers", "sidecars") if name in ports]
         plan.append((pod, [rule for port in outer for rule in _closed(port, verdict)]))
+    rules = _no_way_out(cluster, others, verdict)
+    plan += [(pod, rules) for pod in (*cluster.pods(cluster.peerd()), *callers)]
+    return _firewall(cluster, plan)
+
+
+def kept_in(cluster, pods, others):
+    """Keep some *pods* of a cluster from the gateways of the *others*."""
+    rules = _no_way_out(cluster, others, REFUSE)
+    return _firewall(cluster, [(pod, rules) for pod in pods])
+
+
+def _no_way_out(cluster, others, verdict):
     dialled = _ports(service for other in others for service in other.gateways("service"))
     dialled -= _ports([cluster.get("service", "kubernetes", "default")])
     rules = [f"OUTPUT --protocol tcp --dport {port} {verdict}" for port in sorted(dialled)]
     if verdict == VANISH:  # otherwise an open connection would still receive data for a while
         rules += [f"INPUT --protocol tcp --sport {port} {verdict}" for port in sorted(dialled)]
-    plan += [(pod, rules) for pod in (*cluster.pods(cluster.peerd()), *callers)]
-    return _firewall(cluster, plan)
+    return rules
 
 
 def gateway_shut_out(cluster):

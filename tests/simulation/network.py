@@ -9,6 +9,7 @@ import asyncio
 
 from peerd.probes.base import GatewayError, ProbeError
 from peerd.transport.base import StatusCode, StreamClosed
+from peerd.transport.relay import Relay
 from tests.simulation.loop import NEUTRAL, context_of
 from tests.simulation.streams import MAX_MESSAGE, Connection, Link, SimStream, answer
 
@@ -106,6 +107,7 @@ class Host:
     """`peerd.app.parts.Network` of one process. Addresses have the form `host:port`."""
 
     def __init__(self, fabric, name, process=None, certificate=None):
+        self.relay = Relay()
         self.fabric = fabric
         self.name = name
         self.process = process

@@ -12,6 +12,13 @@ the root's key only where peerd:
 the key of peerd's own identity:
   - tests/unit/identity/test_own_certificate.py::test_the_certificate_is_reused_for_half_its_lifetime
   - tests/unit/transport/test_tls.py::test_a_key_is_never_printed
+Port 15007 of a gateway admits:
+  - tests/e2e/test_local_hop.py::test_the_hop_gives_no_caller_a_right_that_it_lacks_without
+An earlier key of our CA:
+  - tests/unit/derive/test_hop.py::test_the_hop_admits_the_recent_keys_of_our_ca
+  - tests/unit/gateway/test_controller.py::test_the_service_keeps_an_old_key_of_our_ca_for_a_day_although_peerd_restarts
+The peer's gateway sees our gateway's:
+  - tests/e2e/test_local_hop.py::test_the_hop_gives_no_caller_a_right_that_it_lacks_without
 an east-west gateway's key its own:
   - tests/unit/gateway/test_envoy_secrets.py::test_a_file_is_replaced_by_rename_and_readable_by_its_owner_alone
   - tests/unit/gateway/test_companion.py::test_it_is_renewed_at_half_its_life_with_a_new_key

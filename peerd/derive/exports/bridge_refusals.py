@@ -1,6 +1,5 @@
 """Finds why calls over an open bridge fail: policies refuse the gateway, or its Envoy is too old."""
 
-import re
 from itertools import product
 
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
@@ -13,12 +12,12 @@ from peerd.derive.policy.admission import Connection, verdict
 from peerd.model.authorization import Action, Authorization
 from peerd.model.bridge import Bridge
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.gateway_config import is_older_envoy
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import BRIDGE
 from peerd.model.printable import some
 from peerd.model.problems.exports import ReachProblem
 
-_ENVOY_VERSION = re.compile(r":(?:[a-z]+-)*v?1\.(\d+)[^/]*$")  # in the tag of an image
 _READS_SERIALS = 37  # the first minor version that can read the serial number of a sidecar's certificate
 
 
@@ -45,8 +44,7 @@ class BridgeRefusals:
         self._refusals = refusals
         self._inexact = inexact
         self._has_revocations = has_revocations
-        version = _ENVOY_VERSION.search(envoy_image)
-        self._is_envoy_old = version is not None and int(version[1]) < _READS_SERIALS
+        self._is_envoy_old = is_older_envoy(envoy_image, _READS_SERIALS)
         self.table = engine.derive("refusals of bridges", bridges, self._obstacles)
 
     def _obstacles(self, ctx: Context, key: str, bridge: Bridge) -> tuple[Diagnostic, ...] | None:

@@ -68,14 +68,13 @@ def exposed_port(gateway: Gateway) -> int | None:
     return parse_number(value) or None
 
 
+def bind_addresses(gateway: Gateway) -> list[str]:
+    values = (address.value for address in (*gateway.spec.addresses, *gateway.status.addresses))
+    return [ANY_IPV4, ANY_IPV6, *(each for each in values if parse_address(each) is not None)]
+
+
 def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
     """Return a Gateway's listeners by name: one per port on each address that a replica may bind."""
-    addresses = [ANY_IPV4, ANY_IPV6]
-    addresses += [
-        address.value
-        for address in (*gateway.spec.addresses, *gateway.status.addresses)
-        if parse_address(address.value) is not None
-    ]
     ports = {
         ListenerKind.HBONE: hbone_port(gateway),
         ListenerKind.PEERS: exposed_port(gateway),
@@ -89,7 +88,7 @@ def listeners(gateway: Gateway) -> dict[str, GatewayListener]:
         )
         for kind, port in ports.items()
         if port
-        for address in dict.fromkeys(addresses)
+        for address in bind_addresses(gateway)
     )
     return {listener.name: listener for listener in configured}
 

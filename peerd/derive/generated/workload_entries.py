@@ -16,6 +16,7 @@ from peerd.model import keys
 from peerd.model.address import IPFamilies, Locality, NamespacedHostname, Workload, WorkloadStatus, ip_text
 from peerd.model.bridge import Way
 from peerd.model.generated import GeneratedWorkloadEntry
+from peerd.model.hop import HopAddress
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.record import Record
 
@@ -146,6 +147,8 @@ def _address(workload: Workload, family: IPFamilies) -> str:
     if workload.addresses:
         return ip_text(family.choose(workload.addresses))
     gateway = workload.network_gateway
+    if isinstance(gateway, HopAddress):
+        gateway = gateway.direct
     return _UNUSABLE_ADDRESS if gateway and isinstance(gateway.destination, NamespacedHostname) else ""
 
 

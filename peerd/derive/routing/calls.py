@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.exports.summaries import Summaries
+from peerd.derive.hop.links import HopLinks
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import Mesh
@@ -35,6 +36,7 @@ class Calls:
         own_draining: Collection[str, int],
         wishes: Collection[str, Wish],
         for_machines: Collection[str, Service],
+        hop: HopLinks,
         istiod_has_ours: Callable[[Context, str], bool],
     ) -> None:
         beside = not settings.mode.serves_ztunnels
@@ -60,6 +62,7 @@ class Calls:
             gateways=gateways,
             routing=routing,
             detours=detours,
+            hop=hop,
             beside=beside,
         )
         self.unusual = UnusualRoutes(

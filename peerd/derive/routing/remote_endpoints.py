@@ -10,6 +10,7 @@ from functools import lru_cache
 import xxhash
 
 from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.hop.links import HopLinks
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.imports.network_gateways import NetworkGateways
@@ -32,6 +33,7 @@ from peerd.model.address import (
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Capacity, FederatedPort, NetworkGateway
+from peerd.model.hop import HOP_PORT, HopAddress
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import shared
@@ -68,12 +70,13 @@ def remote_workloads(
     *,
     own_network: str,
     route: Route = Route(),  # noqa: B008 (it is frozen)
+    hop: NamespacedHostname | None = None,
 ) -> dict[str, Workload]:
     """Return the Workloads of an import by uid: one for each combination of network, locality and gateway.
 
     *services* are this cluster's Services that lead to the import. They list only ports that the peer has.
     Without a gateway there is no Workload. For a peer on *own_network*, the cluster name is added to the
-    network name, because ztunnel uses gateways only for other networks.
+    network name, because ztunnel uses gateways only for other networks. A *hop* replaces the gateways.
 
     A Workload that gets no calls stays, but serves no Service. If it were removed, a ztunnel that reconnects
     after our restart would keep the old one until the peer has synced, which a dead peer never does (D13).
@@ -102,7 +105,9 @@ def remote_workloads(
                 if imported.origin.trust_domain == "cluster.local"
                 else imported.origin.trust_domain,
                 cluster_id=imported.origin.cluster,
-                network_gateway=gateway.address,
+                network_gateway=gateway.address
+                if hop is None
+                else shared(HopAddress(hop, HOP_PORT, gateway.address)),
                 services=services if gateway in shares else (),
                 locality=None if locality == Locality() else locality,
                 capacity=shares.get(gateway, 1),
@@ -162,6 +167,7 @@ class RemoteEndpoints:
         gateways: NetworkGateways,
         routing: Routing,
         detours: Detours,
+        hop: HopLinks,
         beside: bool = False,
     ) -> None:
         self._beside_istiod = beside
@@ -170,6 +176,7 @@ class RemoteEndpoints:
         self._gateways = gateways
         self._routing = routing
         self._detours = detours
+        self._hop = hop
         imports = global_services.imports
         self.wire = engine.derive_many(
             "remote workloads", imports, self._workloads, joined=(global_services.taken_over, routing.steered)
@@ -199,7 +206,8 @@ class RemoteEndpoints:
             entries += filter(None, [self._detours.of(ctx, key) for key in keys])
         route, entries = self._routing.choose(ctx, imported, entries)
         services = shared(tuple(sorted(entries, key=lambda entry: entry.service)))
-        return remote_workloads(imported, gateways, services, own_network=own, route=route)
+        hop = self._hop.host(ctx, imported.origin.peer)
+        return remote_workloads(imported, gateways, services, own_network=own, route=route, hop=hop)
 
     def _check_origin(self, ctx: Context, origin: _Origin, _total: Total) -> dict[str, Diagnostic]:
         """Report why none of a peer's endpoints can be used. The warning appears on the peer's Gateway."""

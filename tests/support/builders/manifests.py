@@ -1,5 +1,7 @@
 """Manifests of small clusters: Services of namespace `shop`, their Pods, and Gateways to other clusters."""
 
+import json
+
 _REMOTE = """\
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
@@ -14,6 +16,33 @@ spec:
   listeners:
     - {{name: cross-network, port: 15008, protocol: HBONE, tls: {{mode: Passthrough}}}}
     - {{name: xds-tls, port: {port}, protocol: TLS, tls: {{mode: Passthrough}}}}
+"""
+_GATEWAY = """\
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata:
+  name: istio-eastwest
+  namespace: istio-system
+  labels: {{topology.istio.io/network: {cluster}-net, istio.io/expose-istiod: "15012"}}
+  annotations: {annotations}
+spec:
+  gatewayClassName: istio-eastwest
+  addresses: [{addresses}]
+  listeners:
+    - {{name: cross-network, port: 15008, protocol: HBONE, tls: {{mode: Terminate}}}}
+    - {{name: tls-passthrough, port: 15443, protocol: TLS, tls: {{mode: Passthrough}}}}
+"""
+_HOP_POD = """\
+apiVersion: v1
+kind: Pod
+metadata:
+  name: gateway-{address}
+  namespace: istio-system
+  labels: {{gateway.networking.k8s.io/gateway-name: istio-eastwest}}
+spec:
+  serviceAccountName: istio-eastwest
+  containers: [{{name: envoy, ports: [{{name: hop, containerPort: 15007, protocol: TCP}}]}}]
+status: {{phase: Running, podIP: {address}, conditions: [{{type: Ready, status: "True"}}]}}
 """
 _SERVICE = """\
 apiVersion: v1
@@ -50,6 +79,17 @@ def remote_gateway(cluster, addresses, port, *, network=""):
     return _REMOTE.format(
         cluster=cluster, network=network or f"{cluster}-net", addresses=address_list(addresses), port=port
     )
+
+
+def own_gateway(cluster, addresses, annotations=None):
+    return _GATEWAY.format(
+        cluster=cluster, addresses=address_list(addresses), annotations=json.dumps(annotations or {})
+    )
+
+
+def hop_pod(address):
+    """Return a ready Pod of `own_gateway` that has the port of the local hop."""
+    return _HOP_POD.format(address=address)
 
 
 def service(name, number, *, everywhere):

@@ -20,6 +20,7 @@ from peerd.model.address import (
     Visibility,
     Workload,
     WorkloadStatus,
+    ip_text,
     parse_ip,
 )
 from peerd.model.identity import SpiffeId
@@ -263,8 +264,30 @@ class Ztunnel:
             return (), "network gateway not found"
         if isinstance(gateway, Workload):
             return (identity_of(gateway),), ""
-        members = [identity_of(member) for member in self._members[gateway.resource_name]]
-        return tuple(sorted({*gateway.subject_alt_names, *members})), ""
+        members = [
+            identity_of(each)
+            for each, _ in self.pick(client, gateway, workload.network_gateway.hbone_mtls_port)
+        ]
+        return tuple(
+            sorted({*gateway.subject_alt_names, *members})
+        ), "" if members else "network gateway not found"
+
+    def entrances(self, client, workload):
+        """Return the share of each host and port at which the outer tunnel to a remote workload may end."""
+        gateway, port = (
+            self.gateway(client, workload.network_gateway),
+            workload.network_gateway.hbone_mtls_port,
+        )
+        if isinstance(gateway, Workload):
+            return {(_host(gateway), port): 1}
+        return {
+            (_host(each), _port(gateway, each, port)): share
+            for each, share in self.pick(client, gateway, port)
+        }
+
+
+def _host(workload):
+    return workload.hostname or ip_text(workload.addresses[0])
 
 
 def _ranked(client, services):

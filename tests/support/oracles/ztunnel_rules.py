@@ -262,9 +262,11 @@ def world_violations(addresses, policies=(), *, network=""):
     broken += _policy_reference_violations(workloads, {rule.resource_name: rule for rule in rules})
     broken += _vip_violations(services.values())
     broken += _canonical_violations(services.values())
+    # An endpoint of a Service that is a network's gateway is dialled directly, whatever its network.
+    gateways = {name for name in services if "/_hop." in name}
     for workload in workloads:
         broken += _membership_violations(workload, services)
-        if workload.network != network and workload.services:
+        if workload.network != network and {each.service for each in workload.services} - gateways:
             broken += _double_hbone_violations(workload, workloads, services)
     return broken
 

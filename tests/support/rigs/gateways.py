@@ -15,7 +15,6 @@ import time
 import urllib.request
 from collections.abc import Iterable
 from functools import cached_property
-from ipaddress import ip_address
 from pathlib import Path
 
 from peerd.demo.hbone import Caller, Receiver
@@ -23,7 +22,6 @@ from peerd.demo.ztunnel import Ztunnel as Discovery
 from peerd.gateway.companion import find_envoy
 from peerd.identity import local_tokens
 from peerd.identity.ca_bundle import CaBundle, load_bundle
-from peerd.model.address import NetworkAddress
 from peerd.model.gateway_config import BOOTSTRAP_FILE
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders import identities, manifests
@@ -38,22 +36,6 @@ HBONE_PORT = 15008
 PEERS_PORT = 15012
 ACCOUNT = "istio-eastwest"
 GATEWAY_IDENTITY = f"spiffe://cluster.local/ns/istio-system/sa/{ACCOUNT}"
-
-_GATEWAY = """\
-apiVersion: gateway.networking.k8s.io/v1
-kind: Gateway
-metadata:
-  name: istio-eastwest
-  namespace: istio-system
-  labels: {{topology.istio.io/network: {cluster}-net, istio.io/expose-istiod: "{peers}"}}
-  annotations: {annotations}
-spec:
-  gatewayClassName: istio-eastwest
-  addresses: [{addresses}]
-  listeners:
-    - {{name: cross-network, port: {hbone}, protocol: HBONE, tls: {{mode: Terminate}}}}
-    - {{name: tls-passthrough, port: 15443, protocol: TLS, tls: {{mode: Passthrough}}}}
-"""
 
 
 def envoy() -> str:
@@ -92,14 +74,7 @@ class GatewayCluster(Cluster):
 
     def own_gateway(self, *numbers: int, annotations: dict[str, str] | None = None) -> None:
         """Write the cluster's own Gateway, with the addresses of the gateway's replicas."""
-        addresses = manifests.address_list(f"{self.block}.{number}" for number in numbers)
-        text = _GATEWAY.format(
-            cluster=self.name,
-            addresses=addresses,
-            peers=PEERS_PORT,
-            hbone=HBONE_PORT,
-            annotations=json.dumps(annotations or {}),
-        )
+        text = manifests.own_gateway(self.name, (f"{self.block}.{number}" for number in numbers), annotations)
         self.write("gateway", text)
 
     def link_through(self, other: "GatewayCluster", *numbers: int) -> None:
@@ -157,10 +132,14 @@ class GatewayCluster(Cluster):
 
     def targets(self, host: str, port: int = 80) -> list[Target]:
         """Return the targets to which ztunnel would send a request. Raises RefusedError."""
+        ztunnel, client = self._model()
+        return ztunnel.request(client, host, port)
+
+    def _model(self) -> tuple[Ztunnel, Client]:
         assert self.discovery is not None
         records = [*self.discovery.services.values(), *self.discovery.workloads.values()]
         client = Client(network=f"{self.name}-net", namespace="web", cluster=self.name)
-        return Ztunnel(records).request(client, host, port)
+        return Ztunnel(records), client
 
     async def request(self, host: str, payload: bytes = b"hello", *, node: int | None = None) -> str:
         """Send a request as a workload, and return the answer. Raises HboneError, OSError, RefusedError.
@@ -173,10 +152,8 @@ class GatewayCluster(Cluster):
         assert target.path == DOUBLE_HBONE, (
             f"{host} is answered by {target.workload.uid}, not behind a gateway"
         )
-        gateway = target.workload.network_gateway
-        assert gateway is not None
-        assert isinstance(gateway.destination, NetworkAddress)
-        where = str(ip_address(gateway.destination.address)), gateway.hbone_mtls_port
+        ztunnel, client = self._model()
+        where = random.choice(list(ztunnel.entrances(client, target.workload)))
         caller = None if node is None else self.callers.get((*where, node))
         if caller is None or caller.leaving:
             caller = Caller(where, self.front, target.outer[0], f"{self.name}-net")
@@ -305,6 +282,14 @@ class GatewayReplica:
         if child:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(child, signal.SIGKILL)
+
+    @property
+    def envoy(self) -> int:
+        """The id of Envoy's process."""
+        assert self.process is not None
+        child = _child(self.process.pid)
+        assert child
+        return child
 
     @property
     def bootstrap(self) -> Path:

@@ -11,7 +11,7 @@ from peerd.kube.base import Response
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.writer import Writer
-from peerd.model.keys import REPLICAS_LEFT
+from peerd.model.keys import ISSUERS, REPLICAS_LEFT
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import ObjectKey
 from tests.simulation.loop import SimClock
@@ -82,11 +82,13 @@ class Rig:
         else:
             self.server.put(kube_object("ConfigMap", "edge", namespace, data=data))
 
-    def again(self):
+    def again(self, **options):
         """Start a new process, which has no state from the previous one."""
         objects = KubeClient(self.server.transport(self.faults))
         self.writer = Writer(objects, clock=SimClock(asyncio.get_running_loop()), source=Random(2))
-        self.controller = GatewayController(objects, self.writer, AlwaysAllowed(), HOME, self.changed.append)
+        self.controller = GatewayController(
+            objects, self.writer, AlwaysAllowed(), HOME, self.changed.append, **options
+        )
 
     def problem(self, namespace, name="eastwest"):
         facts = self.controller.facts(ObjectKey(namespace, name))
@@ -300,3 +302,22 @@ async def test_odd_parameters_hold_up_no_other_gateway():
             rig.gateway("other")
             await asyncio.sleep(20)
             assert "other" in rig.runs()
+
+
+@virtual
+async def test_the_service_keeps_an_old_key_of_our_ca_for_a_day_although_peerd_restarts():
+    old, new = "a" * 64, "b" * 64
+    rig = Rig()
+    for issuer, hours, expected in (
+        (old, 0, {old}),
+        (new, 100, {old, new}),
+        ("", 124, {old, new}),
+        (new, 126, {new}),
+    ):
+        rig.again(now=lambda hours=hours: 3600 * hours)
+        rig.gateway("edge")
+        rig.controller.record_issuer(issuer)
+        async with rig.running():
+            await asyncio.sleep(20)
+        text = rig.server.objects("Service")["edge", "eastwest"]["metadata"]["annotations"][ISSUERS.name]
+        assert set(ISSUERS.parse(text)) == expected

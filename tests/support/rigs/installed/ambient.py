@@ -32,7 +32,7 @@ _SYSTEM = "istio-system"
 _PATIENCE = 60.0
 _FROM_ZTUNNEL = "0x539/0xfff"
 
-_REDIRECT = f"""
+REDIRECT = f"""
 redirect() {{ iptables -w -t nat -A "$@" -m mark ! --mark {_FROM_ZTUNNEL} -j REDIRECT --to-ports $port; }}
 port=15053; redirect OUTPUT -p udp --dport 53; redirect OUTPUT -p tcp --dport 53
 iptables -w -t nat -A OUTPUT -o lo -j ACCEPT
@@ -256,7 +256,7 @@ class Ambient:
 
     def _redirect(self, pod: AmbientPod) -> None:
         subprocess.run(
-            ["nsenter", f"--net=/run/netns/{pod.network}", "sh", "-ec", _REDIRECT],
+            ["nsenter", f"--net=/run/netns/{pod.network}", "sh", "-ec", REDIRECT],
             check=True,
             capture_output=True,
         )

@@ -1,0 +1,144 @@
+"""The gateway of each link, as the hop and as ztunnels get it.
+
+For ztunnels, it becomes a Service. Its endpoints are the replicas of our hop, and also the peer's gateway.
+Callers prefer their own network. So they call the peer's gateway only if no replica is left, or if they are
+machines in another network, which cannot reach our Pods.
+"""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from peerd.derive.hop.links import HopLinks, Links
+from peerd.derive.hop.replicas import Replica, Replicas
+from peerd.derive.imports.health import healthiest
+from peerd.derive.imports.network_gateways import NetworkGateways, gateway_workload, remote_network
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.services import SAME_ZONE
+from peerd.model.address import NetworkMode, Port, Service, ServicePorts, Workload
+from peerd.model.federation import NetworkGateway, PeerView, RemotePeer
+from peerd.model.hop import HOP_PORT, OWN_CLUSTER, HopRelay, HopTarget, hop_host
+from peerd.model.kube.gateway import Gateway
+
+_NOWHERE = "_direct"  # no caller is in this network, even if the peer is in ours
+_HEAVY = 4_000_000_000  # so that a caller in another network does not choose a replica
+
+
+class Targets:
+    """`table` has the hop's targets, by the key of their link. `addresses` are for ztunnels.
+
+    `relay` is for peerd itself, and has at most one record.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        *,
+        cluster: str,
+        links: HopLinks,
+        replicas: Replicas,
+        gateways: NetworkGateways,
+        views: Collection[str, PeerView],
+        peers: Collection[str, RemotePeer],
+    ) -> None:
+        self._cluster = cluster
+        self._links = links
+        self._replicas = replicas
+        self._gateways = gateways
+        self._views = views
+        self._peers = peers
+        remote = engine.derive("gateways behind the hop", gateways.remote, self._remote, joined=(views,))
+        self.table = engine.union(
+            "targets of the hop",
+            engine.derive("peers as targets of the hop", remote, _peer_target),
+            engine.derive_many("this cluster as a target of the hop", replicas.usable, _own_target),
+        )
+        self.addresses = engine.derive_many("the hop for ztunnels", remote, self._addresses, joined=(views,))
+        self.relay = engine.derive("the hop for peerd", links.table, self._relay)
+
+    def _relay(self, ctx: Context, _key: str, links: Links) -> HopRelay:
+        hosts: set[str] = set()
+        for link in sorted(links.used):
+            if peer := ctx.get(self._peers, link):
+                hosts.update(peer.addresses, (host for host, _ in peer.announced))
+            if known := ctx.get(self._gateways.entrances, link):
+                hosts.update(address.value for address, _ in (*known.used, *known.spare))
+        hops = (each.gateway for each in ctx.get(self._replicas.usable, ONLY) or ())
+        return HopRelay({(each.value, HOP_PORT): str(each.identity) for each in hops}, tuple(sorted(hosts)))
+
+    def _remote(self, ctx: Context, key: str, link: Gateway) -> tuple[NetworkGateway, ...] | None:
+        links = ctx.get(self._links.table, ONLY)
+        if links is None or key not in links.known:
+            return None
+        network = remote_network(link, ctx.same(self._views))
+        return healthiest(self._gateways.for_calls(ctx, key, network)) or None
+
+    def _addresses(
+        self, ctx: Context, key: str, gateways: tuple[NetworkGateway, ...]
+    ) -> dict[str, Service | Workload]:
+        host = hop_host(key)
+        service = Service(
+            name="hop",
+            namespace=host.namespace,
+            hostname=host.hostname,
+            ports=(Port(HOP_PORT, HOP_PORT),),
+            load_balancing=SAME_ZONE,
+            canonical=True,
+        )
+        replicas = self._serving(ctx)
+        endpoints = [
+            # ztunnel counts a failed call under the cluster id of its gateway, so that must be the peer's.
+            _endpoint(
+                f"{self._cluster}/",
+                each.gateway,
+                service,
+                locality=each.locality,
+                cluster_id=gateways[0].cluster,
+            )
+            for each in replicas
+        ]
+        # For a caller in another network, no replica may seem nearer than the peer's gateway.
+        for number, locality in enumerate(dict.fromkeys((None, *(each.locality for each in replicas)))):
+            endpoints += [
+                _endpoint(
+                    f"direct-{number}/", each, service, locality=locality, network=_NOWHERE, capacity=_HEAVY
+                )
+                for each in gateways
+            ]
+        return {service.resource_name: service, **{each.uid: each for each in endpoints}}
+
+    def _serving(self, ctx: Context) -> tuple[Replica, ...]:
+        """A new peerd may not know a peer's services yet. Ztunnels keep them, but the hop does not (D13)."""
+        view, callers = ctx.same(self._views), ctx.get(self._links.callers, ONLY)
+        if view is None or view.info is None or callers is None or not callers.issuers:
+            return ()
+        return ctx.get(self._replicas.usable, ONLY) or ()
+
+
+def _endpoint(prefix: str, gateway: NetworkGateway, service: Service, **fields: object) -> Workload:
+    """Another Workload has the same address. As in weights.py, ztunnel must never find this one by it."""
+    workload = gateway_workload(gateway)
+    return msgspec.structs.replace(
+        workload,
+        uid=f"{prefix}{service.hostname}/{workload.uid}",
+        network_mode=NetworkMode.HOST_NETWORK,
+        services=(ServicePorts(service.resource_name, (Port(HOP_PORT, gateway.address.hbone_mtls_port),)),),
+        **fields,
+    )
+
+
+def _peer_target(_ctx: Context, _key: str, gateways: tuple[NetworkGateway, ...]) -> HopTarget:
+    return _target([(each, each.address.hbone_mtls_port) for each in gateways])
+
+
+def _own_target(_ctx: Context, _key: str, replicas: tuple[Replica, ...]) -> dict[str, HopTarget]:
+    ports = [(each.gateway, each.hbone_port) for each in replicas if each.hbone_port]
+    return {OWN_CLUSTER: _target(ports)} if ports else {}
+
+
+def _target(ports: Sequence[tuple[NetworkGateway, int]]) -> HopTarget:
+    return HopTarget(
+        tuple(sorted({(gateway.value, port) for gateway, port in ports})),
+        tuple(sorted({str(gateway.identity) for gateway, _ in ports})),
+    )

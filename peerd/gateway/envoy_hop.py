@@ -1,0 +1,134 @@
+"""The listener and the clusters of the local hop, as Envoy's messages. envoy_hop_routes.py has its routes.
+
+Each peer is one Envoy cluster, so all names share its connections. A composite cluster gives each attempt of
+a request to another of these.
+"""
+
+from collections.abc import Sequence
+
+from google.protobuf.duration_pb2 import Duration
+from google.protobuf.wrappers_pb2 import UInt32Value
+
+from peerd import limits
+from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway import envoy_tls
+from peerd.gateway.envoy_clusters import CONNECTION_WINDOW, speak_http
+from peerd.gateway.envoy_hop_routes import HEADERS, RELAY_CLUSTER, ROUTE_NAME, attempts_cluster
+from peerd.gateway.envoy_listeners import TUNNEL_LOG, encode_chains, hbone_chain, hbone_manager, set_headers
+from peerd.gateway.envoy_packing import number, packed, resource
+from peerd.gateway.envoy_routes import LUA_FILTER, issuer_script
+from peerd.model.address import parse_ip
+from peerd.model.gateway_config import GatewayListener
+from peerd.model.hop import HopTarget
+from peerd.model.resource import CLUSTER, Resource
+
+_TUNNELS = number(limits.GATEWAY_TUNNELS)
+_LIMITS = pb.CircuitBreakers(
+    thresholds=[
+        # When a peer fails, all its new tunnels wait, and are then retried together.
+        pb.Thresholds(
+            max_connections=_TUNNELS,
+            max_pending_requests=_TUNNELS,
+            max_requests=_TUNNELS,
+            max_retries=_TUNNELS,
+        )
+    ]
+)
+# Envoy has no time limit for one attempt of a CONNECT. Only these two notice a silent peer. Both outlast the
+# loss of a packet or two.
+_CONNECT = Duration(seconds=3)
+_PINGS = pb.KeepaliveSettings(interval=Duration(seconds=1), timeout=Duration(seconds=2, nanos=400_000_000))
+_HTTP2 = pb.UpstreamHttpOptions(
+    common_http_protocol_options=pb.HttpProtocolOptions(idle_timeout=Duration(seconds=300)),  # as ztunnel
+    explicit_http_config=pb.UpstreamHttpOptions.ExplicitHttpConfig(
+        http2_protocol_options=pb.Http2ProtocolOptions(
+            max_concurrent_streams=UInt32Value(value=100),  # more connections reach more of its replicas
+            initial_stream_window_size=number(limits.GATEWAY_WINDOW_BYTES),
+            initial_connection_window_size=CONNECTION_WINDOW,
+            connection_keepalive=_PINGS,
+        )
+    ),
+)
+# Each identity gets its own connections. So if a peer closes one for a caller's fault, no other suffers.
+_POOL_KEY = pb.SetFilterState.FilterStateValue(
+    object_key="peerd.caller",
+    factory_key="envoy.hashable_string",
+    format_string=pb.SubstitutionFormatString(
+        text_format_source=pb.InlineString(inline_string="%DOWNSTREAM_PEER_URI_SAN%")
+    ),
+    shared_with_upstream=pb.SetFilterState.FilterStateValue.ONCE,
+)
+
+
+def encode_hop_listener(listener: GatewayListener) -> Resource:
+    manager = hbone_manager({**TUNNEL_LOG, "direction": "hop"})
+    manager.stat_prefix = "hop"
+    manager.codec_type = pb.HttpConnectionManager.CODEC_AUTO  # peerd speaks HTTP/1.1 here
+    manager.early_header_mutation_extensions.append(set_headers(HEADERS))
+    # The script is not part of the routes, because these change often, and it would lose what it remembers.
+    script = next(each for each in manager.http_filters if each.name == LUA_FILTER)
+    script.disabled = False
+    script.typed_config.value = pb.Lua(default_source_code=issuer_script()).SerializeToString()
+    pools = packed(
+        "extensions.filters.http.set_filter_state.v3.Config",
+        pb.HttpSetFilterState(on_request_headers=[_POOL_KEY]),
+    )
+    manager.http_filters.insert(0, pb.Filter(name="envoy.filters.http.set_filter_state", typed_config=pools))
+    return encode_chains(listener, [hbone_chain(manager, ROUTE_NAME)])
+
+
+def target_cluster(key: str) -> str:
+    """No authority has this form, so a peer cannot call another peer through our gateway."""
+    return f"hop/{key}"
+
+
+def encode_target(key: str, target: HopTarget) -> Resource:
+    name = target_cluster(key)
+    addresses = (pb.SocketAddress(address=host, port_value=port) for host, port in target.addresses)
+    endpoints = [pb.LbEndpoint(endpoint=pb.Endpoint(address=pb.Address(socket_address=e))) for e in addresses]
+    has_names = any(parse_ip(host) is None for host, _ in target.addresses)
+    identities = [pb.StringMatcher(exact=each) for each in target.identities]
+    cluster = pb.Cluster(
+        name=name,
+        alt_stat_name=name.replace(".", "_"),
+        type=pb.Cluster.STRICT_DNS if has_names else pb.Cluster.STATIC,
+        dns_lookup_family=pb.Cluster.V4_PREFERRED,
+        load_assignment=pb.ClusterLoadAssignment(
+            cluster_name=name, endpoints=[pb.LocalityLbEndpoints(lb_endpoints=endpoints)]
+        ),
+        connect_timeout=_CONNECT,
+        per_connection_buffer_limit_bytes=number(limits.GATEWAY_BUFFER_BYTES),
+        circuit_breakers=_LIMITS,
+        transport_socket=envoy_tls.as_client("h2", identities, envoy_tls.ALL_ROOTS_FILE),
+    )
+    speak_http(cluster, _HTTP2)
+    return resource(name, CLUSTER, cluster)
+
+
+def encode_relay() -> Resource:
+    """Return the cluster that connects peerd to the IP address that it asks for (transport/relay.py)."""
+    cluster = pb.Cluster(
+        name=RELAY_CLUSTER,
+        type=pb.Cluster.ORIGINAL_DST,
+        original_dst_lb_config=pb.Cluster.OriginalDstLbConfig(
+            use_http_header=True, http_header_name=":authority"
+        ),
+        lb_policy=pb.Cluster.CLUSTER_PROVIDED,
+        circuit_breakers=_LIMITS,
+    )
+    return resource(RELAY_CLUSTER, CLUSTER, cluster)
+
+
+def encode_attempts(keys: Sequence[str]) -> Resource:
+    members = pb.CompositeCluster(clusters=[pb.CompositeCluster.Entry(name=target_cluster(e)) for e in keys])
+    cluster = pb.Cluster(
+        name=attempts_cluster(keys),
+        alt_stat_name="hop",
+        cluster_type=pb.TypedExtensionConfig(
+            name="envoy.clusters.composite",
+            typed_config=packed("extensions.clusters.composite.v3.ClusterConfig", members),
+        ),
+        lb_policy=pb.Cluster.CLUSTER_PROVIDED,
+        circuit_breakers=_LIMITS,
+    )
+    return resource(cluster.name, CLUSTER, cluster)
