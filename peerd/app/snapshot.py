@@ -14,7 +14,7 @@ from peerd.app.parts import Parts
 from peerd.app.peer_paths import PeerPaths
 from peerd.app.pipeline import Pipeline, derivation_settings
 from peerd.app.views import stream_views
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASS, REMOTE_CLASS, trusted_namespaces
+from peerd.derive.imports.network_gateways import trusted_namespaces
 from peerd.identity.ca_bundle import CaBundle, issued
 from peerd.identity.ca_watch import root_expiry
 from peerd.identity.pem import name_of, write_certificates
@@ -22,6 +22,7 @@ from peerd.identity.trust import trusted_roots
 from peerd.inventories.keeper import Inventories
 from peerd.model.config import ServeConfig
 from peerd.model.federation import GatewayNamespaces
+from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS
 from peerd.observe.debug import CaView, CertificatesView, CertificateView, Snapshot, StreamView, WorkView
 from peerd.observe.problems import Problems
 from peerd.peering.shared_view import OwnView

@@ -6,7 +6,6 @@ If derivation does not read some parts of an object, those parts are dropped her
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from peerd.derive.gateways.node_ports import NodeEntrance, node_entrance
 from peerd.derive.incremental.engine import Engine, Input
 from peerd.derive.local.mesh import (
     ONLY,
@@ -17,9 +16,11 @@ from peerd.derive.local.mesh import (
     parse_mesh,
 )
 from peerd.derive.local.pod_facts import (
+    NodeEntrance,
     PodFacts,
     PodName,
     PodShape,
+    node_entrance,
     node_ips,
     node_locality,
     pod_facts,
@@ -181,20 +182,18 @@ class Inputs:
                 yield self.localities, key.name, None if node is None else node_locality(node)
                 yield self.node_entrances, key.name, None if node is None else node_entrance(node)
                 yield self.node_ips, key.name, None if node is None else node_ips(node)
-                yield self.problems, f"{kind}/{name}", self._typos(kind, obj) or None
             case "Namespace":
                 yield self.namespaces, key.name, namespace_facts(obj) if isinstance(obj, Namespace) else None
-                yield self.problems, f"{kind}/{name}", self._typos(kind, obj) or None
             case "ConfigMap":
                 if is_mesh_config(self._settings, key.namespace, key.name):
                     yield self.config_maps, key.name, self._mesh_config(key.name, obj)
             case "ServiceExport" if not self._settings.service_exports:
-                pass
+                return
             case _ if kind in ATTACHED_KINDS:
                 yield self.attached, f"{kind}/{name}", obj
             case _ if kind in self._by_kind:
                 yield self._by_kind[kind], name, obj
-                yield self.problems, f"{kind}/{name}", self._typos(kind, obj) or None
+        yield self.problems, f"{kind}/{name}", self._typos(kind, obj) or None
 
     def _typos(self, kind: str, obj: KubeObject | None) -> tuple[Diagnostic, ...]:
         return () if obj is None else find_typos(kind, obj, self._settings.system_namespace)

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from functools import lru_cache
 from itertools import islice
 
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES, REMOTE_CLASS
 from peerd.derive.problems import name_of
 from peerd.limits import KEY_PROBLEMS, hit
 from peerd.model import keys
@@ -23,12 +22,12 @@ from peerd.model.key import (
     split_name,
 )
 from peerd.model.kube.core import Service
-from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.gateway import EAST_WEST_CLASSES, REMOTE_CLASS, Gateway
 from peerd.model.kube.meta import KubeObject, ObjectMeta
 from peerd.model.problems.keys import KeyProblem
 
 # Only keys in peerd's domains are checked on these. Many charts give a Service and its Pods the same labels.
-_OWN_DOMAINS_ONLY = frozenset({"Pod", "Node"})
+_OWN_DOMAINS_ONLY = frozenset({"Pod", "Node", "ConfigMap"})
 
 
 def find_typos(kind: str, obj: KubeObject, system_namespace: str) -> tuple[Diagnostic, ...]:

@@ -1,9 +1,9 @@
 """Read the card of a running cluster."""
 
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES
 from peerd.kube.resources import GATEWAY
 from peerd.model import keys
 from peerd.model.identity import parse_spiffe_id
+from peerd.model.kube.gateway import EAST_WEST_CLASSES
 from peerd.operate import manifests
 from peerd.operate.card import Address, Card, CertificatesCard, ControlPlane, GatewayCard
 from peerd.operate.clusters import Cluster

@@ -4,10 +4,10 @@ import asyncio
 import re
 from collections.abc import Callable, Sequence
 
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES
 from peerd.kube.resources import GATEWAY, POD
 from peerd.model.gateway_config import BRIDGED_CLUSTERS, SIDECAR_CLUSTERS, STATS_PATH, STATS_PORT
 from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, GATEWAY_NAME
+from peerd.model.kube.gateway import EAST_WEST_CLASSES
 from peerd.operate.apply import MANAGER, owner_of_annotation
 from peerd.operate.control_plane import PageError, read_from_pod
 from peerd.operate.errors import NotDoneError, refusals_of

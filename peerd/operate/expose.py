@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASS
 from peerd.kube.base import FORBIDDEN, ApiError
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, resource_of
 from peerd.model import keys
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube import kinds
+from peerd.model.kube.gateway import EAST_WEST_CLASS
 from peerd.operate import manifests
 from peerd.operate.apply import apply_gateway
 from peerd.operate.clusters import Cluster

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Mapping
 
-from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.kube.resources import GATEWAY
 from peerd.model import keys
 from peerd.model.generated import GENERATED_VALUE, LINK_PREFIX
 from peerd.model.keys import GENERATED_LABEL
+from peerd.model.kube.gateway import REMOTE_CLASS
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import read_page, running_replicas

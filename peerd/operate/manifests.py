@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from peerd.derive.imports.entrances import XDS_PORT
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASS
 from peerd.model import keys
 from peerd.model.federation import DataPlaneAddress, Member
 from peerd.model.identity import parse_spiffe_id
@@ -17,6 +16,7 @@ from peerd.model.keys import (
     SERVICE_TYPE,
     TRUST_DOMAIN,
 )
+from peerd.model.kube.gateway import EAST_WEST_CLASS
 from peerd.operate.card import Card
 from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview

@@ -3,9 +3,8 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
-from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.model.changes import ObjectChange
-from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.gateway import REMOTE_CLASS, Gateway
 from peerd.model.kube.meta import ObjectKey
 
 

@@ -8,11 +8,10 @@ from enum import Enum
 from typing import Any
 
 from peerd.derive.imports.draining import draining_weight
-from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import GatewayRecord
 from peerd.model.gateway_record import write_record
-from peerd.model.kube.gateway import Gateway, GatewayClass
+from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
 from peerd.model.record import Record
 from peerd.model.routing import WORKLOADS_UNREACHABLE, Affected
 from peerd.peering.core.session import PeerState

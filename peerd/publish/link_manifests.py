@@ -6,7 +6,6 @@ from hashlib import sha256
 from typing import Any
 
 from peerd.derive.imports.entrances import XDS_LISTENER, XDS_PORT
-from peerd.derive.imports.network_gateways import REMOTE_CLASS
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.model import keys
 from peerd.model.federation import Member
@@ -22,6 +21,7 @@ from peerd.model.keys import (
     PEER_NAMESPACE,
     TRUST_DOMAIN,
 )
+from peerd.model.kube.gateway import REMOTE_CLASS
 
 _LABEL_VALUE = re.compile(r"[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
 

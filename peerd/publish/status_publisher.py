@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from peerd.derive.imports.entrances import recorded_entrances
-from peerd.derive.imports.network_gateways import REMOTE_CLASS, untrusted
+from peerd.derive.imports.network_gateways import untrusted
 from peerd.kube.objects import LiveObject, Ref
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_EXPORT
 from peerd.kube.writer import Writer
@@ -19,7 +19,7 @@ from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
 from peerd.model.kube.core import Service
-from peerd.model.kube.gateway import Gateway, GatewayClass
+from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
 from peerd.model.kube.meta import KubeObject, ObjectKey, StatusCondition
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings

@@ -10,7 +10,7 @@ from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.imports.draining import draining_weight
 from peerd.derive.imports.entrances import hbone_port, select_addresses, sidecar_port, status_addresses
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES, gateway_service_account, untrusted
+from peerd.derive.imports.network_gateways import gateway_service_account, untrusted
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -22,7 +22,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DataPlaneAddress, PeerInfo
 from peerd.model.keys import SERVICE_TYPE
 from peerd.model.kube.core import Service
-from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.gateway import EAST_WEST_CLASSES, Gateway
 from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 

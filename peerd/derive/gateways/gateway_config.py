@@ -13,7 +13,7 @@ from peerd.derive.gateways.bridge_routes import BridgeRoutes
 from peerd.derive.gateways.gateway_endpoints import RANKED, Member, places
 from peerd.derive.gateways.sidecar_endpoints import SidecarEndpoints
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASS, gateway_service_account, untrusted
+from peerd.derive.imports.network_gateways import gateway_service_account, untrusted
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -50,7 +50,7 @@ from peerd.model.gateway_config import (
 )
 from peerd.model.key import Key
 from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, MAX_CONNECTION_AGE
-from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.gateway import EAST_WEST_CLASS, Gateway
 from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record

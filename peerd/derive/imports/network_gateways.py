@@ -19,15 +19,11 @@ from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddre
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Freshness, GatewayHistory, NetworkGateway, PeerView
 from peerd.model.keys import GATEWAY_ACCOUNT, TRUST_DOMAIN
-from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.gateway import EAST_WEST_CLASS, EAST_WEST_CLASSES, REMOTE_CLASS, Gateway
 from peerd.model.kube.meta import ObjectKey, oldest_first
 from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 from peerd.model.routing import Health, Probed
-
-REMOTE_CLASS = "istio-remote"
-EAST_WEST_CLASS = "istio-eastwest"
-EAST_WEST_CLASSES = frozenset({EAST_WEST_CLASS, "istio-east-west"})
 
 
 def trusted_namespaces(gateway_class: str, settings: Settings) -> tuple[str, ...]:

@@ -28,6 +28,29 @@ def node_locality(node: Node) -> Locality | None:
     return None if locality == Locality() else locality
 
 
+class NodeEntrance(Record, frozen=True):
+    """A node, and the address of its node ports. The node's heartbeats do not change this record."""
+
+    name: str
+    address: str
+    ready: bool
+
+
+def node_entrance(node: Node) -> NodeEntrance | None:
+    """An external address is preferred. A node without conditions, as in a file, counts as ready."""
+    conditions = {each.type: each.status for each in node.status.conditions}
+    ready = (
+        conditions.get("Ready", "True") == "True"
+        and conditions.get("NetworkUnavailable") != "True"
+        and not node.metadata.deletion_timestamp
+    )
+    for address_type in ("ExternalIP", "InternalIP"):
+        for address in node.status.addresses:
+            if address.type == address_type and address.address:
+                return NodeEntrance(node.metadata.name, address.address, ready)
+    return None
+
+
 def node_ips(node: Node) -> tuple[bytes, ...]:
     """Return all IP addresses of *node*. A peer's endpoint must not use any of these addresses."""
     addresses = (parse_address(address.address) for address in node.status.addresses)

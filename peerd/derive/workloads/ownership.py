@@ -6,7 +6,6 @@ address gets the calls to that address, and only the owner may offer it to other
 
 from msgspec.structs import replace
 
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASS
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.address_rights import AddressRights, Right
 from peerd.derive.local.claims import Claims
@@ -17,7 +16,7 @@ from peerd.derive.local.waypoints import Waypoint, Waypoints
 from peerd.derive.workloads.endpoints import takes_names
 from peerd.derive.workloads.workload_entries import Written
 from peerd.model.address import NetworkAddress, NetworkMode, Withheld, Workload
-from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.gateway import EAST_WEST_CLASS, Gateway
 
 
 class Ownership:

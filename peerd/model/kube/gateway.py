@@ -4,6 +4,10 @@ import msgspec
 
 from peerd.model.kube.meta import ConditionsStatus, KubeObject, KubeRecord, StatusCondition
 
+REMOTE_CLASS = "istio-remote"
+EAST_WEST_CLASS = "istio-eastwest"
+EAST_WEST_CLASSES = frozenset({EAST_WEST_CLASS, "istio-east-west"})
+
 
 class GatewayAddressField(KubeRecord, frozen=True):
     """An entry of `spec.addresses` or `status.addresses`."""

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterator
 from typing import Any
 
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES
+from peerd.model.kube.gateway import EAST_WEST_CLASSES
 from peerd.model.record import Record
 from peerd.operate.links import Link, find_links
 from peerd.operate.namespaces import OPTION

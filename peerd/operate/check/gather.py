@@ -7,7 +7,6 @@ from typing import Any
 
 import msgspec
 
-from peerd.derive.imports.network_gateways import EAST_WEST_CLASSES, REMOTE_CLASS
 from peerd.kube import resources
 from peerd.kube.base import NOT_FOUND, UNAUTHORIZED, ApiError, ApiUnreachableError
 from peerd.kube.resources import Resource, resource_of
@@ -16,6 +15,7 @@ from peerd.model import keys
 from peerd.model.generated import GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube import kinds
+from peerd.model.kube.gateway import EAST_WEST_CLASSES, REMOTE_CLASS
 from peerd.model.record import Record
 from peerd.operate.check.facts import ClusterFacts, Mesh, ReplicaFacts, UnknownError
 from peerd.operate.clusters import Cluster

@@ -2,8 +2,7 @@
 
 import pytest
 
-from peerd.derive.gateways.node_ports import node_entrance
-from peerd.derive.local.pod_facts import is_ready, named_ports, pod_facts, workload_name
+from peerd.derive.local.pod_facts import is_ready, named_ports, node_entrance, pod_facts, workload_name
 from peerd.model.address import Locality, Port
 from tests.support.rigs.clusters import put
 from tests.support.rigs.derived import derive, workload
