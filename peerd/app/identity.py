@@ -197,7 +197,7 @@ class Identity:
                 lifetime=lifetime,
                 behind=behind,
             )
-            signs = self.ca is not None and not self._config.mode.istiod_serves_ztunnels
+            signs = self.ca is not None and self._config.mode.serves_all_ztunnels
             self._last_trust = msgspec.structs.replace(
                 trust, listed=listed, signs=signs, standalone=not self._config.mode.has_istiod
             )

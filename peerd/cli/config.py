@@ -188,7 +188,7 @@ def _check_source(config: ServeConfig) -> None:
 
 
 def _check_mode(config: ServeConfig) -> None:
-    if config.mode != "standalone" and not config.source.startswith("kube"):
+    if config.mode.has_istiod and not config.source.startswith("kube"):
         problem = "needs a cluster to write into, and --source names no API server"
         raise ConfigError("--mode", config.mode, problem, "use --source kube")
 

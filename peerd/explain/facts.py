@@ -6,6 +6,7 @@ from typing import Any
 from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DEFAULT_DOMAIN
+from peerd.model.mode import RunMode
 from peerd.model.record import Record
 
 Tree = Mapping[str, Any]
@@ -52,7 +53,7 @@ class Served(Record, frozen=True, rename="camel"):
     trust_domain: str = ""  # empty: unknown
     domain: str = "cluster.local"
     global_domain: str = DEFAULT_DOMAIN
-    mode: str = ""
+    mode: RunMode = RunMode.STANDALONE
     root_namespace: str = ""
     placeholders: bool = False  # the certificates of its ztunnels have some
     ztunnel: str = ""  # the oldest version among the connected ztunnels

@@ -27,6 +27,10 @@ class RunMode(StrEnum):
         return self is not RunMode.BESIDE
 
     @property
+    def serves_all_ztunnels(self) -> bool:
+        return not self.istiod_serves_ztunnels
+
+    @property
     def istiod_serves_ztunnels(self) -> bool:
         return self in {RunMode.BESIDE, RunMode.BOTH}
 

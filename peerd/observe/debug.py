@@ -13,6 +13,7 @@ from peerd.model.federation import GatewayNamespaces, ListedDomain, PeerInfo, Sh
 from peerd.model.gateway_history import host_port_text
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, SHORT_NAMES
 from peerd.model.routing import Affected
@@ -152,7 +153,7 @@ class Snapshot(Record, frozen=True):
     accepted_peers: tuple[str, ...] = ()
     importers: tuple[str, ...] = (EVERYBODY,)
     ca_address: str = ""  # of the CA that signs; empty if peerd does
-    mode: str = ""
+    mode: RunMode = RunMode.STANDALONE
     system_namespace: str = ""
     cluster_domain: str = "cluster.local"
     token_audience: str = ""

@@ -8,8 +8,6 @@ from peerd.model.record import Record
 from peerd.observe.debug import Snapshot
 
 _LABEL = ("app", "ztunnel")
-SERVES_ZTUNNELS = frozenset({"standalone", "split"})
-"""Modes of peerd in which every ztunnel should be connected."""
 
 
 class MissingZtunnel(Record, frozen=True):
@@ -34,7 +32,7 @@ def missing_ztunnels(pods: Iterable[PodFacts], snapshot: Snapshot) -> tuple[Miss
             ztunnels[pod.node] = pod
         elif namespace == snapshot.system_namespace:
             replicas += snapshot.identity.endswith(f"/ns/{namespace}/sa/{pod.service_account}")
-    sees_all = replicas <= 1 and snapshot.mode in SERVES_ZTUNNELS and not snapshot.not_ready
+    sees_all = replicas <= 1 and snapshot.mode.serves_all_ztunnels and not snapshot.not_ready
     connected = {stream.node for stream in snapshot.streams}
     missing = []
     for node in sorted(in_mesh.keys() - connected):

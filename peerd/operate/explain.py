@@ -168,7 +168,7 @@ async def _ask_peerd(cluster: Cluster, call: Call) -> View | str:
         except (PageError, msgspec.ValidationError, DecodeError) as error:
             problem = "this peerd is too old" if ": 404 no such page" in str(error) else explain_error(error)
         else:
-            return "istiod serves the ztunnels" if view.served.mode == "beside" else view
+            return "istiod serves the ztunnels" if not view.served.mode.serves_ztunnels else view
     return problem
 
 

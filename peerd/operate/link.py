@@ -129,7 +129,7 @@ def choose_namespace(side: Side, card: Card, wanted: str) -> str:
             f'cluster "{side.name}": links work only in {", ".join(trusted)}; use one of these, or add'
             f" {namespace} to gateways.trustedNamespaces in the values of the chart peerd"
         )
-    if namespace != card.gateway.namespace and side.overview.mode == "beside":
+    if namespace != card.gateway.namespace and not side.overview.mode.serves_ztunnels:
         raise NotDoneError(
             f'cluster "{side.name}": istiod expects the gateway of "{card.cluster}" in the namespace of the'
             f" link; add {card.gateway.namespace} to gateways.trustedNamespaces of the chart peerd"

@@ -3,6 +3,7 @@
 import msgspec
 
 from peerd.model.federation import GatewayNamespaces
+from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, read_page, running_replicas
@@ -59,7 +60,7 @@ class Overview(_Part, frozen=True):
     network: str
     trust_domain: str
     version: str
-    mode: str
+    mode: RunMode
     system_namespace: str
     identity: str
     certificates: Certificates

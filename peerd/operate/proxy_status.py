@@ -8,10 +8,10 @@ from typing import Any
 from peerd.kube.resources import POD, resource_of
 from peerd.model.keys import REDIRECTION
 from peerd.model.kube import kinds
+from peerd.model.mode import RunMode
 from peerd.model.printable import some
 from peerd.model.record import Record
 from peerd.model.resource import SHORT_NAMES
-from peerd.observe.ztunnels import SERVES_ZTUNNELS
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, Replica, read_page, running_replicas
 from peerd.operate.namespaces import component_namespaces
@@ -96,7 +96,7 @@ async def read_clients(cluster: Cluster) -> list[Client]:
     clients = [
         client(row, replica.name, now) for replica, page in zip(replicas, pages, strict=True) for row in page
     ]
-    if overview["mode"] not in SERVES_ZTUNNELS:
+    if not RunMode(overview["mode"]).serves_all_ztunnels:
         return clients
     names = {each.name for each in clients}
     expected = await expected_ztunnels(cluster, await component_namespaces(cluster, [overview]))

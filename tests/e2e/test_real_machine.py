@@ -22,6 +22,7 @@ from peerd.inventories.aws.tags import entry_of
 from peerd.inventories.entries import manifest_of
 from peerd.inventories.settings import Aws
 from peerd.model.federation import GatewayNamespaces
+from peerd.model.mode import RunMode
 from peerd.operate.machines import objects
 from peerd.operate.machines.folder import Access, files_of, write_folder
 from peerd.operate.machines.objects import objects_of
@@ -44,7 +45,7 @@ OVERVIEW = Overview(
     network="east-net",
     trust_domain="cluster.local",
     version="",
-    mode="standalone",
+    mode=RunMode.STANDALONE,
     system_namespace="istio-system",
     identity="",
     certificates=Certificates(),

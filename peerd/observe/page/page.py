@@ -118,7 +118,7 @@ def _cluster(snapshot: Snapshot, own: Iterable[tuple[str, Finding]], picture: Ma
     facts += [
         ("Network", name(snapshot.network or "not named")),
         ("Trust domain", name(snapshot.trust_domain)),
-        ("Version", join(__version__, f", mode {snapshot.mode}" if snapshot.mode else "")),
+        ("Version", join(__version__, f", mode {snapshot.mode}")),
         ("Running for", age(snapshot.started_at, snapshot.taken_at)),
     ]
     return element(

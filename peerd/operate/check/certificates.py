@@ -10,6 +10,7 @@ from peerd.identity.rotation import Stage, Urgency
 from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
 from peerd.model.diagnostic import EXTERNAL_CA_FIELDS, Level
+from peerd.model.mode import RunMode
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, summary
 from peerd.operate.roots import members as read_members
@@ -43,7 +44,7 @@ def _external_ca(here: ClusterFacts) -> str:
 
 def _holder(here: ClusterFacts) -> str:
     """Return the object that holds the cluster's CA, or "" if that is an external CA's business."""
-    is_in_secret = not _external_ca(here) or here.overview("mode") == "beside"
+    is_in_secret = not _external_ca(here) or not RunMode(here.overview("mode")).serves_ztunnels
     return f"Secret/{here.system_namespaces[0]}/cacerts" if is_in_secret else ""
 
 
@@ -218,7 +219,7 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
 
 def _add_root(here: ClusterFacts, signer: str) -> str:
     fix = f"peerd certs rotate {here.name} --add-root DIR, before {signer} signs with it"
-    if here.overview("mode") == "standalone":
+    if not RunMode(here.overview("mode")).has_istiod:
         return fix
     return f"{fix}; if {_holder(here)} has that root already, restart istiod, which writes this ConfigMap"
 

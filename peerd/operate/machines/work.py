@@ -44,7 +44,7 @@ async def plan(cluster: Cluster, machine: Machine) -> tuple[Overview, list[tuple
         ApiError, ApiUnreachableError, PageError: the cluster could not be reached.
     """
     overview = await read_overview(cluster)
-    if overview.mode == "beside":
+    if not overview.mode.serves_ztunnels:
         raise NotDoneError(
             f"context {cluster.context}: an istiod serves the ztunnels of this cluster; machines need peerd"
             " to serve them (`peerd serve --mode standalone` or `split`)"

@@ -3,6 +3,7 @@
 import msgspec
 
 from peerd.model.federation import GatewayNamespaces
+from peerd.model.mode import RunMode
 from peerd.operate.card import Address, Card, CertificatesCard, ControlPlane, GatewayCard
 from peerd.operate.overview import Certificate, Certificates, GatewayPart, Overview
 
@@ -38,7 +39,7 @@ def overview(cluster="east", **changed):
         network=f"{cluster}-net",
         trust_domain="cluster.local",
         version="1",
-        mode="standalone",
+        mode=RunMode.STANDALONE,
         system_namespace="istio-system",
         identity="spiffe://cluster.local/ns/istio-system/sa/peerd",
         certificates=Certificates((Certificate(ISSUER),), (Certificate(ROOT, "cluster.local"),)),

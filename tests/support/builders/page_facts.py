@@ -4,6 +4,7 @@ import msgspec
 
 from peerd.model.federation import RemotePeer, ServedName, ServingCluster
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.observe.debug import CertificatesView, CertificateView, PublishingView, Snapshot, StreamView
 from peerd.peering.core.importer import ImportCounts
@@ -71,7 +72,7 @@ HEALTHY = Snapshot(
     peers=(peer("west"), peer("north")),
     paths={peer("west").key: Path.REACHED, peer("north").key: Path.SAME_NETWORK},
     publishing=PublishingView(True, "peerd-0_1", 0),
-    mode="standalone",
+    mode=RunMode.STANDALONE,
     certificates=CertificatesView((certificate(300),), (certificate(3000),)),
 )
 NAMES = Names(name("reviews", ("east", 3, False), ("west", 5, False)), name("cart", ("east", 1, False)))

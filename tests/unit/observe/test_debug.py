@@ -6,6 +6,7 @@ from peerd import __version__, limits
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import DataPlaneAddress, PeerInfo, RemotePeer
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT
 from peerd.observe import debug
 from peerd.observe.debug import (
@@ -169,7 +170,7 @@ def test_overview_names_version_mode_and_certificates():
         "cd34",
     )
     snapshot = msgspec.structs.replace(
-        SNAPSHOT, certificates=certificates, mode="standalone", system_namespace="istio-system"
+        SNAPSHOT, certificates=certificates, mode=RunMode.STANDALONE, system_namespace="istio-system"
     )
     overview = debug.overview(snapshot)
     assert overview["version"] == __version__

@@ -7,6 +7,7 @@ import pytest
 
 from peerd import limits
 from peerd.derive.commit import Commit
+from peerd.model.mode import RunMode
 from peerd.model.routing import ClusterRoute, Reason, Route
 from peerd.observe.page.findings import Paths
 from peerd.observe.page.history import History
@@ -229,7 +230,7 @@ UNREADY = pod(
         ([UNREADY, *REPLICAS], {}, "not ready"),
         ([ZTUNNEL], {}, "not connected"),
         ([ZTUNNEL, *REPLICAS], {}, None),
-        ([ZTUNNEL], {"mode": "beside"}, None),
+        ([ZTUNNEL], {"mode": RunMode.BESIDE}, None),
         ([], {"streams": (stream(node="n1"),)}, None),
     ],
 )

@@ -3,6 +3,7 @@
 import pytest
 
 from peerd.model.federation import GatewayNamespaces
+from peerd.model.mode import RunMode
 from peerd.operate.card import CertificatesCard
 from peerd.operate.errors import NotDoneError
 from peerd.operate.link import Wanted, check, choose_namespace, plan, problem_of
@@ -34,7 +35,7 @@ def test_link_goes_into_the_namespace_of_the_peers_gateway_if_it_counts_there():
     ):
         choose_namespace(side(), card(), "shop")
     with pytest.raises(NotDoneError, match=r"add edge to gateways.trustedNamespaces"):
-        choose_namespace(side(mode="beside"), card(gateway=gateway(namespace="edge")), "")
+        choose_namespace(side(mode=RunMode.BESIDE), card(gateway=gateway(namespace="edge")), "")
 
 
 def annotations(where="istio-system", *, pin=False, here=None, **changed):

@@ -6,6 +6,7 @@ import pytest
 
 from peerd.kube.client import KubeClient
 from peerd.model.generated import FIELD_MANAGER
+from peerd.model.mode import RunMode
 from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
 from peerd.operate.machines.objects import Machine, Port
@@ -61,7 +62,7 @@ class Operator:
 def operator(tmp_path, monkeypatch):
     async def overview(_cluster):
         return SimpleNamespace(
-            mode="standalone",
+            mode=RunMode.STANDALONE,
             ca_address="",
             system_namespace="istio-system",
             cluster="east",
