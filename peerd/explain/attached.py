@@ -24,6 +24,7 @@ from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.kube.kinds import AUTHORIZATION_POLICY
 from peerd.sources.decode import decode_checked
 
+_DECIDING_KINDS = [kind for kind in ATTACHED_KINDS if kind not in {"DestinationRule", "Telemetry"}]
 _DESCRIBE = "describe the request with --method, --path and --header"
 
 
@@ -101,6 +102,9 @@ def policy_findings(service: Service | None, pod: Workload, request: Request, vi
                 "",
             )
         ]
+    namespace = pod.namespace if service is None else service.namespace
+    if hidden := [kind for kind in _DECIDING_KINDS if not view.objects.has(kind, namespace)]:
+        return [(Result.UNKNOWN, f"you may not list the kind {listed(hidden)} in namespace {namespace}", "")]
     text = f"{allowed[0]} allows {what}" if allowed else f"no policy refuses {what}"
     return [(Result.OK, f"at the waypoint, {text}", "")] if answers else []
 

@@ -16,7 +16,16 @@ from peerd.operate.errors import Attempt, NotDoneError
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.links import Side, read_sides
 from peerd.operate.trees import NAMESPACE, Tree, conditions, key_of
-from peerd.operate.trust import Addition, Consent, add, check_consent, of_card, of_overview, plan_trust
+from peerd.operate.trust import (
+    Addition,
+    Consent,
+    add,
+    check_consent,
+    check_policies,
+    of_card,
+    of_overview,
+    plan_trust,
+)
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
 from peerd.publish.link_manifests import link_name
 
@@ -89,6 +98,8 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     additions = plan_trust(side, of_card(card), wanted.consent)
     if far_side is not None and wanted.consent != Consent():
         additions += plan_trust(far_side, of_overview(side.overview), wanted.consent)
+    for addition in additions:
+        await check_policies(addition)
     links = side.links_to(card.cluster)
     present = next((link for link in links if wanted.namespace in {"", link.namespace}), None)
     if present is not None and present.automatic:

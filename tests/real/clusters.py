@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
 
+import pytest
 import yaml
 
 NAMESPACE = os.environ.get("PEERD_TEST_NAMESPACE") or "peerd-test"
@@ -37,6 +38,18 @@ def at_once(work, items):
 
 def conditions(tree):
     return {each["type"]: each for each in tree.get("status", {}).get("conditions", ())}
+
+
+def offered(context):
+    """Return the cluster of a context, if its operator has offered it to these tests."""
+    cluster = Cluster(context)
+    if cluster.get("namespace", "kube-system")["metadata"]["labels"].get(FOR_TESTS) != "true":
+        pytest.exit(
+            f"these tests interrupt all mesh traffic of {cluster}. If it is a cluster for tests, run:"
+            f" kubectl --context {cluster} label namespace kube-system {FOR_TESTS}=true",
+            2,
+        )
+    return cluster
 
 
 class Cluster:

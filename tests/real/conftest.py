@@ -6,7 +6,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.real import sample
-from tests.real.clusters import FOR_TESTS, Cluster, at_once
+from tests.real.clusters import Cluster, at_once, offered
 
 
 class Mesh(NamedTuple):
@@ -20,18 +20,11 @@ class Mesh(NamedTuple):
 @pytest.fixture(scope="session")
 def mesh():
     contexts = os.environ.get("PEERD_TEST_CONTEXTS", "").split(",")
-    if contexts == [""] and os.environ.get("PEERD_TEST_EMPTY"):
+    if contexts == [""] and (os.environ.get("PEERD_TEST_EMPTY") or os.environ.get("PEERD_TEST_ISTIOD")):
         pytest.skip("needs three clusters with peerd: CONTEXTS=east,west,north")
     if not len(contexts) == len(set(filter(None, contexts))) == 3:
         pytest.exit("name three contexts of kubectl: make test-real CONTEXTS=east,west,north", 2)
-    east, west, north = clusters = Mesh(*map(Cluster, contexts))
-    for cluster in clusters:
-        if cluster.get("namespace", "kube-system")["metadata"]["labels"].get(FOR_TESTS) != "true":
-            pytest.exit(
-                f"these tests interrupt all mesh traffic of {cluster}. If it is a cluster for tests, run:"
-                f" kubectl --context {cluster} label namespace kube-system {FOR_TESTS}=true",
-                2,
-            )
+    east, west, north = clusters = Mesh(*map(offered, contexts))
     for other in (west, north):
         east.link_to(other)
     at_once(sample.remove, clusters)

@@ -421,3 +421,12 @@ If a token's review fails or:
   - tests/unit/identity/test_token_review.py::test_an_outage_does_not_bring_back_a_refused_or_expired_token
   - tests/unit/app/test_outage_tokens.py::test_only_a_ztunnel_whose_pod_exists_gets_back_in
 "The cost: during these hours, a": says what is not protected
+A call that the ordinary name:
+  - tests/unit/derive/test_closed_names.py::test_a_later_policy_closes_the_global_name_until_it_has_the_second_target
+  - tests/unit/derive/test_closed_names.py::test_a_rule_that_refuses_only_the_ordinary_name_closes_the_global_one
+  - tests/real/with_istiod/test_policies.py::test_each_kind_of_policy_holds_for_each_caller_and_name
+Another cluster's waypoint neither replaces:
+  - tests/unit/derive/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
+  - tests/unit/derive/test_two_waypoints.py::test_our_waypoint_does_not_hide_a_caller_from_the_policy_of_a_peer
+A policy that comes later closes:
+  - tests/real/with_istiod/test_policies.py::test_a_policy_that_comes_later_closes_the_name

@@ -1,4 +1,4 @@
-"""Closes each name of a service under which a policy of the ordinary name would not apply (decision DXX).
+"""Closes each name of a service under which a policy of the ordinary name would not apply (decision D80).
 
 A closed name keeps its address, but has no port and no endpoint. Without a port, no proxy has a route for it.
 """

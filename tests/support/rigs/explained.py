@@ -119,7 +119,9 @@ class Mesh:
         )
 
     def _lists(self, name, hidden, *, developer):
-        lists = defaultdict(tuple, {(kind, "shop"): () for kind in (*KINDS_BY_NAME, "NetworkPolicy")})
+        lists = defaultdict(
+            tuple, {(kind, "shop"): () for kind in (*KINDS_BY_NAME, *ATTACHED_KINDS, "NetworkPolicy")}
+        )
         for tree in self._with_status(name) if developer else self.trees[name]:
             metadata = tree["metadata"]
             lists[tree["kind"], metadata.get("namespace") or metadata["name"]] += (tree,)

@@ -126,6 +126,12 @@ async def test_hosts_and_ports_of_peers_that_have_not_synced_stay_too():
     assert [port["number"] for port in spec(second)["ports"]] == [80, 90]
 
 
+async def test_a_name_closes_although_a_peer_has_not_synced():
+    first = await started(entry())
+    second = await started(entry(ports=()), unheard=frozenset({WEST}), api=first.api)
+    assert "ports" not in spec(second)
+
+
 async def test_manual_edits_are_reverted_and_reported():
     rig = await started(entry(), endpoints())
     edited = rig.api.get("workloadentries", "shop", endpoints().name)

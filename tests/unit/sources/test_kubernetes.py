@@ -10,9 +10,11 @@ from peerd.model.changes import GeneratedChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL
+from peerd.model.kube.attached import ALL_UNREADABLE
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import ObjectKey
 from peerd.sources.kubernetes import Batcher, KubernetesSource
+from tests.support.builders.attached import attached
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes import recorded_sink
 from tests.support.fakes.fake_apiserver import Scripted, kinds
@@ -250,3 +252,14 @@ async def test_an_error_of_the_sink_ends_the_source(monkeypatch):
     batcher.put("Namespace", A, Namespace())
     with pytest.raises(ZeroDivisionError):
         await asyncio.wait_for(batcher.run(), 30)
+
+
+@virtual
+async def test_a_kind_of_policy_that_may_not_be_read_is_marked_until_it_may():
+    server = kinds.cluster()
+    server.forbidden = {(verb, "requestauthentications") for verb in ("watch", "list")}
+    server.put(attached("RequestAuthentication"))
+    async with running(server, has_istiod=True) as sink:
+        assert sink.names("RequestAuthentication") == {ALL_UNREADABLE.name}
+        server.forbidden = set()
+        await sink.until(lambda: sink.names("RequestAuthentication") == {"rule"}, 200)

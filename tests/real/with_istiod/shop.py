@@ -1,0 +1,117 @@
+"""An application behind waypoints, and the ways to call it."""
+
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import yaml
+
+from tests.real.clusters import NAMESPACE, conditions, until
+from tests.real.pods import named, pod_spec
+
+GATEWAY_API = "gateway.networking.k8s.io"
+CLIENT, WAYPOINT = "client", "waypoint"
+SCOPE = "solo.io/service-scope"
+BEHIND_WAYPOINT = {"istio.io/use-waypoint": WAYPOINT}
+
+
+def ordinary(name):
+    return f"{name}.{NAMESPACE}.svc.cluster.local"
+
+
+def pod(name, answer, labels=None):
+    spec = pod_spec("witness", answer, resources={}) | {"terminationGracePeriodSeconds": 0}
+    return named("v1", "Pod", name, {"pod": name} | (labels or {})) | {"spec": spec}
+
+
+def service(name, labels, selector=None):
+    """By default it selects by a label of its own, so that several Services can share a Pod."""
+    spec = {
+        "selector": selector or {name: "yes"},
+        "ports": [{"name": "http", "port": 80, "targetPort": 8080}],
+    }
+    return named("v1", "Service", name, labels) | {"spec": spec}
+
+
+def gateway(name, kind, **listener):
+    spec = {"gatewayClassName": kind, "listeners": [listener]}
+    return named(f"{GATEWAY_API}/v1", "Gateway", name) | {"spec": spec}
+
+
+def to_service(name):
+    return {"group": "", "kind": "Service", "name": name}
+
+
+def policy(name, action, target=None, namespace=NAMESPACE, **operation):
+    spec = {"targetRefs": [target or to_service(name)], "action": action}
+    spec["rules"] = [{"to": [{"operation": operation}]}]
+    return named("security.istio.io/v1", "AuthorizationPolicy", name, namespace=namespace) | {"spec": spec}
+
+
+def ready(cluster, *pods):
+    cluster.kubectl("wait", "pod", *pods, "--for=condition=Ready", "--timeout=3m")
+
+
+def ask(cluster, requests, caller=CLIENT):
+    command = "exec", caller, "--container=program", "--", "python3", "/programs/ask.py", json.dumps(requests)
+    return [tuple(each) for each in json.loads(cluster.kubectl(*command))]
+
+
+def expect(cluster, requests, statuses, caller=CLIENT):
+    """Wait until the *requests* get these *statuses*."""
+    answers = []
+
+    def agrees():
+        answers[:] = ask(cluster, requests, caller)
+        return [status for status, _ in answers] == statuses
+
+    try:
+        until(agrees, f"{cluster} gets the right answers", seconds=90)
+    except AssertionError as error:
+        wrong = (each for each in zip(requests, statuses, answers, strict=True) if each[1] != each[2][0])
+        error.add_note("\n".join(map(str, wrong)))
+        raise
+
+
+def tell(cluster, server, path):
+    """Call a server from inside its own Pod."""
+    return ask(cluster, [("localhost:8080", path, {})], server)[0][1]
+
+
+def seen(cluster, server):
+    return json.loads(tell(cluster, server, "/seen"))
+
+
+def in_status(cluster, name, pattern):
+    """Wait until a condition of a Service matches *pattern*."""
+
+    def search():
+        messages = (each["message"] for each in conditions(cluster.get("service", name)).values())
+        return re.search(pattern, "\n".join(messages))
+
+    return until(search, f"the status of {name} in {cluster} says {pattern}", seconds=90)
+
+
+def follow_advice(cluster, name, tree):
+    """Add to the object *tree* what the status of the Service *name* asks for."""
+    field, values = in_status(cluster, name, r"add to [a-z ]*(spec\.[\w.\[\]]+)[a-z ]*: ([^;|\n]+)").groups()
+    path = "/" + "/".join(re.findall(r"\w+", field)) + "/-"
+    patch = [{"op": "add", "path": path, "value": each} for each in yaml.safe_load(f"[{values}]")]
+    cluster.kubectl(
+        "patch", "--filename=-", "--type=json", f"--patch={json.dumps(patch)}", text=json.dumps(tree)
+    )
+
+
+def explain(clusters, host, path, headers):
+    """Explain a request of the client in the first of *clusters*."""
+    command = [
+        Path(sys.prefix, "bin/peerd"),
+        *("explain", f"http://{host}{path}", f"--from={NAMESPACE}/{CLIENT}", "--output=json", "--no-connect"),
+        f"--contexts={','.join(each.context for each in clusters)}",
+        *(f"--header={name}: {value}" for name, value in headers.items()),
+    ]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode in {0, 1}, done.stderr
+    return json.loads(done.stdout)
