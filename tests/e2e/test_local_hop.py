@@ -2,9 +2,10 @@
 
 import asyncio
 import json
+import operator
 import os
 import signal
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 
 import pytest
@@ -17,6 +18,7 @@ from tests.support.builders import manifests
 from tests.support.builders.cas import revocations
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, HBONE_PORT, GatewayCluster
+from tests.support.rigs.plain_tunnels import Pod, connected, echo, echoes
 from tests.support.waiting import PATIENCE, until
 
 HOST = "reviews.shop.mesh.internal"
@@ -139,11 +141,34 @@ async def test_the_hop_gives_no_caller_a_right_that_it_lacks_without(mesh):
     # It is enough if either cluster revokes a caller.
     for cluster in (east, west):
         caller = east.material("front")
-        text = revocations(east.bundle(), pem.read_certificates(caller.certificate_chain)[0].serial_number)
-        data = {"ca-crl.pem": text.decode()}
-        cluster.write("crl", json.dumps(kube_object("ConfigMap", "istio-ca-crl", "istio-system", data=data)))
+        revoke(cluster, east, caller)
         await until_status(403, east, caller)
         await until_status(200, east, east.front)
+
+
+async def test_an_open_tunnel_ends_if_either_cluster_revokes_its_caller(mesh):
+    east, west, north = mesh
+    north.delete("reviews")
+    await until_calls_go_to(east, {"west"})
+    async with AsyncExitStack() as stack:
+        for address, receiver in west.receivers.items():
+            await receiver.stop()
+            await stack.enter_async_context(Pod(address, echo))
+        callers, tunnels = [east.material("front") for _ in range(3)], []
+        for caller in callers:
+            http = await stack.enter_async_context(connected((east.replicas[0].address, HOP_PORT), caller))
+            tunnels.append(await http.connect(NAME, {}))
+        for cluster, caller, tunnel in zip((east, west), callers, tunnels, strict=False):
+            assert await echoes(tunnel)
+            revoke(cluster, east, caller)
+            await until(partial(echoes, tunnel), operator.not_)
+        assert await echoes(tunnels[-1])
+
+
+def revoke(cluster, issuer, caller):
+    text = revocations(issuer.bundle(), pem.read_certificates(caller.certificate_chain)[0].serial_number)
+    data = {"ca-crl.pem": text.decode()}
+    cluster.write("crl", json.dumps(kube_object("ConfigMap", "istio-ca-crl", "istio-system", data=data)))
 
 
 async def test_the_hop_prefers_the_region_of_the_caller(mesh):
