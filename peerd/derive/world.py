@@ -22,6 +22,7 @@ from typing import Any
 
 from peerd.derive.attachments.envoy_policies import EnvoyPolicies
 from peerd.derive.attachments.protections import Protections
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.commit import Commit
 from peerd.derive.differences.differences import Differences
@@ -43,6 +44,7 @@ from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
 from peerd.derive.generated.istiod_limits import LostFields, MisreadPolicies, SidecarCallers
 from peerd.derive.generated.placement import Placement
+from peerd.derive.given import Given
 from peerd.derive.hop.links import HopLinks
 from peerd.derive.hop.replicas import Replicas
 from peerd.derive.hop.targets import Targets
@@ -100,9 +102,13 @@ class World:
         self._reported: dict[tuple[str, Any], Exception] = {}
         self._outputs: list[tuple[str, Output[Any, Any]]] = []
         self._read_cluster()
+        self._given = Given(settings, self.inputs, self.mesh)
         self._read_links()
         self._read_entries()
         self._combine_services()
+        self._named = GivenNames(
+            settings, self.inputs, self.mesh, self.hostnames, self.gateways, self.global_services
+        )
         self._derive_workloads()
         self._export()
         self._offer_hop()
@@ -148,41 +154,16 @@ class World:
     def _read_links(self) -> None:
         engine, settings, inputs = self.engine, self._settings, self.inputs
         self.gateways = gateways = NetworkGateways(
-            engine,
-            settings=settings,
-            mesh=self.mesh,
-            gateways=inputs.gateways,
-            views=inputs.views,
-            histories=inputs.histories,
-            probes=inputs.probes,
-            own=self.own_addresses,
-            beside=not settings.mode.serves_ztunnels,
+            engine, self._given, own=self.own_addresses, beside=not settings.mode.serves_ztunnels
         )
-        self._peers = peers = Peers(
-            engine,
-            settings=settings,
-            mesh=self.mesh,
-            segments=self._segments,
-            gateways=gateways,
-            views=inputs.views,
-        )
-        self._trust = LinkTrust(
-            engine,
-            settings=settings,
-            mesh=self.mesh,
-            links=gateways.remote,
-            views=inputs.views,
-            trust=inputs.trust,
-        )
+        self._peers = peers = Peers(engine, self._given, segments=self._segments, gateways=gateways)
+        self._trust = LinkTrust(engine, self._given, links=gateways.remote)
         self._commit_as("refusals", self._trust.refusals)
         self._report(self._trust.diagnostics)
         self._info = OwnPeerInfo(
             engine,
-            settings=settings,
-            mesh=self.mesh,
+            self._given,
             segments=self._segments,
-            gateways=inputs.gateways,
-            services=inputs.services,
             nodes=NodePorts(engine, settings, inputs.node_entrances, inputs.pods),
         )
         self._info_changes = engine.output(self._info.table)
@@ -225,26 +206,16 @@ class World:
         protections = Protections(engine, inputs, self.mesh, policies, self.hostnames, settings=settings)
         self.global_services = names = GlobalServices(
             engine,
-            settings=settings,
-            mesh=self.mesh,
+            self._given,
             segments=self._segments,
-            namespaces=inputs.namespaces,
-            objects=inputs.services,
-            exports=inputs.service_exports,
             services=self._services,
             entries=self._entries,
             hostnames=self.hostnames,
             gateways=self.gateways,
-            views=inputs.views,
             admissions=self._trust.admissions,
-            imports=inputs.imports,
-            imported_workloads=inputs.imported_workloads,
             allocations=allocations.table,
-            recorded=inputs.takeovers,
             waypoints=self._waypoints,
-            pod_names=inputs.pod_names,
             protections=protections,
-            attached=inputs.attached,
         )
         self._report(allocations.diagnostics, *names.diagnostics)
         # When peerd runs beside istiod, istiod allocates the addresses (decision D28).
@@ -253,61 +224,23 @@ class World:
 
     def _derive_workloads(self) -> None:
         engine, settings, inputs, mesh = self.engine, self._settings, self.inputs, self.mesh
-        self._policies = policies = Policies(
-            engine,
-            revision=settings.revision,
-            mesh=mesh,
-            links=self.gateways.remote,
-            authorizations=inputs.authorizations,
-            authentications=inputs.authentications,
-        )
-        outside = Outside(
-            engine,
-            mesh=mesh,
-            namespaces=inputs.namespaces,
-            entries=inputs.workload_entries,
-            info=self._info.table,
-        )
+        self._policies = policies = Policies(engine, self._named, links=self.gateways.remote)
+        outside = Outside(engine, self._named, info=self._info.table)
         self.endpoints = Endpoints(
-            engine,
-            mesh=mesh,
-            hostnames=self.hostnames,
-            waypoints=self._waypoints,
-            policies=policies,
-            gateways=self.gateways,
-            global_services=self.global_services,
-            outside=outside,
+            engine, self._named, waypoints=self._waypoints, policies=policies, outside=outside
         )
         rights = AddressRights(settings, inputs.namespaces, self.own_addresses)
-        slices = Slices(
-            engine,
-            cluster=settings.cluster_id,
-            domain=settings.domain,
-            mesh=mesh,
-            hostnames=self.hostnames,
-            global_services=self.global_services,
-            slices=inputs.slices,
-            pods=inputs.pods,
-            rights=rights,
-        )
+        slices = Slices(engine, self._named, rights=rights)
         self.pods = Pods(
             engine,
-            cluster=settings.cluster_id,
-            domain=settings.domain,
-            pods=inputs.pods,
-            localities=inputs.localities,
+            self._named,
             endpoints=self.endpoints,
             slices=slices,
             own=self.own_addresses,
             rights=rights,
         )
         entries = WorkloadEntries(
-            engine,
-            cluster=settings.cluster_id,
-            revision=settings.revision,
-            entries=inputs.workload_entries,
-            service_entries=self._entries,
-            endpoints=self.endpoints,
+            engine, self._named, service_entries=self._entries, endpoints=self.endpoints
         )
         self.ownership = Ownership(
             engine,
@@ -333,19 +266,14 @@ class World:
         engine, settings, names = self.engine, self._settings, self.global_services
         self._audiences = audiences = Audiences(
             engine,
-            settings=settings,
-            mesh=self.mesh,
-            namespaces=self.inputs.namespaces,
+            self._named,
             peers=self._peers.table,
-            views=self.inputs.views,
-            own_issuer=self.inputs.own_issuer,
             scoped=names.scoped,
             sidecar_port=self._info.sidecar_port,
         )
         self._bridges = Bridges(
             engine,
-            mesh=self.mesh,
-            objects=self.inputs.services,
+            self._named,
             scoped=names.scoped,
             gateways=self._info.gateways,
             sidecar_port=self._info.sidecar_port,
@@ -355,8 +283,7 @@ class World:
         self._report(self._bridges.diagnostics)
         self._exports = Summaries(
             engine,
-            mesh=self.mesh,
-            global_services=names,
+            self._named,
             workloads=self.local_workloads,
             without_ztunnel=self._kinds.without_ztunnel,
             ownership=self.ownership,
@@ -365,14 +292,7 @@ class World:
             bridges=self._bridges.table,
             waypoints_know_names=settings.mode.waypoints_know_names,
         )
-        flat = FlatExports(
-            engine,
-            mesh=self.mesh,
-            domain=settings.domain,
-            global_services=names,
-            workloads=self.local_workloads,
-            audiences=audiences,
-        )
+        flat = FlatExports(engine, self._named, workloads=self.local_workloads, audiences=audiences)
         self._commit_as("flat_exports", flat.everybody)
         self._commit_as("segment_flat_exports", flat.segment)
         self._commit_as("chosen_flat_exports", flat.chosen)
@@ -380,24 +300,11 @@ class World:
         self._report(*audiences.diagnostics)
 
     def _offer_hop(self) -> None:
-        engine, settings, inputs, gateways = self.engine, self._settings, self.inputs, self.gateways
-        self._hop = links = HopLinks(
-            engine,
-            settings=settings,
-            mesh=self.mesh,
-            inputs=inputs,
-            own=self._info.gateways,
-            links=gateways.remote,
-        )
-        replicas = Replicas(engine, mesh=self.mesh, inputs=inputs, links=links)
+        engine, inputs, gateways = self.engine, self.inputs, self.gateways
+        self._hop = links = HopLinks(engine, self._named, own=self._info.gateways, links=gateways.remote)
+        replicas = Replicas(engine, self._named, links=links)
         self._hop_targets = targets = Targets(
-            engine,
-            cluster=settings.cluster_id,
-            links=links,
-            replicas=replicas,
-            gateways=gateways,
-            views=inputs.views,
-            peers=self._peers.table,
+            engine, self._named, links=links, replicas=replicas, peers=self._peers.table
         )
         self._commit_as("addresses", targets.addresses)
         self._commit_as("hop_listeners", links.listeners)
@@ -409,34 +316,15 @@ class World:
         self._report(*links.diagnostics, replicas.diagnostics)
 
     def _route(self) -> None:
-        engine, settings, inputs, names = self.engine, self._settings, self.inputs, self.global_services
-        self._placement = Placement(
-            engine,
-            settings=settings,
-            mesh=self.mesh,
-            namespaces=inputs.namespaces,
-            global_services=names,
-            hostnames=self.hostnames,
-            flags=inputs.istiod,
-        )
+        engine, settings, names = self.engine, self._settings, self.global_services
+        self._placement = Placement(engine, self._named)
         for_machines = self.endpoints.outside.services(engine, names.wire, self._exports.table)
         self._wishes = wishes = Wishes(
-            engine,
-            cluster=settings.cluster_id,
-            global_services=names,
-            services=inputs.services,
-            entries=self._entries.admitted,
-            namespaces=inputs.namespaces,
-            links=self.gateways.remote,
-            views=inputs.views,
+            engine, self._named, entries=self._entries.admitted, links=self.gateways.remote
         )
         self._calls = calls = Calls(
             engine,
-            settings=settings,
-            mesh=self.mesh,
-            names=names,
-            hostnames=self.hostnames,
-            gateways=self.gateways,
+            self._named,
             exports=self._exports,
             own_draining=self._info.draining,
             wishes=wishes.table,
@@ -446,14 +334,10 @@ class World:
         )
         self.flat = flat = FlatEndpoints(
             engine,
-            mesh=self.mesh,
-            global_services=names,
-            gateways=self.gateways,
+            self._named,
             routing=calls.routing,
-            imported=inputs.imported_workloads,
             own=self.own_addresses,
             entries=(self.ownership.first, self._entries.first),
-            allocated=inputs.allocated,
         )
         services = engine.union(
             "all services", calls.detours.services, names.local_wire, for_machines, names.wire
@@ -489,9 +373,8 @@ class World:
     def _choose_probes(self) -> None:
         targets = ProbeTargets(
             self.engine,
-            names=self.global_services,
+            self._named,
             health=self.gateways.health,
-            received=self.inputs.imported_workloads,
             accepted=self.flat.owned,
             has_sidecars=self._settings.mode.has_istiod,
         )
@@ -513,18 +396,16 @@ class World:
         )
         on_bridges = BridgeRefusals(
             engine,
+            self._named,
             scoped=scoped,
             bridges=self._bridges.table,
             endpoints=kinds,
             refusals=refusals,
             inexact=self._policies.inexact,
-            has_revocations=self.inputs.has_revocations,
-            envoy_image=self._settings.envoy_image,
         )
         self._obstacles = Obstacles(
             engine,
-            mesh=self.mesh,
-            namespaces=self.inputs.namespaces,
+            self._named,
             scoped=scoped,
             summaries=self._exports,
             endpoints=kinds,
@@ -538,21 +419,13 @@ class World:
         self._report(*self._obstacles.diagnostics)
 
     def _compare_policies(self) -> None:
-        engine, settings, inputs, names = self.engine, self._settings, self.inputs, self.global_services
-        groups = Groups(
-            engine,
-            mesh=self.mesh,
-            policies=self._policies,
-            authorizations=inputs.authorizations,
-            authentications=inputs.authentications,
-        )
+        engine, settings, names = self.engine, self._settings, self.global_services
+        groups = Groups(engine, self._named, policies=self._policies)
         digests = Digests(
             engine,
-            mesh=self.mesh,
-            inputs=inputs,
+            self._named,
             groups=groups,
             scoped=names.scoped,
-            hostnames=self.hostnames,
             waypoints=self._waypoints,
             summaries=self._exports,
         )
@@ -560,8 +433,7 @@ class World:
         self._commit_as("exports", digests.add_to(engine, offers) if settings.sends_digests else offers)
         differences = Differences(
             engine,
-            cluster=settings.cluster_id,
-            global_services=names,
+            self._named,
             exports=self._exports.table,
             groups=groups,
             digests=digests,
@@ -582,10 +454,7 @@ class World:
     def _configure_gateways(self) -> None:
         own = GatewayConfig(
             self.engine,
-            settings=self._settings,
-            mesh=self.mesh,
-            global_services=self.global_services,
-            gateways=self.inputs.gateways,
+            self._named,
             exports=self._exports.table,
             bridges=self._bridges.table,
             workloads=self.local_workloads,
@@ -593,12 +462,7 @@ class World:
             ownership=self.ownership,
         )
         ways_round = WaysRound(
-            self.engine,
-            audiences=self._audiences,
-            global_services=self.global_services,
-            hostnames=self.hostnames,
-            summaries=self._exports,
-            members=own.members,
+            self.engine, self._named, audiences=self._audiences, summaries=self._exports, members=own.members
         )
         self._commit_as("gateways", own.gateways)
         self._commit_as("gateway_listeners", own.listeners)
@@ -609,7 +473,7 @@ class World:
 
     def _generate(self) -> None:
         """Status and generated objects. They exist only if peerd has a cluster to write to."""
-        engine, settings, inputs, names = self.engine, self._settings, self.inputs, self.global_services
+        engine, settings, names = self.engine, self._settings, self.global_services
         status = NameStatus(
             engine,
             global_services=names,
@@ -620,16 +484,9 @@ class World:
         )
         generation = Generation(
             engine,
-            settings=settings,
-            mesh=self.mesh,
+            self._named,
             segments=self._segments,
-            namespaces=inputs.namespaces,
-            objects=inputs.services,
-            global_services=names,
-            hostnames=self.hostnames,
-            flags=inputs.istiod,
             placement=self._placement,
-            gateways=self.gateways,
             remote=self._calls.remote.wire,
             flat=self.flat.wire,
             routing=self._calls.routing,
@@ -647,12 +504,7 @@ class World:
             lost = LostFields(engine, mode=settings.mode, scoped=names.scoped, workloads=self.local_workloads)
             self._report(callers.diagnostics, lost.diagnostics)
             misread = MisreadPolicies(
-                engine,
-                mesh=self.mesh,
-                policies=inputs.authorizations,
-                trust=inputs.trust,
-                of_peers=self._trust.in_placeholders,
-                sidecars=callers.by_namespace,
+                engine, self._named, of_peers=self._trust.in_placeholders, sidecars=callers.by_namespace
             )
             self._report(misread.diagnostics)
 

@@ -5,8 +5,8 @@ from collections import defaultdict
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import TrafficObject, read_traffic_object
 from peerd.derive.attachments.targets import entry_reference, host_targets
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo
 from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.generated_names import service_entry_name
@@ -23,19 +23,12 @@ class TrafficObjects:
     """Looks in the namespaces in which a service's waypoint looks."""
 
     def __init__(
-        self,
-        engine: Engine,
-        *,
-        domain: str,
-        mesh: Mesh,
-        waypoints: Waypoints,
-        attached: Collection[str, Attached],
-        scoped: Collection[str, ScopedService],
+        self, engine: Engine, given: Given, *, waypoints: Waypoints, scoped: Collection[str, ScopedService]
     ) -> None:
-        self._domain = domain
-        self._mesh = mesh
+        self._domain = given.settings.domain
+        self._mesh = given.mesh
         self._waypoints = waypoints
-        objects = engine.derive("traffic objects", attached, self._read)
+        objects = engine.derive("traffic objects", given.inputs.attached, self._read)
         self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
         self.diagnostics = engine.derive_many("routes that global names lack", scoped, self._check)
 

@@ -14,12 +14,11 @@ from peerd.derive.attachments.protections import Pairing, Protections
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.combined.alias_owners import AliasOwners
 from peerd.derive.combined.takeovers import Takeovers
+from peerd.derive.given import Given
 from peerd.derive.imports.imported_services import Import, Imports, definition_of, same_description
 from peerd.derive.imports.narrow_imports import NarrowImports
 from peerd.derive.imports.network_gateways import NetworkGateways
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import Mesh, NamespaceFacts
-from peerd.derive.local.pod_facts import PodName
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 from peerd.derive.local.services import SERVICE, ServiceInfo, Services
 from peerd.derive.local.waypoints import Waypoints
@@ -38,14 +37,10 @@ from peerd.derive.names.scoped_services import ScopedService, ScopedServices
 from peerd.derive.names.segments import Segments
 from peerd.derive.names.service_exports import ServiceExports
 from peerd.derive.problems import keyed
-from peerd.model.address import Mode, ServicePorts, Workload
+from peerd.model.address import Mode, ServicePorts
 from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Allocation, FederatedService, PeerView, Takeover
-from peerd.model.kube.attached import Attached
-from peerd.model.kube.core import Service
-from peerd.model.kube.multicluster import ServiceExport
-from peerd.model.mesh import Settings
+from peerd.model.federation import Allocation, FederatedService
 from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
 from peerd.model.trust_domains import Admission
@@ -67,66 +62,33 @@ class GlobalServices:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        settings: Settings,
-        mesh: Mesh,
         segments: Segments,
-        namespaces: Input[str, NamespaceFacts],
-        objects: Input[str, Service],
-        exports: Input[str, ServiceExport],
         services: Services,
         entries: ServiceEntries,
         hostnames: Hostnames,
         gateways: NetworkGateways,
-        views: Input[str, PeerView],
         admissions: Collection[str, Admission],
-        imports: Input[tuple[str, str], FederatedService],
-        imported_workloads: Input[tuple[str, str], Workload],
         allocations: Collection[str, Allocation],
-        recorded: Input[str, Takeover],
         waypoints: Waypoints,
-        pod_names: Input[str, PodName],
         protections: Protections,
-        attached: Input[str, Attached],
     ) -> None:
-        self._beside_istiod = not settings.mode.serves_ztunnels
-        self._mesh = mesh
+        self._beside_istiod = not given.settings.mode.serves_ztunnels
+        self._mesh = given.mesh
         self._hostnames = hostnames
         self._allocations = allocations
         scoped = ScopedServices(
-            engine,
-            settings=settings,
-            mesh=mesh,
-            segments=segments,
-            namespaces=namespaces,
-            objects=objects,
-            exports=exports,
-            services=services,
-            entries=entries,
-            hostnames=hostnames,
+            engine, given, segments=segments, services=services, entries=entries, hostnames=hostnames
         )
         self.narrow = NarrowNames(
-            engine,
-            settings=settings,
-            namespaces=namespaces,
-            waypoints=waypoints,
-            objects=objects,
-            entries=entries.admitted,
-            scoped=scoped.table,
-            pods=pod_names,
+            engine, given, waypoints=waypoints, entries=entries.admitted, scoped=scoped.table
         )
         # By `<namespace>/<name>` of the service.
         self.scoped = engine.union("scoped services and narrow names", scoped.table, self.narrow.scoped)
         self.protections = protections
         self.closed = ClosedNames(engine, protections, scoped.table, self.narrow.table)
-        self.traffic = TrafficObjects(
-            engine,
-            domain=settings.domain,
-            mesh=mesh,
-            waypoints=waypoints,
-            attached=attached,
-            scoped=scoped.table,
-        )
+        self.traffic = TrafficObjects(engine, given, waypoints=waypoints, scoped=scoped.table)
         # Finds the Service of a waypoint that is given by its IP address. ServiceEntries are left out,
         # because their authors can claim any address. A Service's address is allocated by Kubernetes.
         self.by_address = engine.index(
@@ -135,16 +97,7 @@ class GlobalServices:
             lambda _key, info: info.service.addresses if info.source == SERVICE else (),
         )
         accepted = Imports(
-            engine,
-            settings=settings,
-            mesh=mesh,
-            segments=segments,
-            gateways=gateways,
-            views=views,
-            admissions=admissions,
-            imports=imports,
-            endpoints=imported_workloads,
-            pairing=self._pairing,
+            engine, given, segments=segments, gateways=gateways, admissions=admissions, pairing=self._pairing
         )
         narrowed = NarrowImports(engine, imports=accepted.table, scoped=scoped.table)
         # By the Gateway's key and the service's `<namespace>/<name>`.
@@ -153,15 +106,7 @@ class GlobalServices:
         # This view hides the most frequent changes of an import, for example when the number of endpoints
         # changes or the peer becomes stale.
         described = engine.view("descriptions of imports", self.imports, same_description)
-        self._takeovers = Takeovers(
-            engine,
-            settings=settings,
-            namespaces=namespaces,
-            hostnames=hostnames,
-            scoped=self.scoped,
-            imports=described,
-            recorded=recorded,
-        )
+        self._takeovers = Takeovers(engine, given, hostnames=hostnames, scoped=self.scoped, imports=described)
         self.taken_over = self._takeovers.definitions  # by the keys of `imports`
         self.local_host = self._takeovers.local_host
         self._aliases = AliasOwners(engine, scoped=self.scoped, imports=described, gateways=gateways)
@@ -201,14 +146,7 @@ class GlobalServices:
             "global hosts that need addresses", self.names, self._wanted, joined=(hostnames.table,)
         )
         self.takeovers = self._takeovers.to_record(engine, self.names)  # by `<namespace>/<name>`
-        checked = ServiceExports(
-            engine,
-            settings=settings,
-            exports=exports,
-            objects=objects,
-            scoped=self.scoped,
-            names=self.names,
-        )
+        checked = ServiceExports(engine, given, scoped=self.scoped, names=self.names)
         self.diagnostics = (
             *scoped.diagnostics,
             *checked.diagnostics,

@@ -7,8 +7,9 @@ after the Service is deleted, for as long as peers have the name.
 
 import msgspec
 
+from peerd.derive.given import Given
 from peerd.derive.imports.imported_services import Import, definition_of
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname
@@ -21,7 +22,6 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
 from peerd.model.key import BareMetadata
 from peerd.model.keys import TAKEOVER
-from peerd.model.mesh import Settings
 from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record, shared
 
@@ -43,26 +43,26 @@ class Takeovers:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        settings: Settings,
-        namespaces: Input[str, NamespaceFacts],
         hostnames: Hostnames,
         scoped: Collection[str, ScopedService],
         imports: Collection[tuple[str, str], Import],
-        recorded: Input[str, Takeover],
     ) -> None:
-        self._settings = settings
-        self._beside_istiod = not settings.mode.serves_ztunnels
-        self._namespaces = namespaces
+        self._settings = given.settings
+        self._beside_istiod = not given.settings.mode.serves_ztunnels
+        self._namespaces = given.inputs.namespaces
         self._hostnames = hostnames
         self._scoped = scoped
-        self._recorded = recorded
-        self._usual = engine.derive("takeover policies of namespaces", namespaces, self._of_namespace)
+        self._recorded = given.inputs.takeovers
+        self._usual = engine.derive(
+            "takeover policies of namespaces", given.inputs.namespaces, self._of_namespace
+        )
         # Peers have thousands of names, but very few of them are in these tables.
         self._decided = engine.union(
             "takeover policies",
             engine.derive_many("takeover policies of services", hostnames.table, self._of_service),
-            engine.derive("takeover policies after services", recorded, self._of_record),
+            engine.derive("takeover policies after services", given.inputs.takeovers, self._of_record),
         )
         self.definitions = engine.derive("definitions of local names", imports, self._definition)
         self.diagnostics = engine.derive_many("takeover diagnostics", imports, self._check_domain)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.differences.comparison import Exporter, Pod, compare
 from peerd.derive.differences.digests import Digests, OwnPolicies, label_hashes
 from peerd.derive.differences.groups import Groups
@@ -24,19 +24,18 @@ class Differences:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        cluster: str,
-        global_services: GlobalServices,
         exports: Collection[str, FederatedService],
         groups: Groups,
         digests: Digests,
         shapes: Collection[PodShape, PodShape],
         endpoints: Endpoints,
     ) -> None:
-        self._cluster = cluster
+        self._cluster = given.settings.cluster_id
         self._endpoints = endpoints
-        self._definitions = global_services.definitions.values
-        self._imports = global_services.imports.values
+        self._definitions = given.global_services.definitions.values
+        self._imports = given.global_services.imports.values
         self._exports = exports.values
         self._members = groups.members.values
         self._own = digests.table.values

@@ -11,12 +11,10 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.attachments.targets import WAYPOINT_CLASS
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.differences.groups import Group, Groups, Rules
 from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.inputs import Inputs
-from peerd.derive.local.mesh import Mesh
-from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.generated_names import service_entry_name
@@ -60,22 +58,20 @@ class Digests:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        mesh: Mesh,
-        inputs: Inputs,
         groups: Groups,
         scoped: Collection[str, ScopedService],
-        hostnames: Hostnames,
         waypoints: Waypoints,
         summaries: Summaries,
     ) -> None:
-        self._mesh = mesh
-        self._inputs = inputs
+        self._mesh = given.mesh
+        self._inputs = given.inputs
         self._groups = groups
-        self._hostnames = hostnames
+        self._hostnames = given.hostnames
         self._summaries = summaries
         self._waypoints = waypoints.by_address
-        joined = (inputs.services, inputs.service_entries)
+        joined = (given.inputs.services, given.inputs.service_entries)
         self.table = engine.derive("digests of policies", scoped, self._own, joined=joined)
 
     def add_to(

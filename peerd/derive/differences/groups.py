@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import Labels, Selection, SelectorIndex
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.policy.meanings import (
     PODS,
     Meaning,
@@ -57,20 +57,16 @@ _NO_GROUP = Group(Place(PODS, ""), 0, frozenset(), ())
 class Groups:
     """`table` has the Group of each Place, and `members` its policies."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        mesh: Mesh,
-        policies: Policies,
-        authorizations: Collection[str, AuthorizationPolicy],
-        authentications: Collection[str, PeerAuthentication],
-    ) -> None:
-        self._mesh = mesh
+    def __init__(self, engine: Engine, given: Given, *, policies: Policies) -> None:
+        self._mesh = given.mesh
         self._policies = policies
         meanings = (
-            engine.derive_many("meanings of authorization policies", authorizations, self._authorization),
-            engine.derive_many("meanings of peer authentications", authentications, self._authentication),
+            engine.derive_many(
+                "meanings of authorization policies", given.inputs.authorizations, self._authorization
+            ),
+            engine.derive_many(
+                "meanings of peer authentications", given.inputs.authentications, self._authentication
+            ),
         )
         self.members = engine.index("policies by place", meanings, lambda _key, meaning: meaning.places)
         self.table = engine.derive("groups of policies", self.members, _group)

@@ -9,16 +9,16 @@ from collections.abc import Iterable
 
 import msgspec
 
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts, NamespaceFacts
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.audience import Audience, ClusterList, KnownCluster
 from peerd.model.diagnostic import Diagnostic, Level
-from peerd.model.federation import PeerView, RemotePeer
+from peerd.model.federation import RemotePeer
 from peerd.model.keys import EXPORT_TO, IMPORTERS
-from peerd.model.mesh import Settings
 from peerd.model.problems.exports import ExportProblem
 from peerd.model.problems.keys import KeyProblem
 from peerd.model.record import Record
@@ -57,24 +57,20 @@ class Audiences:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        settings: Settings,
-        mesh: Mesh,
-        namespaces: Input[str, NamespaceFacts],
         peers: Collection[str, RemotePeer],
-        views: Input[str, PeerView],
-        own_issuer: Input[str, str],
         scoped: Collection[str, ScopedService],
         sidecar_port: Collection[str, int],
     ) -> None:
-        self._settings = settings
-        self._mesh = mesh
-        self._namespaces = namespaces
-        self._views = views
-        self._own_issuer = own_issuer
+        self._settings = given.settings
+        self._mesh = given.mesh
+        self._namespaces = given.inputs.namespaces
+        self._views = given.inputs.views
+        self._own_issuer = given.inputs.own_issuer
         self._sidecar_port = sidecar_port
-        self._listed = engine.derive("list of importers", mesh.facts, self._list_of_importers)
-        links = engine.derive("issuers of links", peers, self._link, joined=(views,))
+        self._listed = engine.derive("list of importers", given.mesh.facts, self._list_of_importers)
+        links = engine.derive("issuers of links", peers, self._link, joined=(given.inputs.views,))
         self._links = engine.index("all issuers of links", links, lambda _key, _link: (ONLY,))
         self._peers = engine.memo("issuers of all peers", self._all_peers)
         self._choices = engine.memo("chosen clusters", self._choose)

@@ -5,6 +5,7 @@ from itertools import product
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.refusals import Refusals, policy_names
 from peerd.derive.exports.summaries import waypoints_of
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
@@ -30,21 +31,20 @@ class BridgeRefusals:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
         scoped: Collection[str, ScopedService],
         bridges: Collection[str, Bridge],
         endpoints: EndpointKinds,
         refusals: Refusals,
         inexact: Collection[str, bool],
-        has_revocations: Collection[str, bool],
-        envoy_image: str,
     ) -> None:
         self._scoped = scoped
         self._endpoints = endpoints
         self._refusals = refusals
         self._inexact = inexact
-        self._has_revocations = has_revocations
-        self._is_envoy_old = is_older_envoy(envoy_image, _READS_SERIALS)
+        self._has_revocations = given.inputs.has_revocations
+        self._is_envoy_old = is_older_envoy(given.settings.envoy_image, _READS_SERIALS)
         self.table = engine.derive("refusals of bridges", bridges, self._obstacles)
 
     def _obstacles(self, ctx: Context, key: str, bridge: Bridge) -> tuple[Diagnostic, ...] | None:

@@ -8,9 +8,10 @@ whenever another rule depends on the caller's certificate.
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridge_policies import BridgePolicies
 from peerd.derive.gateways.gateway_config import is_own
+from peerd.derive.given import Given
 from peerd.derive.imports.network_gateways import gateway_service_account
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
@@ -18,7 +19,6 @@ from peerd.model.bridge import Bridge, Callers
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import SpiffeId
 from peerd.model.keys import BRIDGE
-from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
 from peerd.model.problems.base import Problem
 from peerd.model.problems.exports import ExportProblem
@@ -33,9 +33,8 @@ class Bridges:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        mesh: Mesh,
-        objects: Input[str, Service],
         scoped: Collection[str, ScopedService],
         gateways: Collection[str, tuple[Gateway, ...]],
         sidecar_port: Collection[str, int],
@@ -43,13 +42,15 @@ class Bridges:
         policies: BridgePolicies,
     ) -> None:
         self._policies = policies
-        self._mesh = mesh
+        self._mesh = given.mesh
         self._scoped = scoped
         self._gateways = gateways
         self._sidecar_port = sidecar_port
         self._audiences = audiences
         asked = engine.derive(
-            "bridges asked for", objects, lambda _ctx, _key, each: BRIDGE.read(each.metadata) or None
+            "bridges asked for",
+            given.inputs.services,
+            lambda _ctx, _key, each: BRIDGE.read(each.metadata) or None,
         )
         answers: Collection[str, Bridge | Diagnostic] = engine.derive(
             "bridges, open or closed", asked, self._answer

@@ -2,10 +2,9 @@
 
 import msgspec
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.address import Port, ServicePorts, TunnelProtocol, Workload, WorkloadStatus
@@ -31,18 +30,16 @@ class FlatExports:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        mesh: Mesh,
-        domain: str,
-        global_services: GlobalServices,
         workloads: tuple[Collection[str, Workload], ...],
         audiences: Audiences,
     ) -> None:
-        self._mesh = mesh
+        self._mesh = given.mesh
         self._audiences = audiences
-        local = f".svc.{domain}"
+        local = f".svc.{given.settings.domain}"
         # The key is `<namespace>/<global host>`.
-        self._names = engine.derive_many("exported names", global_services.scoped, self._exported_name)
+        self._names = engine.derive_many("exported names", given.global_services.scoped, self._exported_name)
         # Most workloads serve only local names, and are left out here.
         candidates = engine.filter(
             "candidates of flat exports", workloads, lambda workload: _is_candidate(workload, local)

@@ -6,8 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from peerd.derive.exports.endpoint_kinds import EndpointKinds, Outsider
 from peerd.derive.exports.refusals import Refusals
 from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import ONLY, Mesh, NamespaceFacts
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.narrow_names import is_narrow
@@ -41,9 +42,8 @@ class Obstacles:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        mesh: Mesh,
-        namespaces: Collection[str, NamespaceFacts],
         scoped: Collection[str, ScopedService],
         summaries: Summaries,
         endpoints: EndpointKinds,
@@ -53,8 +53,8 @@ class Obstacles:
         is_imported: Callable[[Context, str], bool],
         waypoints_know_names: bool,
     ) -> None:
-        self._mesh = mesh
-        self._namespaces = namespaces
+        self._mesh = given.mesh
+        self._namespaces = given.inputs.namespaces
         self._scoped = scoped
         self._summaries = summaries
         self._endpoints = endpoints

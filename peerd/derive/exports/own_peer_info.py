@@ -8,11 +8,12 @@ import msgspec
 
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.gateways.node_ports import NodePorts
+from peerd.derive.given import Given
 from peerd.derive.imports.draining import draining_weight
 from peerd.derive.imports.entrances import hbone_port, select_addresses, sidecar_port, status_addresses
 from peerd.derive.imports.network_gateways import gateway_service_account, untrusted
-from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
@@ -23,37 +24,26 @@ from peerd.model.federation import DataPlaneAddress, PeerInfo
 from peerd.model.keys import SERVICE_TYPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import EAST_WEST_CLASSES, Gateway
-from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 
 
 class OwnPeerInfo:
     """The PeerInfo of this cluster, under `ONLY`."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        settings: Settings,
-        mesh: Mesh,
-        segments: Segments,
-        gateways: Input[str, Gateway],
-        services: Input[str, Service],
-        nodes: NodePorts,
-    ) -> None:
-        self._settings = settings
-        self._mesh = mesh
+    def __init__(self, engine: Engine, given: Given, *, segments: Segments, nodes: NodePorts) -> None:
+        self._settings = given.settings
+        self._mesh = given.mesh
         self._segments = segments
-        own = engine.derive("east-west gateways", gateways, self._own_gateway)
+        own = engine.derive("east-west gateways", given.inputs.gateways, self._own_gateway)
         self.gateways = engine.index("all east-west gateways", own, lambda _key, _gateway: (ONLY,))
         # Only the Services of gateways are indexed, so that other Services cause no work here.
-        self._services = engine.index("services of gateways", services, _gateway_of)
+        self._services = engine.index("services of gateways", given.inputs.services, _gateway_of)
         self._nodes = nodes
-        self.draining = engine.derive("draining of this cluster", mesh.facts, self._draining)
+        self.draining = engine.derive("draining of this cluster", given.mesh.facts, self._draining)
         self.draining.common = True
-        self.sidecar_port = engine.derive("port for sidecars", mesh.facts, self._sidecar_port)
+        self.sidecar_port = engine.derive("port for sidecars", given.mesh.facts, self._sidecar_port)
         self.sidecar_port.common = True
-        self.table = engine.derive("own peer info", mesh.facts, self._info)
+        self.table = engine.derive("own peer info", given.mesh.facts, self._info)
         self.diagnostics = engine.derive_many(
             "own gateway diagnostics",
             own,

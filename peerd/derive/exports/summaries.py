@@ -7,11 +7,11 @@ other Pod is read again (decision D3).
 from collections import Counter
 from collections.abc import Iterable
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
-from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
+from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -76,9 +76,8 @@ class Summaries:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        mesh: Mesh,
-        global_services: GlobalServices,
         workloads: tuple[Collection[str, Workload], ...],
         without_ztunnel: Collection[str, Workload],
         ownership: Ownership,
@@ -91,9 +90,9 @@ class Summaries:
         self._audiences = audiences
         self.ownership = ownership
         self.bridges = bridges
-        self._mesh = mesh
+        self._mesh = given.mesh
         self._waypoints_know_names = waypoints_know_names
-        self._global_services = global_services
+        self._global_services = given.global_services
         capacity = engine.derive(
             "capacity", engine.aggregate("capacity sums", workloads, _capacity_of), self._usable
         )
@@ -112,9 +111,9 @@ class Summaries:
         self._with_sidecar = engine.index(
             "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
         )
-        scoped = global_services.scoped
+        scoped = given.global_services.scoped
         self.table = engine.derive(
-            "summaries", scoped, self._summary, joined=(global_services.narrow.table, bridges)
+            "summaries", scoped, self._summary, joined=(given.global_services.narrow.table, bridges)
         )
 
     def _usable(self, ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:

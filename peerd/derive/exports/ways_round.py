@@ -9,12 +9,11 @@ service, so other services cause no work.
 
 from collections.abc import Callable, Iterable
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.address import GatewayAddress, Workload
@@ -30,18 +29,17 @@ class WaysRound:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
         audiences: Audiences,
-        global_services: GlobalServices,
-        hostnames: Hostnames,
         summaries: Summaries,
         members: Callable[[Context, str], Iterable[Workload]],
     ) -> None:
         self._audiences = audiences
-        self._hostnames = hostnames
+        self._hostnames = given.hostnames
         self._summaries = summaries
         self._members = members
-        self._exports = engine.index("exports by name and waypoint", global_services.scoped, _entrances)
+        self._exports = engine.index("exports by name and waypoint", given.global_services.scoped, _entrances)
         self.diagnostics = engine.derive_many("ways round export-to", audiences.restricted, self._check)
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:

@@ -8,14 +8,13 @@ from collections.abc import Iterable, Mapping
 
 from peerd.derive.addresses import parse_address
 from peerd.derive.combined.alias_owners import age_rank
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.gateways.bridge_routes import BridgeRoutes
 from peerd.derive.gateways.gateway_endpoints import RANKED, Member, places
 from peerd.derive.gateways.sidecar_endpoints import SidecarEndpoints
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account, untrusted
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import Mesh
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import global_load_balancing
 from peerd.derive.names.scoped_services import ScopedService
@@ -51,7 +50,6 @@ from peerd.model.gateway_config import (
 from peerd.model.key import Key
 from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, MAX_CONNECTION_AGE
 from peerd.model.kube.gateway import EAST_WEST_CLASS, Gateway
-from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record
 
@@ -141,22 +139,19 @@ class GatewayConfig:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        settings: Settings,
-        mesh: Mesh,
-        global_services: GlobalServices,
-        gateways: Input[str, Gateway],
         exports: Collection[str, FederatedService],
         bridges: Collection[str, Bridge],
         workloads: tuple[Collection[str, Workload], ...],
         without_ztunnel: Collection[str, Workload],
         ownership: Ownership,
     ) -> None:
-        self._settings = settings
-        self._mesh = mesh
+        self._settings = given.settings
+        self._mesh = given.mesh
         self._ownership = ownership
-        self._global_services = global_services
-        own = engine.derive("configured gateways", gateways, self._own_gateway)
+        self._global_services = given.global_services
+        own = engine.derive("configured gateways", given.inputs.gateways, self._own_gateway)
         self.gateways = engine.derive("own gateways", own, lambda _ctx, _key, gateway: _account(gateway))
         self.listeners = engine.derive_many(
             "gateway listeners", own, lambda _ctx, _key, gateway: listeners(gateway)
@@ -168,7 +163,7 @@ class GatewayConfig:
             lambda _ctx, _alias, services: min(services, key=age_rank).resource_name,
         )
         # Keep only the endpoints of global names and of waypoints, so that other Pods cause no work here.
-        local = f".svc.{settings.domain}"
+        local = f".svc.{given.settings.domain}"
 
         def services_of(_uid: str, workload: Workload) -> Iterable[str]:
             return [
@@ -198,13 +193,13 @@ class GatewayConfig:
             engine,
             exports=exports,
             without_ztunnel=without_ztunnel,
-            publishing=global_services.publishing,
+            publishing=given.global_services.publishing,
             aliases=self._owned_aliases,
         )
         self.bridges = BridgeRoutes(
             engine,
-            mesh=mesh,
-            scoped=global_services.scoped,
+            mesh=given.mesh,
+            scoped=given.global_services.scoped,
             bridges=bridges,
             exports=exports,
             members={Way.TO_SIDECARS: self.sidecars.by_port, Way.FROM_SIDECARS: self._by_port},

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.istiod_limits import check_flags, check_takeover
 from peerd.derive.generated.istiod_weights import IstiodWeights
 from peerd.derive.generated.ordinary_entries import OrdinaryEntries
@@ -13,10 +13,7 @@ from peerd.derive.generated.service_entries import GeneratedServices
 from peerd.derive.generated.service_imports import ServiceImports
 from peerd.derive.generated.waypoint_loops import WaypointLoops
 from peerd.derive.generated.workload_entries import GeneratedWorkloads
-from peerd.derive.imports.network_gateways import NetworkGateways
-from peerd.derive.incremental.engine import Collection, Engine, Input
-from peerd.derive.local.mesh import Mesh, NamespaceFacts
-from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.names.segments import Segments
 from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.decision import Routing
@@ -24,9 +21,7 @@ from peerd.derive.routing.weights import Weights
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
-from peerd.model.generated import GeneratedServiceEntry, IstiodFlags
-from peerd.model.kube.core import Service
-from peerd.model.mesh import Settings
+from peerd.model.generated import GeneratedServiceEntry
 
 
 class Generation:
@@ -39,17 +34,10 @@ class Generation:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        settings: Settings,
-        mesh: Mesh,
         segments: Segments,
-        namespaces: Input[str, NamespaceFacts],
-        objects: Input[str, Service],
-        global_services: GlobalServices,
-        hostnames: Hostnames,
-        flags: Collection[str, IstiodFlags],
         placement: Placement,
-        gateways: NetworkGateways,
         remote: Collection[str, Workload],
         flat: Collection[str, Workload],
         routing: Routing,
@@ -57,58 +45,36 @@ class Generation:
         weights: Weights,
     ) -> None:
         services = GeneratedServices(
-            engine,
-            settings=settings,
-            mesh=mesh,
-            segments=segments,
-            namespaces=namespaces,
-            objects=objects,
-            global_services=global_services,
-            hostnames=hostnames,
-            placement=placement,
-            weighted=weights.plans,
+            engine, given, segments=segments, placement=placement, weighted=weights.plans
         )
-        mode = settings.mode
-        imports = ServiceImports(
-            engine, mesh=mesh, namespaces=namespaces, objects=objects, global_services=global_services
-        )
+        mode = given.settings.mode
+        imports = ServiceImports(engine, given)
         self.diagnostics: list[Collection[str, Diagnostic]] = []
         entries: Collection[str, GeneratedServiceEntry] = services.table
         targets = services.targets
-        if settings.mode.istiod_serves_only_envoys:
-            ordinary = OrdinaryEntries(engine, global_services, hostnames, placement, routing)
+        if given.settings.mode.istiod_serves_only_envoys:
+            ordinary = OrdinaryEntries(engine, given.global_services, given.hostnames, placement, routing)
             entries = engine.union("all generated service entries", entries, ordinary.table)
             targets = engine.union("all generated targets", targets, ordinary.targets)
             self.diagnostics.append(ordinary.diagnostics)
         self.tables: list[Collection[str, Any]] = [entries, imports.table]
         if mode.has_istiod:
             weighted = IstiodWeights(
-                engine,
-                cluster=settings.cluster_id,
-                mode=mode,
-                global_services=global_services,
-                placement=placement,
-                wishes=wishes,
-                plans=routing.plans,
-                weights=weights,
+                engine, given, placement=placement, wishes=wishes, plans=routing.plans, weights=weights
             )
             endpoints: list[Collection[str, Workload]] = [weighted.workloads, remote, flat]
             sidecars = None
             if mode.istiod_serves_only_envoys:  # in other modes, ztunnels would get these endpoints too
-                sidecars = RemoteSidecars(
-                    engine, mesh=mesh, global_services=global_services, gateways=gateways, routing=routing
-                )
-                reserves = Reserves(
-                    engine, mesh=mesh, global_services=global_services, gateways=gateways, routing=routing
-                )
+                sidecars = RemoteSidecars(engine, given, routing=routing)
+                reserves = Reserves(engine, given, routing=routing)
                 endpoints += [sidecars.table, reserves.table]
                 self.diagnostics.append(sidecars.diagnostics)
-            loops = WaypointLoops(engine, global_services, routing)
+            loops = WaypointLoops(engine, given.global_services, routing)
             workloads = GeneratedWorkloads(
                 engine,
                 targets=targets,
                 loops=loops,
-                imports=global_services.imports,
+                imports=given.global_services.imports,
                 workloads=engine.union("all remote workloads", *endpoints),
                 sidecars=sidecars,
             )
@@ -118,21 +84,25 @@ class Generation:
                 weighted.diagnostics,
                 loops.diagnostics,
                 engine.derive_many(
-                    "istiod's flags", flags, lambda _ctx, _key, istiod: check_flags(istiod, mode)
+                    "istiod's flags",
+                    given.inputs.istiod,
+                    lambda _ctx, _key, istiod: check_flags(istiod, mode),
                 ),
             ]
-        self.takeovers: Collection[str, Takeover] = global_services.takeovers
+        self.takeovers: Collection[str, Takeover] = given.global_services.takeovers
         if not mode.serves_ztunnels:
             # Beside istiod, a name is taken over only when its Service is gone. So the takeover request is
             # recorded even before a peer has the name.
             requested = engine.derive(
                 "takeovers requested beside istiod",
-                global_services.scoped,
+                given.global_services.scoped,
                 lambda _ctx, _key, scoped: Takeover(scoped.reach.by_rule) if scoped.reach.takeover else None,
             )
-            self.takeovers = engine.union("takeovers beside istiod", global_services.takeovers, requested)
+            self.takeovers = engine.union(
+                "takeovers beside istiod", given.global_services.takeovers, requested
+            )
             self.diagnostics.append(
                 engine.derive_many(
-                    "takeovers that istiod cannot serve", global_services.scoped, check_takeover
+                    "takeovers that istiod cannot serve", given.global_services.scoped, check_takeover
                 )
             )

@@ -3,9 +3,10 @@
 from collections.abc import Iterable
 
 from peerd.derive.generated.istiod_flags import needed_flags
+from peerd.derive.given import Given
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
-from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.several_uris import find_misread_rules
@@ -77,20 +78,18 @@ class MisreadPolicies:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        mesh: Mesh,
-        policies: Input[str, AuthorizationPolicy],
-        trust: Collection[str, Trust],
         of_peers: Collection[str, tuple[str, ...]],
         sidecars: Collection[str, Total],
     ) -> None:
-        self._mesh = mesh
-        self._trust = trust
+        self._mesh = given.mesh
+        self._trust = given.inputs.trust
         self._of_peers = of_peers
-        self._domains = engine.derive("trust domains in certificates", mesh.facts, self._find_domains)
+        self._domains = engine.derive("trust domains in certificates", given.mesh.facts, self._find_domains)
         namespaces = engine.derive("namespaces that have sidecars", sidecars, lambda _c, _k, _total: True)
         self._sidecars = engine.index("sidecars in scope", namespaces, lambda name, _has: (name, ONLY))
-        self.diagnostics = engine.derive_many("misread policies", policies, self._check)
+        self.diagnostics = engine.derive_many("misread policies", given.inputs.authorizations, self._check)
 
     def _find_domains(self, ctx: Context, _key: str, mesh: MeshFacts) -> frozenset[str] | None:
         own = Party("", mesh.identity_domain, ctx.get(self._trust, ONLY) or Trust())

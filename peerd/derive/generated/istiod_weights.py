@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.placement import Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.problems import keyed
@@ -16,7 +16,6 @@ from peerd.derive.routing.shares import Plan
 from peerd.derive.routing.weights import Weights, spread
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.mode import RunMode
 from peerd.model.problems.routing import SteeringProblem
 
 # The weight of all remote endpoints if ours get no calls. istiod multiplies it, and Envoy allows 32 bits.
@@ -30,18 +29,16 @@ class IstiodWeights:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        cluster: str,
-        mode: RunMode,
-        global_services: GlobalServices,
         placement: Placement,
         wishes: Collection[str, Wish],
         plans: Collection[str, Plan],
         weights: Weights,
     ) -> None:
-        self._cluster = cluster
-        self._mode = mode
-        self._global_services = global_services
+        self._cluster = given.settings.cluster_id
+        self._mode = given.settings.mode
+        self._global_services = given.global_services
         self._placement = placement
         self._wishes = wishes
         self._weights = weights

@@ -14,17 +14,15 @@ hosts, which do not list the peers' identities.
 """
 
 from peerd.derive import labels
-from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import SelectorIndex
-from peerd.derive.local.mesh import ONLY, Mesh, NamespaceFacts
-from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import oldest_first
-from peerd.model.mesh import Settings
 from peerd.model.record import Record
 
 UNKNOWN_FLAGS = IstiodFlags(False, "the flags of istiod are unknown")
@@ -60,24 +58,16 @@ class _Selection(Record, frozen=True):
 class Placement:
     """Decides on the Place of each global service."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        settings: Settings,
-        mesh: Mesh,
-        namespaces: Input[str, NamespaceFacts],
-        global_services: GlobalServices,
-        hostnames: Hostnames,
-        flags: Collection[str, IstiodFlags],
-    ) -> None:
-        self._settings = settings
-        self._mesh = mesh
-        self._namespaces = namespaces
-        self._hostnames = hostnames
-        self._global_services = global_services
-        self._flags = flags
-        self._selections = engine.derive("selecting global services", global_services.scoped, self._selection)
+    def __init__(self, engine: Engine, given: GivenNames) -> None:
+        self._settings = given.settings
+        self._mesh = given.mesh
+        self._namespaces = given.inputs.namespaces
+        self._hostnames = given.hostnames
+        self._global_services = given.global_services
+        self._flags = given.inputs.istiod
+        self._selections = engine.derive(
+            "selecting global services", given.global_services.scoped, self._selection
+        )
         self._by_selector = SelectorIndex(
             engine,
             "global services by selector",

@@ -7,12 +7,10 @@ its SNI. A waypoint would send plain text, so a name with a waypoint in this clu
 
 from collections.abc import Iterable
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine, Total
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import Ranks
@@ -33,23 +31,15 @@ from peerd.model.problems.istiod import IstiodProblem
 class RemoteSidecars:
     """The Workloads of remote sidecars, by uid. No ztunnel gets them."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        mesh: Mesh,
-        global_services: GlobalServices,
-        gateways: NetworkGateways,
-        routing: Routing,
-    ) -> None:
-        self._mesh = mesh
-        self._global_services = global_services
-        self._gateways = gateways
+    def __init__(self, engine: Engine, given: GivenNames, *, routing: Routing) -> None:
+        self._mesh = given.mesh
+        self._global_services = given.global_services
+        self._gateways = given.gateways
         self._routing = routing
-        imports = global_services.imports
+        imports = given.global_services.imports
         self._ranks = Ranks(
             engine,
-            global_services,
+            given.global_services,
             lambda service: service.sidecars,
             "sidecars",
             lambda imported: imported.origin.admission.envoy_to_envoy,

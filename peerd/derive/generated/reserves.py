@@ -7,10 +7,8 @@ It gets the weight 1, and those that get calls share a million (istiod_weights.p
 
 import msgspec
 
-from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.imports.network_gateways import NetworkGateways
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.remote_endpoints import remote_ports, remote_uid, remote_workloads
 from peerd.model.address import ServicePorts, Workload
@@ -19,24 +17,16 @@ from peerd.model.address import ServicePorts, Workload
 class Reserves:
     """One Workload for each import that is a reserve, by uid. No ztunnel gets them."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        mesh: Mesh,
-        global_services: GlobalServices,
-        gateways: NetworkGateways,
-        routing: Routing,
-    ) -> None:
-        self._mesh = mesh
-        self._global_services = global_services
-        self._gateways = gateways
+    def __init__(self, engine: Engine, given: GivenNames, *, routing: Routing) -> None:
+        self._mesh = given.mesh
+        self._global_services = given.global_services
+        self._gateways = given.gateways
         self._plans = routing.plans
         self.table = engine.derive_many(
             "reserves",
             routing.steered,
             self._workload,
-            joined=(global_services.imports, global_services.taken_over),
+            joined=(given.global_services.imports, given.global_services.taken_over),
         )
 
     def _workload(self, ctx: Context, _key: tuple[str, str], _steered: object) -> dict[str, Workload]:

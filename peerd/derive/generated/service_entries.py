@@ -7,11 +7,9 @@ may serve a local host name, it gets a separate ServiceEntry (D23). A name of an
 import msgspec
 
 from peerd.derive import labels
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.placement import Place, Placement
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import Mesh, NamespaceFacts
-from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
 from peerd.derive.names.generated_names import (
     LOCAL,
@@ -30,8 +28,6 @@ from peerd.model.address import AppProtocol
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
 from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION, ENTRY_LABEL, LOCAL_ENTRY_LABEL
-from peerd.model.kube.core import Service
-from peerd.model.mesh import Settings
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.record import Record
 
@@ -95,31 +91,26 @@ class GeneratedServices:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        settings: Settings,
-        mesh: Mesh,
         segments: Segments,
-        namespaces: Input[str, NamespaceFacts],
-        objects: Input[str, Service],
-        global_services: GlobalServices,
-        hostnames: Hostnames,
         placement: Placement,
         weighted: Collection[str, Plan],
     ) -> None:
-        self._settings = settings
-        self._mesh = mesh
+        self._settings = given.settings
+        self._mesh = given.mesh
         self._segments = segments
-        self._namespaces = namespaces
-        self._objects = objects
-        self._global_services = global_services
-        self._hostnames = hostnames
+        self._namespaces = given.inputs.namespaces
+        self._objects = given.inputs.services
+        self._global_services = given.global_services
+        self._hostnames = given.hostnames
         self._placement = placement
         self._weighted = weighted
         hosts = engine.derive(
             "generated hosts",
-            global_services.names,
+            given.global_services.names,
             self._host,
-            joined=(hostnames.table, global_services.closed.names),
+            joined=(given.hostnames.table, given.global_services.closed.names),
         )
         by_service = engine.index("generated hosts by service", hosts, lambda _key, host: (host.service,))
         groups = engine.derive("generated groups", by_service, self._group)

@@ -1,15 +1,13 @@
 """ServiceImports: exported services for users of the Multi-Cluster Services API (KEP-1645)."""
 
-from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import Mesh, NamespaceFacts
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.model.address import IPFamilies, ip_text
 from peerd.model.generated import GeneratedServiceImport
-from peerd.model.kube.core import Service
 
 _API_SERVER = "default/kubernetes"
 """Every cluster has this Service. Its address shows which IP family all Pods have."""
@@ -18,21 +16,13 @@ _API_SERVER = "default/kubernetes"
 class ServiceImports:
     """One record for each exported service whose Namespace exists: `ServiceImport/<namespace>/<name>`."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        mesh: Mesh,
-        namespaces: Input[str, NamespaceFacts],
-        objects: Input[str, Service],
-        global_services: GlobalServices,
-    ) -> None:
-        self._mesh = mesh
-        self._namespaces = namespaces
-        self._objects = objects
-        self._global_services = global_services
+    def __init__(self, engine: Engine, given: GivenNames) -> None:
+        self._mesh = given.mesh
+        self._namespaces = given.inputs.namespaces
+        self._objects = given.inputs.services
+        self._global_services = given.global_services
         self.table: Collection[str, GeneratedServiceImport] = engine.derive_many(
-            "service imports", global_services.names, self._import, joined=(global_services.wire,)
+            "service imports", given.global_services.names, self._import, joined=(given.global_services.wire,)
         )
 
     def _import(self, ctx: Context, key: str, name: GlobalName) -> dict[str, GeneratedServiceImport]:

@@ -3,11 +3,11 @@
 from collections.abc import Iterable
 
 from peerd.derive.gateways.gateway_config import bind_addresses, exposed_port, is_own
+from peerd.derive.given import Given
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.inputs import Inputs
-from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.problems import keyed
 from peerd.limits import HOP_LINKS, hit
@@ -18,7 +18,6 @@ from peerd.model.hop import HOP_PORT, HOP_PORT_NAME, HopCallers, hop_host
 from peerd.model.keys import GATEWAY_NAME, ISSUERS, LOCAL_HOP
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
-from peerd.model.mesh import Settings
 from peerd.model.problems.hop import HopProblem
 from peerd.model.record import Record
 
@@ -49,17 +48,15 @@ class HopLinks:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        settings: Settings,
-        mesh: Mesh,
-        inputs: Inputs,
         own: Collection[str, tuple[Gateway, ...]],
         links: Collection[str, Gateway],
     ) -> None:
-        self._settings = settings
-        self._mesh = mesh
-        self._inputs = inputs
-        self._pods = engine.index("Pods with the hop's port", inputs.pods, _gateway_of)
+        self._settings = given.settings
+        self._mesh = given.mesh
+        self._inputs = given.inputs
+        self._pods = engine.index("Pods with the hop's port", given.inputs.pods, _gateway_of)
         self._links = engine.index("all links", links, lambda _key, _link: (ONLY,))
         self.gateways = engine.derive_many("gateways with a hop", own, self._listening)
         self._all = engine.index("all gateways with a hop", self.gateways, lambda _key, _gateway: (ONLY,))
@@ -69,7 +66,9 @@ class HopLinks:
         self.listeners = engine.derive_many("listeners of the hop", self.gateways, _listeners)
         self.diagnostics = (
             engine.derive_many("gateways that get no hop", own, self._check_gateways),
-            engine.derive_many("links that get no hop", links, self._check_link, joined=(inputs.views,)),
+            engine.derive_many(
+                "links that get no hop", links, self._check_link, joined=(given.inputs.views,)
+            ),
         )
 
     def host(self, ctx: Context, link: str) -> NamespacedHostname | None:

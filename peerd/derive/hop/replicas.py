@@ -2,12 +2,12 @@
 
 import msgspec
 
+from peerd.derive.given import Given
 from peerd.derive.hop.links import HopLinks, wants_hop
 from peerd.derive.imports.entrances import hbone_port
 from peerd.derive.imports.health import address_text
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.inputs import Inputs
-from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.problems import keyed
 from peerd.model.address import GatewayAddress, Locality, NetworkAddress, ip_text
 from peerd.model.diagnostic import Diagnostic
@@ -33,11 +33,13 @@ class Replica(Record, frozen=True):
 class Replicas:
     """`usable` has, under `ONLY`, the replicas that get calls. `probed` has the form of `Commit.paths`."""
 
-    def __init__(self, engine: Engine, *, mesh: Mesh, inputs: Inputs, links: HopLinks) -> None:
-        self._mesh = mesh
-        self._inputs = inputs
+    def __init__(self, engine: Engine, given: Given, *, links: HopLinks) -> None:
+        self._mesh = given.mesh
+        self._inputs = given.inputs
         self._links = links
-        ready = engine.derive("ready replicas of hops", links.gateways, self._ready, joined=(inputs.probes,))
+        ready = engine.derive(
+            "ready replicas of hops", links.gateways, self._ready, joined=(given.inputs.probes,)
+        )
         self.probed = engine.derive_many("probed replicas of hops", ready, _probed)
         every = engine.index("all replicas of hops", ready, lambda _key, _replicas: (ONLY,))
         self.usable = engine.derive("usable replicas of hops", every, _usable)

@@ -9,15 +9,16 @@ from collections.abc import Sequence
 
 import msgspec
 
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.hop.links import HopLinks, Links
 from peerd.derive.hop.replicas import Replica, Replicas
 from peerd.derive.imports.health import healthiest
-from peerd.derive.imports.network_gateways import NetworkGateways, gateway_workload, remote_network
+from peerd.derive.imports.network_gateways import gateway_workload, remote_network
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SAME_ZONE
 from peerd.model.address import NetworkMode, Port, Service, ServicePorts, Workload
-from peerd.model.federation import NetworkGateway, PeerView, RemotePeer
+from peerd.model.federation import NetworkGateway, RemotePeer
 from peerd.model.hop import HOP_PORT, OWN_CLUSTER, HopRelay, HopTarget, hop_host
 from peerd.model.kube.gateway import Gateway
 
@@ -34,27 +35,29 @@ class Targets:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        cluster: str,
         links: HopLinks,
         replicas: Replicas,
-        gateways: NetworkGateways,
-        views: Collection[str, PeerView],
         peers: Collection[str, RemotePeer],
     ) -> None:
-        self._cluster = cluster
+        self._cluster = given.settings.cluster_id
         self._links = links
         self._replicas = replicas
-        self._gateways = gateways
-        self._views = views
+        self._gateways = given.gateways
+        self._views = given.inputs.views
         self._peers = peers
-        remote = engine.derive("gateways behind the hop", gateways.remote, self._remote, joined=(views,))
+        remote = engine.derive(
+            "gateways behind the hop", given.gateways.remote, self._remote, joined=(given.inputs.views,)
+        )
         self.table = engine.union(
             "targets of the hop",
             engine.derive("peers as targets of the hop", remote, _peer_target),
             engine.derive_many("this cluster as a target of the hop", replicas.usable, _own_target),
         )
-        self.addresses = engine.derive_many("the hop for ztunnels", remote, self._addresses, joined=(views,))
+        self.addresses = engine.derive_many(
+            "the hop for ztunnels", remote, self._addresses, joined=(given.inputs.views,)
+        )
         self.relay = engine.derive("the hop for peerd", links.table, self._relay)
 
     def _relay(self, ctx: Context, _key: str, links: Links) -> HopRelay:

@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterable, Mapping
 import msgspec
 
 from peerd.derive.attachments.protections import Pairing
+from peerd.derive.given import Given
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
 from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.names.alias_templates import TemplateValues, accept_aliases
 from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition
@@ -29,7 +29,6 @@ from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import ALLOW_STEERING, ALLOW_TAKEOVER, IMPORT_NAMESPACES, SEGMENT_DOMAINS
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
-from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record, shared
 from peerd.model.routing import Health, Reason
@@ -188,33 +187,31 @@ class Imports:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        settings: Settings,
-        mesh: Mesh,
         segments: Segments,
         gateways: NetworkGateways,
-        views: Input[str, PeerView],
         admissions: Collection[str, Admission],
-        imports: Input[tuple[str, str], FederatedService],
-        endpoints: Input[tuple[str, str], Workload],
         pairing: Callable[[Context, FederatedService], Pairing],
     ) -> None:
         self._pairing = pairing
-        self._settings = settings
-        self._mesh = mesh
+        self._settings = given.settings
+        self._mesh = given.mesh
         self._segments = segments
-        self._views = views
+        self._views = given.inputs.views
         self._gateways = gateways
-        self._received = imports
-        self._own_templates = (TEMPLATE,) if settings.service_exports else ()
-        self._links = Links(engine, gateways=gateways, views=views)
+        self._received = given.inputs.imports
+        self._own_templates = (TEMPLATE,) if given.settings.service_exports else ()
+        self._links = Links(engine, gateways=gateways, views=given.inputs.views)
         self._admissions = admissions
-        joined = (views, gateways.health, admissions)
+        joined = (given.inputs.views, gateways.health, admissions)
         # The number of a peer's endpoints on our network, and the capacity of those that are ready.
-        self.endpoints = engine.aggregate("endpoints of imports", (endpoints,), _imports_of)
+        self.endpoints = engine.aggregate(
+            "endpoints of imports", (given.inputs.imported_workloads,), _imports_of
+        )
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
         self._sources = engine.gradual("sources as imports see them", sources, _same_permissions, self._cost)
-        self.table = engine.derive("imports", imports, self._import)
+        self.table = engine.derive("imports", given.inputs.imports, self._import)
         self.diagnostics = self._links.diagnostics
 
     def _source(self, ctx: Context, key: str, gateway: Gateway) -> Source | None:

@@ -2,14 +2,14 @@
 
 import msgspec
 
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.problems import keyed
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import PeerView, Trust
+from peerd.model.federation import Trust
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube.gateway import Gateway
-from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 from peerd.model.trust_domains import Admission, Party, Refusal, find_admission, find_refusal
 
@@ -22,21 +22,12 @@ class LinkTrust:
     `in_placeholders` has, under `ONLY`, the trust domains in the certificates of peers that list some.
     """
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        settings: Settings,
-        mesh: Mesh,
-        links: Collection[str, Gateway],
-        views: Collection[str, PeerView],
-        trust: Collection[str, Trust],
-    ) -> None:
-        self._settings = settings
-        self._mesh = mesh
-        self._views = views
-        self._trust = trust
-        ends = engine.derive("ends of links", links, self._ends, joined=(views,))
+    def __init__(self, engine: Engine, given: Given, *, links: Collection[str, Gateway]) -> None:
+        self._settings = given.settings
+        self._mesh = given.mesh
+        self._views = given.inputs.views
+        self._trust = given.inputs.trust
+        ends = engine.derive("ends of links", links, self._ends, joined=(given.inputs.views,))
         self.admissions = engine.derive("admissions of peers", ends, self._admission)
         self.refusals: Collection[str, Refusal] = engine.derive(
             "refusals of peers", ends, lambda _ctx, _key, each: find_refusal(*each)

@@ -8,10 +8,11 @@ prefers NodePort, the addresses that the peer announces are used (decision D15).
 import msgspec
 
 from peerd.derive.addresses import parse_address
+from peerd.derive.given import Given
 from peerd.derive.imports.entrances import Entrances, find_entrances, is_automatic
 from peerd.derive.imports.health import LinkHealth, address_text, link_health, with_health
-from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.problems import keyed
 from peerd.model import keys
@@ -23,7 +24,7 @@ from peerd.model.kube.gateway import EAST_WEST_CLASS, EAST_WEST_CLASSES, REMOTE_
 from peerd.model.kube.meta import ObjectKey, oldest_first
 from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
-from peerd.model.routing import Health, Probed
+from peerd.model.routing import Health
 
 
 def trusted_namespaces(gateway_class: str, settings: Settings) -> tuple[str, ...]:
@@ -140,38 +141,31 @@ def gateway_workload(gateway: NetworkGateway) -> Workload:
 class NetworkGateways:
     """NetworkGateway records, keyed by (Gateway namespace, Gateway name, position of the address)."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        settings: Settings,
-        mesh: Mesh,
-        gateways: Input[str, Gateway],
-        views: Input[str, PeerView],
-        histories: Input[str, GatewayHistory],
-        probes: Input[str, Probed],
-        own: OwnAddresses,
-        beside: bool = False,
-    ) -> None:
-        self._settings = settings
-        self._mesh = mesh
+    def __init__(self, engine: Engine, given: Given, *, own: OwnAddresses, beside: bool = False) -> None:
+        self._settings = given.settings
+        self._mesh = given.mesh
         self._own = own
-        self._histories = histories
+        self._histories = given.inputs.histories
         self._beside_istiod = beside
         # All multicluster classes are checked here, so that no other file has to repeat the check.
-        wrong = engine.derive_many("wrong gateways", gateways, self._check)
-        self.remote = engine.derive("remote gateways", gateways, self._remote)
+        wrong = engine.derive_many("wrong gateways", given.inputs.gateways, self._check)
+        self.remote = engine.derive("remote gateways", given.inputs.gateways, self._remote)
         self.entrances = engine.derive(
-            "entrances of peers", self.remote, self._entrances, joined=(views, histories)
+            "entrances of peers",
+            self.remote,
+            self._entrances,
+            joined=(given.inputs.views, given.inputs.histories),
         )
-        joined = (views, self.entrances)
+        joined = (given.inputs.views, self.entrances)
         self.health = engine.derive(
             "health of links",
             self.remote,
             lambda ctx, _key, link: (
-                link_health(link, ctx.same(probes)) if settings.probe_failover else LinkHealth()
+                link_health(link, ctx.same(given.inputs.probes))
+                if given.settings.probe_failover
+                else LinkHealth()
             ),
-            joined=(probes,),
+            joined=(given.inputs.probes,),
         )
         links = engine.aggregate(
             "links that answer", (self.health,), lambda _key, link: [(ONLY, 1)] * link.answers
@@ -187,7 +181,7 @@ class NetworkGateways:
             wrong,
             engine.derive_many("outdated links", self.entrances, _check_entrances),
         )
-        self._views = views
+        self._views = given.inputs.views
         self.by_network = engine.index(
             "gateways by network", self.table, lambda _key, gateway: (gateway.network,)
         )

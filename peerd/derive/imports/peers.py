@@ -1,10 +1,10 @@
 """Peers to connect to, from istio-remote Gateways (decisions D14, D15)."""
 
+from peerd.derive.given import Given
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.entrances import XDS_LISTENER, Entrances, hbone_port, is_automatic, xds_port
 from peerd.derive.imports.network_gateways import NetworkGateways
-from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.mesh import Mesh
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed, name_of
 from peerd.model import keys
@@ -98,26 +98,19 @@ class Peers:
     """One RemotePeer for each valid istio-remote Gateway, under `<namespace>/<name>`."""
 
     def __init__(
-        self,
-        engine: Engine,
-        *,
-        settings: Settings,
-        mesh: Mesh,
-        segments: Segments,
-        gateways: NetworkGateways,
-        views: Input[str, PeerView],
+        self, engine: Engine, given: Given, *, segments: Segments, gateways: NetworkGateways
     ) -> None:
-        self._settings = settings
-        self._mesh = mesh
+        self._settings = given.settings
+        self._mesh = given.mesh
         self._segments = segments
-        self._views = views
+        self._views = given.inputs.views
         self._gateways = gateways
-        joined = (views, gateways.entrances)
+        joined = (given.inputs.views, gateways.entrances)
         self.table = engine.derive("peers", gateways.remote, self._peer, joined=joined)
         self.diagnostics = engine.derive_many(
             "peer diagnostics",
             gateways.remote,
-            lambda _ctx, _key, gateway: keyed(check(gateway)) if settings.peering else {},
+            lambda _ctx, _key, gateway: keyed(check(gateway)) if given.settings.peering else {},
         )
 
     def _peer(self, ctx: Context, _key: str, gateway: Gateway) -> RemotePeer | None:

@@ -9,8 +9,8 @@ as a service: they build it from the summary of the whole service (imports/narro
 import msgspec
 
 from peerd.derive import labels
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import NamespaceFacts
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.pod_facts import PodName, pod_uid
 from peerd.derive.local.services import SERVICE
 from peerd.derive.local.waypoints import Waypoints
@@ -23,9 +23,7 @@ from peerd.derive.problems import keyed
 from peerd.limits import POD_NAMES, hit
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import CLUSTER_NAMES
-from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
-from peerd.model.mesh import Settings
 from peerd.model.printable import some
 from peerd.model.problems.base import Problem
 from peerd.model.problems.istiod import IstiodProblem
@@ -86,24 +84,23 @@ class NarrowNames:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        settings: Settings,
-        namespaces: Input[str, NamespaceFacts],
         waypoints: Waypoints,
-        objects: Input[str, Service],
         entries: Collection[str, ServiceEntry],
         scoped: Collection[str, ScopedService],
-        pods: Input[str, PodName],
     ) -> None:
-        self._cluster = settings.cluster_id
-        self._mode = settings.mode
-        self._namespaces = namespaces
+        self._cluster = given.settings.cluster_id
+        self._mode = given.settings.mode
+        self._namespaces = given.inputs.namespaces
         self._waypoints = waypoints
-        self._objects = objects
+        self._objects = given.inputs.services
         self._entries = entries
         self._wholes = scoped
-        self._pods = engine.index("named Pods", pods, lambda _uid, pod: (f"{pod.namespace}/{pod.subdomain}",))
-        joined = (objects, entries, self._pods)
+        self._pods = engine.index(
+            "named Pods", given.inputs.pod_names, lambda _uid, pod: (f"{pod.namespace}/{pod.subdomain}",)
+        )
+        joined = (given.inputs.services, entries, self._pods)
         self.table = engine.derive("narrow names", scoped, self._narrow, joined=joined)
         self.scoped = engine.derive_many("services of narrow names", self.table, _by_key)
         self.of_pod = engine.derive_many("names of Pods", self.table, self._by_pod, joined=(scoped,))

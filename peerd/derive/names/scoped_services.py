@@ -8,9 +8,10 @@ from collections.abc import Iterable
 
 import msgspec
 
-from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.cluster_lists import ExportList, misplaced_list, read_list
-from peerd.derive.local.mesh import Mesh, NamespaceFacts
+from peerd.derive.local.mesh import NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries, resolution_of
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo, Services
 from peerd.derive.names.alias_templates import TemplateValues, make_aliases
@@ -26,8 +27,6 @@ from peerd.model.keys import DISTRIBUTION, DISTRIBUTIONS, EXPORT_TO, SCOPE, TAKE
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import ObjectMeta
-from peerd.model.kube.multicluster import ServiceExport
-from peerd.model.mesh import Settings
 from peerd.model.problems.exports import ExportProblem
 from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
@@ -58,33 +57,34 @@ class ScopedServices:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        settings: Settings,
-        mesh: Mesh,
         segments: Segments,
-        namespaces: Input[str, NamespaceFacts],
-        objects: Input[str, Service],
-        exports: Input[str, ServiceExport],
         services: Services,
         entries: ServiceEntries,
         hostnames: Hostnames,
     ) -> None:
-        self._settings = settings
-        self._mesh = mesh
+        self._settings = given.settings
+        self._mesh = given.mesh
         self._segments = segments
-        self._namespaces = namespaces
-        self._objects = objects
-        self._exports = exports
+        self._namespaces = given.inputs.namespaces
+        self._objects = given.inputs.services
+        self._exports = given.inputs.service_exports
         self._hostnames = hostnames
 
         def problems(_ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
             return keyed(scoped.diagnostics)
 
-        scoped = engine.derive("scoped services", services.table, self._service, joined=(objects, exports))
+        scoped = engine.derive(
+            "scoped services",
+            services.table,
+            self._service,
+            joined=(given.inputs.services, given.inputs.service_exports),
+        )
         scoped_entries = engine.derive("scoped service entries", entries.admitted, self._entry)
         self.diagnostics = (
             engine.derive_many("scope diagnostics", scoped, problems),
-            engine.derive_many("external name diagnostics", objects, self._check_external_name),
+            engine.derive_many("external name diagnostics", given.inputs.services, self._check_external_name),
             engine.derive_many("entry scope diagnostics", scoped_entries, problems),
         )
         self.table = engine.union("scoped", scoped, scoped_entries)

@@ -4,7 +4,8 @@ from collections.abc import Iterable
 
 import msgspec
 
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.scoped_services import ScopedService
@@ -13,7 +14,6 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import SCOPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.multicluster import ServiceExport
-from peerd.model.mesh import Settings
 from peerd.model.problems.base import Problem
 from peerd.model.problems.names import NameProblem, ServiceExportProblem
 
@@ -24,18 +24,21 @@ class ServiceExports:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        settings: Settings,
-        exports: Input[str, ServiceExport],
-        objects: Input[str, Service],
         scoped: Collection[str, ScopedService],
         names: Collection[str, GlobalName],
     ) -> None:
-        self._system_namespace = settings.system_namespace
-        self._objects = objects
+        self._system_namespace = given.settings.system_namespace
+        self._objects = given.inputs.services
         self._scoped = scoped
         self.diagnostics = (
-            engine.derive_many("export diagnostics", exports, self._check, joined=(objects, scoped)),
+            engine.derive_many(
+                "export diagnostics",
+                given.inputs.service_exports,
+                self._check,
+                joined=(given.inputs.services, scoped),
+            ),
             engine.derive_many("conflicts of exports", names, _conflicts),
         )
 

@@ -6,9 +6,10 @@ authorization.py converts one AuthorizationPolicy, and peer_authentication.py co
 from collections.abc import Mapping
 
 from peerd.derive import labels
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Selection, SelectorIndex
-from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
+from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.policy.authorization import convert_policy
 from peerd.derive.policy.peer_authentication import (
     convert_peer_authentication,
@@ -45,29 +46,22 @@ class PolicyInfo(Record, frozen=True):
 class Policies:
     """All policies by resource name, and which of them a workload lists."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        revision: str,
-        mesh: Mesh,
-        links: Collection[str, Gateway],
-        authorizations: Input[str, AuthorizationPolicy],
-        authentications: Input[str, PeerAuthentication],
-    ) -> None:
-        self._revision = revision
-        self._mesh = mesh
+    def __init__(self, engine: Engine, given: Given, *, links: Collection[str, Gateway]) -> None:
+        self._revision = given.settings.revision
+        self._mesh = given.mesh
         self._links = engine.index(
             "links by trust domain",
             links,
             lambda _key, link: (TRUST_DOMAIN.read(link.metadata),),
         )
-        self._domains = engine.derive("trust domains", mesh.facts, self._trust_domains)
-        converted = engine.derive("authorization policies", authorizations, self._authorization)
+        self._domains = engine.derive("trust domains", given.mesh.facts, self._trust_domains)
+        converted = engine.derive("authorization policies", given.inputs.authorizations, self._authorization)
         self.inexact = engine.derive_many("inexact authorization policies", converted, _inexact)
-        doubtful = engine.derive_many("doubtful peer authentications", authentications, self._doubtful)
+        doubtful = engine.derive_many(
+            "doubtful peer authentications", given.inputs.authentications, self._doubtful
+        )
         self._selecting = SelectorIndex(engine, "policies by selector", (converted, doubtful), _selection)
-        self._admitted = engine.derive("peer authentications", authentications, self._admit)
+        self._admitted = engine.derive("peer authentications", given.inputs.authentications, self._admit)
         self._authenticating = SelectorIndex(
             engine, "peer authentications by selector", (self._admitted,), _authenticated
         )

@@ -15,10 +15,8 @@ from heapq import nsmallest
 
 from msgspec.structs import replace
 
-from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.imports.network_gateways import NetworkGateways
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.model.address import NetworkAddress, NetworkMode, Workload, WorkloadStatus
 from peerd.model.federation import NetworkGateway
@@ -68,24 +66,21 @@ class AddressOwners:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        mesh: Mesh,
-        global_services: GlobalServices,
-        gateways: NetworkGateways,
         candidates: Collection[tuple[str, str], Candidate],
         own: OwnAddresses,
         entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
-        allocated: Collection[bytes, str],
     ) -> None:
         self._entries = entries
-        self._mesh = mesh
-        self._services = global_services.by_address
+        self._mesh = given.mesh
+        self._services = given.global_services.by_address
         self._own = own
-        self._allocated = allocated
-        self._gateways = engine.index("configured gateways by address", gateways.table, _configured)
+        self._allocated = given.inputs.allocated
+        self._gateways = engine.index("configured gateways by address", given.gateways.table, _configured)
         # Equal claims are only counted, so a change has constant cost even if thousands of endpoints share an
         # address.
-        sums = engine.aggregate("sums of claimed addresses", (candidates, gateways.table), _claims)
+        sums = engine.aggregate("sums of claimed addresses", (candidates, given.gateways.table), _claims)
         claims = engine.index(
             "claims by address",
             engine.derive("claimed addresses", sums, _claimant),

@@ -3,9 +3,8 @@
 from collections.abc import Iterable, Iterator
 from functools import partial
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import NamespaceFacts
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.problems import keyed
@@ -14,7 +13,6 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import PeerView
 from peerd.model.key import BareMetadata, Metadata
 from peerd.model.keys import ALLOW_STEERING, FAILOVER, MIN_READY, WEIGHTS, relevant
-from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import oldest_first
@@ -45,21 +43,19 @@ class Wishes:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        cluster: str,
-        global_services: GlobalServices,
-        services: Collection[str, Service],
         entries: Collection[str, ServiceEntry],
-        namespaces: Collection[str, NamespaceFacts],
         links: Collection[str, Gateway],
-        views: Collection[str, PeerView],
     ) -> None:
-        self._cluster = cluster
-        self._global_services = global_services
+        self._cluster = given.settings.cluster_id
+        self._global_services = given.global_services
         # Few objects have the annotations. The filters keep the changes of all others away from the names.
         of_services = engine.derive(
             "steering of services",
-            engine.filter("services that steer", (services,), lambda each: _steers(each.metadata)),
+            engine.filter(
+                "services that steer", (given.inputs.services,), lambda each: _steers(each.metadata)
+            ),
             lambda _ctx, _key, service: _annotated("Service", service.metadata),
         )
         of_entries = engine.derive(
@@ -70,14 +66,14 @@ class Wishes:
         self._of_objects = engine.union("steering of objects", of_services, of_entries)
         self._of_namespaces = engine.derive(
             "steering of namespaces",
-            engine.filter("namespaces that steer", (namespaces,), _steers),
+            engine.filter("namespaces that steer", (given.inputs.namespaces,), _steers),
             lambda _ctx, _key, facts: _annotated("Namespace", facts),
         )
         self._linked = (
             engine.aggregate("clusters that links name", (links,), _cluster_of_link),
-            engine.aggregate("clusters that peers name", (views,), _cluster_of_peer),
+            engine.aggregate("clusters that peers name", (given.inputs.views,), _cluster_of_peer),
         )
-        self.table = engine.derive("wishes of names", global_services.definitions, self._wish)
+        self.table = engine.derive("wishes of names", given.global_services.definitions, self._wish)
         self._by_service = engine.index("wishes of services", self.table, lambda _key, wish: (wish.service,))
         self.diagnostics = tuple(
             engine.derive_many(f"mistakes in {table.name}", table, self._check)

@@ -10,12 +10,11 @@ If the service has annotations that steer its calls, they decide among the clust
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed
@@ -59,26 +58,24 @@ class Routing:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        cluster: str,
-        global_services: GlobalServices,
         exports: Summaries,
-        hostnames: Hostnames,
         answering: Collection[str, Total],
         wishes: Collection[str, Wish],
         is_usable: Callable[[Context, str], bool] | None = None,
         has_envoys: bool = False,
     ) -> None:
         self._has_envoys = has_envoys
-        self._cluster = cluster
-        self._global_services = global_services
+        self._cluster = given.settings.cluster_id
+        self._global_services = given.global_services
         self._exports = exports
-        self._hostnames = hostnames
+        self._hostnames = given.hostnames
         self._answering = answering
         self._is_usable = is_usable
-        self.ranks = Ranks(engine, global_services, lambda service: service.capacity)
+        self.ranks = Ranks(engine, given.global_services, lambda service: service.capacity)
         self._need_callers = engine.aggregate(
-            "peers that must see the caller", (global_services.imports,), _needs_caller
+            "peers that must see the caller", (given.global_services.imports,), _needs_caller
         )
         self._own = engine.memo("our own part in names", self._find_own)
         self.plans = engine.derive_many("plans of steered names", wishes, self._plans)

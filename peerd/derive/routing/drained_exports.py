@@ -4,11 +4,10 @@ from collections.abc import Iterable
 
 import msgspec
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.problems import keyed
@@ -26,18 +25,17 @@ class DrainedExports:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        global_services: GlobalServices,
         exports: Collection[str, FederatedService],
-        hostnames: Hostnames,
         routing: Routing,
         own_draining: Collection[str, int],
     ) -> None:
-        self._global_services = global_services
-        self._hostnames = hostnames
+        self._global_services = given.global_services
+        self._hostnames = given.hostnames
         self._routing = routing
         self._own_draining = own_draining
-        drained = engine.aggregate("drained capacity", (global_services.imports,), _drained)
+        drained = engine.aggregate("drained capacity", (given.global_services.imports,), _drained)
         self.offers = engine.derive("offers", exports, self._offer)
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 

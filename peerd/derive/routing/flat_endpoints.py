@@ -13,12 +13,11 @@ from itertools import chain
 import msgspec
 import xxhash
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import, import_key
 from peerd.derive.imports.narrow_imports import narrow_keys
-from peerd.derive.imports.network_gateways import NetworkGateways, gateway_workload
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import Mesh
+from peerd.derive.imports.network_gateways import gateway_workload
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.problems import keyed
 from peerd.derive.routing.address_owners import AddressOwners, Candidate, Claimant, Proof
@@ -56,26 +55,22 @@ class FlatEndpoints:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        mesh: Mesh,
-        global_services: GlobalServices,
-        gateways: NetworkGateways,
         routing: Routing,
-        imported: Input[tuple[str, str], Workload],
         own: OwnAddresses,
         entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
-        allocated: Collection[bytes, str],
     ) -> None:
-        self._global_services = global_services
-        self._gateways = gateways
+        self._global_services = given.global_services
+        self._gateways = given.gateways
         self._routing = routing
         self._created = engine.derive(
             "ages of links",
-            gateways.remote,
+            given.gateways.remote,
             lambda _c, _k, gateway: oldest_first(gateway.metadata.creation_timestamp),
         )
         imports = engine.filter(
-            "imports from our network", (global_services.imports,), lambda each: each.is_direct
+            "imports from our network", (given.global_services.imports,), lambda each: each.is_direct
         )
         # All endpoints of a name get their new weight in one batch. Otherwise, a few of them could receive
         # nearly all requests for a moment.
@@ -83,28 +78,25 @@ class FlatEndpoints:
             "services on our network", imports, self._service, joined=(routing.steered,)
         )
         # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
-        candidates = engine.derive("endpoints on our network", imported, self._candidate)
-        self._owners = AddressOwners(
-            engine,
-            mesh=mesh,
-            global_services=global_services,
-            gateways=gateways,
-            candidates=candidates,
-            own=own,
-            entries=entries,
-            allocated=allocated,
+        candidates = engine.derive(
+            "endpoints on our network", given.inputs.imported_workloads, self._candidate
         )
+        self._owners = AddressOwners(engine, given, candidates=candidates, own=own, entries=entries)
         self.gateways = engine.union(
             "gateway workloads",
-            engine.derive_many("present gateway workloads", gateways.table, self._gateway),
-            engine.derive_many("old gateways of imports", gateways.gradual.replaced, self._old_gateways),
-            engine.derive_many("old gateways of workloads", gateways.chosen.replaced, self._old_gateways),
+            engine.derive_many("present gateway workloads", given.gateways.table, self._gateway),
+            engine.derive_many(
+                "old gateways of imports", given.gateways.gradual.replaced, self._old_gateways
+            ),
+            engine.derive_many(
+                "old gateways of workloads", given.gateways.chosen.replaced, self._old_gateways
+            ),
         )
         self.owned = engine.derive("endpoints that own their address", candidates, self._workload)
         self.wire = engine.derive_many("flat workloads", self.owned, lambda _c, _k, each: {each.uid: each})
         self.diagnostics = (
             engine.derive_many("address conflicts", candidates, self._check_addresses),
-            engine.derive_many("gateway address conflicts", gateways.table, self._check_gateway),
+            engine.derive_many("gateway address conflicts", given.gateways.table, self._check_gateway),
         )
 
     def _service(self, ctx: Context, key: tuple[str, str], imported: Import) -> _FlatService | None:

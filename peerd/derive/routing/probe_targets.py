@@ -1,6 +1,6 @@
 """Which services and endpoints of peers are probed (decision D60)."""
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -26,27 +26,33 @@ class ProbeTargets:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        names: GlobalServices,
         health: Collection[str, LinkHealth],
-        received: Collection[_Key, Workload],
         accepted: Collection[_Key, Workload],
         has_sidecars: bool,
     ) -> None:
-        self._taken_over = names.taken_over
-        self._received = received
+        self._taken_over = given.global_services.taken_over
+        self._received = given.inputs.imported_workloads
         self._has_sidecars = has_sidecars
         self._shared = engine.derive(
-            "names in several clusters", names.definitions, lambda _ctx, _key, group: len(group) > 1 or None
+            "names in several clusters",
+            given.global_services.definitions,
+            lambda _ctx, _key, group: len(group) > 1 or None,
         )
         self._gateway_users = engine.aggregate(
-            "imports through a gateway on our network", (names.imports,), self._gateway_use
+            "imports through a gateway on our network", (given.global_services.imports,), self._gateway_use
         )
         self.links = engine.derive("probed links", health, self._link, joined=(self._gateway_users,))
         self.services = engine.derive(
-            "probed services", names.imports, self._service, joined=(names.taken_over,)
+            "probed services",
+            given.global_services.imports,
+            self._service,
+            joined=(given.global_services.taken_over,),
         )
-        self.endpoints = engine.derive("probed endpoints", accepted, self._endpoint, joined=(received,))
+        self.endpoints = engine.derive(
+            "probed endpoints", accepted, self._endpoint, joined=(given.inputs.imported_workloads,)
+        )
 
     def _gateway_use(self, key: _Key, imported: Import) -> list[tuple[str, int]]:
         origin, service = imported.origin, imported.service

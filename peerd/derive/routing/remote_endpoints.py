@@ -9,13 +9,11 @@ from functools import lru_cache
 
 import xxhash
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.hop.links import HopLinks
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine, Total
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.detours import Detours
@@ -161,25 +159,26 @@ class RemoteEndpoints:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        mesh: Mesh,
-        global_services: GlobalServices,
-        gateways: NetworkGateways,
         routing: Routing,
         detours: Detours,
         hop: HopLinks,
         beside: bool = False,
     ) -> None:
         self._beside_istiod = beside
-        self._mesh = mesh
-        self._global_services = global_services
-        self._gateways = gateways
+        self._mesh = given.mesh
+        self._global_services = given.global_services
+        self._gateways = given.gateways
         self._routing = routing
         self._detours = detours
         self._hop = hop
-        imports = global_services.imports
+        imports = given.global_services.imports
         self.wire = engine.derive_many(
-            "remote workloads", imports, self._workloads, joined=(global_services.taken_over, routing.steered)
+            "remote workloads",
+            imports,
+            self._workloads,
+            joined=(given.global_services.taken_over, routing.steered),
         )
         # Problems are checked per peer, because all services of a peer have the same problems.
         origins = engine.aggregate("origins of imports", (imports,), _origin)

@@ -5,7 +5,7 @@ Nearly all clusters simply serve their names, so only the other routes are store
 
 from collections.abc import Iterable
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.routing.decision import Routing
@@ -22,25 +22,20 @@ _Routes = dict[tuple[str, str], ClusterRoute]  # by the name's resource name and
 class UnusualRoutes:
     """`table` and `by_name` have the routes of each name. `affected` has their numbers by link."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        cluster: str,
-        global_services: GlobalServices,
-        routing: Routing,
-        detours: Detours,
-    ) -> None:
-        self._cluster = cluster
-        self._global_services = global_services
+    def __init__(self, engine: Engine, given: GivenNames, *, routing: Routing, detours: Detours) -> None:
+        self._cluster = given.settings.cluster_id
+        self._global_services = given.global_services
         self._routing = routing
         self._detours = detours
-        unusual = engine.filter("unusual imports", (global_services.imports,), _is_unusual)
+        unusual = engine.filter("unusual imports", (given.global_services.imports,), _is_unusual)
         self.table = routes = engine.union(
             "unusual routes",
-            engine.derive_many("routes of closed names", global_services.closed.names, self._of_closed),
+            engine.derive_many("routes of closed names", given.global_services.closed.names, self._of_closed),
             engine.derive_many(
-                "routes of unusual imports", unusual, self._of_import, joined=(global_services.taken_over,)
+                "routes of unusual imports",
+                unusual,
+                self._of_import,
+                joined=(given.global_services.taken_over,),
             ),
             engine.derive_many("routes around our waypoints", detours.down, self._around_waypoint),
             engine.derive_many("routes of steered names", routing.plans, _of_plan),

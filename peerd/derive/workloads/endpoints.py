@@ -8,12 +8,9 @@ twenty.
 from collections.abc import Mapping
 
 from peerd.derive import labels
-from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.imports.network_gateways import NetworkGateways
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.pod_facts import PodShape
-from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT, Waypoints
 from peerd.derive.policy.policies import Policies
@@ -115,23 +112,14 @@ class Endpoints:
     """Look-ups that all kinds of workload need."""
 
     def __init__(
-        self,
-        engine: Engine,
-        *,
-        mesh: Mesh,
-        hostnames: Hostnames,
-        waypoints: Waypoints,
-        policies: Policies,
-        gateways: NetworkGateways,
-        global_services: GlobalServices,
-        outside: Outside,
+        self, engine: Engine, given: GivenNames, *, waypoints: Waypoints, policies: Policies, outside: Outside
     ) -> None:
-        self.mesh = mesh
-        self.hostnames = hostnames
-        self.global_services = global_services
+        self.mesh = given.mesh
+        self.hostnames = given.hostnames
+        self.global_services = given.global_services
         self._waypoints = waypoints
         self.policies = policies
-        self._gateways = gateways
+        self._gateways = given.gateways
         self.outside = outside
         self.pod = engine.memo("pod contexts", self._pod)
 

@@ -9,9 +9,10 @@ Service addresses on those networks, our own gateway, and the identities of our 
 import msgspec
 
 from peerd.derive.addresses import parse_address
+from peerd.derive.given import Given
 from peerd.derive.imports.network_gateways import gateway_workload
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
-from peerd.derive.local.mesh import ONLY, Mesh, NamespaceFacts
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.limits import MACHINE_NETWORKS, hit
 from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Service, Workload
 from peerd.model.federation import FederatedService, NetworkGateway, PeerInfo
@@ -33,18 +34,10 @@ class Outside:
     `gateways` are the Workloads of our own east-west gateway.
     """
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        mesh: Mesh,
-        namespaces: Input[str, NamespaceFacts],
-        entries: Input[str, WorkloadEntry],
-        info: Collection[str, PeerInfo],
-    ) -> None:
-        self._mesh = mesh
-        self._namespaces = namespaces
-        machines = engine.derive("machines in other networks", entries, self._network)
+    def __init__(self, engine: Engine, given: Given, *, info: Collection[str, PeerInfo]) -> None:
+        self._mesh = given.mesh
+        self._namespaces = given.inputs.namespaces
+        machines = engine.derive("machines in other networks", given.inputs.workload_entries, self._network)
         all_machines = engine.index("all machines in other networks", machines, lambda _key, _name: (ONLY,))
         self._networks = engine.derive(
             "networks of machines", all_machines, lambda _ctx, _key, names: _networks(names)

@@ -2,7 +2,8 @@
 
 from msgspec.structs import replace
 
-from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.address_rights import AddressRights
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.local.pod_facts import PodFacts, pod_uid
@@ -11,7 +12,6 @@ from peerd.derive.workloads.endpoints import Endpoints, pod_ports
 from peerd.derive.workloads.reused_addresses import ReusedAddresses
 from peerd.derive.workloads.slices import PodReference, Slices
 from peerd.model.address import (
-    Locality,
     NetworkMode,
     ServicePorts,
     TunnelProtocol,
@@ -28,29 +28,26 @@ class Pods:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        cluster: str,
-        domain: str,
-        pods: Input[str, PodFacts],
-        localities: Input[str, Locality],
         endpoints: Endpoints,
         slices: Slices,
         own: OwnAddresses,
         rights: AddressRights,
     ) -> None:
-        self._pods = pods
+        self._pods = given.inputs.pods
         self._rights = rights
-        self._cluster = cluster
-        self._domain = domain
-        self._localities = localities
+        self._cluster = given.settings.cluster_id
+        self._domain = given.settings.domain
+        self._localities = given.inputs.localities
         self._endpoints = endpoints
         self._slices = slices
         self._reused = ReusedAddresses(
-            engine, own, lambda pod: pod_uid(cluster, pod.shape.namespace, pod.name)
+            engine, own, lambda pod: pod_uid(given.settings.cluster_id, pod.shape.namespace, pod.name)
         )
         self._names = endpoints.global_services.narrow.of_pod
         joined = (slices.of_pod, self._reused.lost, self._names)
-        self.wire = engine.derive("pod workloads", pods, self._workload, joined=joined)
+        self.wire = engine.derive("pod workloads", given.inputs.pods, self._workload, joined=joined)
         self.copies = engine.derive_many("copies of foreign pods", slices.foreign, self._copy)
 
     def _workload(self, ctx: Context, uid: str, pod: PodFacts) -> Workload | None:

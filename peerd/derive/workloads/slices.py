@@ -1,14 +1,11 @@
 """EndpointSlices: endpoints that are not Pods, and Pods that no selector finds (wire-contract §4.3)."""
 
 from collections.abc import Iterable, Iterator
-from typing import Any
 
 from peerd.derive.addresses import parse_address
-from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.address_rights import AddressRights
-from peerd.derive.local.mesh import Mesh
-from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname, valid_port
 from peerd.derive.problems import keyed, name_of
 from peerd.model import keys
@@ -74,33 +71,21 @@ class Slices:
     are in `foreign`.
     """
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        cluster: str,
-        domain: str,
-        mesh: Mesh,
-        hostnames: Hostnames,
-        global_services: GlobalServices,
-        slices: Input[str, EndpointSlice],
-        pods: Input[str, Any],
-        rights: AddressRights,
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, *, rights: AddressRights) -> None:
         self._rights = rights
-        self._cluster = cluster
-        self._domain = domain
-        self._mesh = mesh
-        self._services = hostnames.table
-        self._global_services = global_services
-        self._pods = pods
-        references = engine.derive_many("pods named by slices", slices, self._references)
+        self._cluster = given.settings.cluster_id
+        self._domain = given.settings.domain
+        self._mesh = given.mesh
+        self._services = given.hostnames.table
+        self._global_services = given.global_services
+        self._pods = given.inputs.pods
+        references = engine.derive_many("pods named by slices", given.inputs.slices, self._references)
         self.of_pod = engine.index(
             "slices by pod", references, lambda _key, each: () if each.is_foreign else (each.pod,)
         )
         self.foreign = engine.filter("foreign pods in slices", (references,), lambda each: each.is_foreign)
-        self.written = engine.derive_many("slice workloads", slices, self._workloads)
-        self.diagnostics = engine.derive_many("slice diagnostics", slices, self._diagnostics)
+        self.written = engine.derive_many("slice workloads", given.inputs.slices, self._workloads)
+        self.diagnostics = engine.derive_many("slice diagnostics", given.inputs.slices, self._diagnostics)
 
     def _service(self, ctx: Context, slice_: EndpointSlice) -> ServiceInfo | None:
         meta = slice_.metadata

@@ -4,7 +4,8 @@ from collections.abc import Iterable, Mapping
 
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
-from peerd.derive.incremental.engine import Context, Engine, Input
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.service_entries import ServiceEntries, most_endpoints, resolution_of
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, valid_port
 from peerd.derive.problems import keyed, name_of
@@ -93,19 +94,12 @@ class WorkloadEntries:
     """`written` has the workloads of WorkloadEntries and of ServiceEntry endpoints, under their uid."""
 
     def __init__(
-        self,
-        engine: Engine,
-        *,
-        cluster: str,
-        revision: str,
-        entries: Input[str, WorkloadEntry],
-        service_entries: ServiceEntries,
-        endpoints: Endpoints,
+        self, engine: Engine, given: Given, *, service_entries: ServiceEntries, endpoints: Endpoints
     ) -> None:
-        self._cluster = cluster
-        self._revision = revision
+        self._cluster = given.settings.cluster_id
+        self._revision = given.settings.revision
         self._endpoints = endpoints
-        admitted = engine.derive("workload entries", entries, self._admit)
+        admitted = engine.derive("workload entries", given.inputs.workload_entries, self._admit)
         entries_written = engine.derive_many("written entry workloads", admitted, self._entry)
         # Endpoints are derived one by one, because a ServiceEntry may have thousands of endpoints, and each
         # endpoint serves all hosts of the entry.

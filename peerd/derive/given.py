@@ -1,0 +1,16 @@
+"""What nearly every step of derivation reads. A step names its other inputs as parameters."""
+
+from dataclasses import dataclass
+
+from peerd.derive.inputs import Inputs
+from peerd.derive.local.mesh import Mesh
+from peerd.model.mesh import Settings
+
+
+@dataclass(frozen=True)
+class Given:
+    """The steps after `combined` get more: combined/given_names.py."""
+
+    settings: Settings
+    inputs: Inputs
+    mesh: Mesh
