@@ -16,11 +16,11 @@ from peerd.model.gateway_config import MEMORY_BYTES
 from peerd.transport.tls import client_context
 from tests.support.builders.identities import material
 from tests.support.rigs.envoys import StaticEnvoy
-from tests.support.rigs.plain_tunnels import WINDOW, Crowd, Pod, download, echo, passes
+from tests.support.rigs.plain_tunnels import WINDOW, FairShare, Pod, download, echo, passes
 from tests.support.rigs.ports import address_block
 
 WEB, STORE, GONE = (f"{name}.shop.mesh.internal:80" for name in ("web", "store", "gone"))
-# Each load is a list of steps, with the arguments of `Crowd.add`.
+# Each load is a list of steps, with the arguments of `FairShare.add`.
 LOADS: dict[str, list[tuple[Any, ...]]] = {
     "1000_downloads_of_10_callers": [(10, STORE, 100)],
     "1000_downloads_of_1000_callers": [(500, STORE, 1)] * 2,
@@ -37,7 +37,7 @@ async def measure(name: str, directory: Path, figures: Figures) -> None:
     gateway = StaticEnvoy(directory, {WEB: [web.address], STORE: [store.address]})
     front = material(gateway.ca, "spiffe://cluster.local/ns/web/sa/front")
     async with web, store, gateway.running(concurrency=2):
-        with Crowd(gateway.hbone, client_context(front)) as crowd:
+        with FairShare(gateway.hbone, client_context(front)) as crowd:
             pinged = time.monotonic()
             for step in LOADS[name]:
                 await asyncio.to_thread(crowd.add, *step)

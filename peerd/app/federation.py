@@ -368,8 +368,8 @@ class Federation:
         """Return the announcements of other clusters about themselves and about each other."""
         if self._connections is None:
             return Announced()
-        tellers = self._connections.dialer.tellers
-        asked = () if tellers is None else sorted(tellers.asked)
+        discovery = self._connections.dialer.discovery
+        asked = () if discovery is None else sorted(discovery.asked)
         reported = [member for key in asked for member in self._importer.members(key)]
         return Announced(self._connections.service.introduced(), reported)
 

@@ -33,12 +33,12 @@ from peerd.derive.exports.bridge_policies import BridgePolicies
 from peerd.derive.exports.bridge_refusals import BridgeRefusals
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
+from peerd.derive.exports.export_bypasses import ExportBypasses
 from peerd.derive.exports.flat_exports import FlatExports
 from peerd.derive.exports.obstacles import Obstacles, is_exported
 from peerd.derive.exports.own_peer_info import OwnPeerInfo
 from peerd.derive.exports.refusals import Refusals
 from peerd.derive.exports.summaries import Summaries
-from peerd.derive.exports.ways_round import WaysRound
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
@@ -65,18 +65,18 @@ from peerd.derive.names.segments import Segments
 from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import unlisted_domains
 from peerd.derive.problems import fault, keyed
-from peerd.derive.routing.annotations import Wishes
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.hop_routes import HopRoutes
 from peerd.derive.routing.name_status import NameStatus
 from peerd.derive.routing.probe_targets import ProbeTargets
 from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing.steering_policies import SteeringPolicies
 from peerd.derive.routing.weights import Weights
 from peerd.derive.workloads.endpoints import Endpoints
-from peerd.derive.workloads.outside import Outside
 from peerd.derive.workloads.ownership import Ownership
 from peerd.derive.workloads.pods import Pods
+from peerd.derive.workloads.remote_machines import RemoteMachines
 from peerd.derive.workloads.slices import Slices
 from peerd.derive.workloads.workload_entries import WorkloadEntries
 from peerd.model.changes import Change
@@ -225,7 +225,7 @@ class World:
     def _derive_workloads(self) -> None:
         engine, settings, inputs, mesh = self.engine, self._settings, self.inputs, self.mesh
         self._policies = policies = Policies(engine, self._named, links=self.gateways.remote)
-        outside = Outside(engine, self._named, info=self._info.table)
+        outside = RemoteMachines(engine, self._named, info=self._info.table)
         self.endpoints = Endpoints(
             engine, self._named, waypoints=self._waypoints, policies=policies, outside=outside
         )
@@ -319,7 +319,7 @@ class World:
         engine, settings, names = self.engine, self._settings, self.global_services
         self._placement = Placement(engine, self._named)
         for_machines = self.endpoints.outside.services(engine, names.wire, self._exports.table)
-        self._wishes = wishes = Wishes(
+        self._steering = steering = SteeringPolicies(
             engine, self._named, entries=self._entries.admitted, links=self.gateways.remote
         )
         self._calls = calls = Calls(
@@ -327,7 +327,7 @@ class World:
             self._named,
             exports=self._exports,
             own_draining=self._info.draining,
-            wishes=wishes.table,
+            steering=steering.table,
             for_machines=for_machines,
             hop=self._hop,
             istiod_has_ours=self._placement.selects_ours,
@@ -357,7 +357,7 @@ class World:
             targets=self._hop_targets.table,
             names=names,
             routing=calls.routing,
-            wishes=wishes.table,
+            steering=steering.table,
             exports=self._exports.table,
             services=(weights.services, services),
             workloads=(calls.remote.wire, weights.copies),
@@ -368,7 +368,7 @@ class World:
         self._commit_as("routes", calls.unusual.table)
         self._commit_as("affected", calls.unusual.affected)
         self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
-        self._report(*wishes.diagnostics, calls.routing.diagnostics, calls.conflicts.diagnostics)
+        self._report(*steering.diagnostics, calls.routing.diagnostics, calls.conflicts.diagnostics)
 
     def _choose_probes(self) -> None:
         targets = ProbeTargets(
@@ -461,7 +461,7 @@ class World:
             without_ztunnel=self._kinds.without_ztunnel,
             ownership=self.ownership,
         )
-        ways_round = WaysRound(
+        bypasses = ExportBypasses(
             self.engine, self._named, audiences=self._audiences, summaries=self._exports, members=own.members
         )
         self._commit_as("gateways", own.gateways)
@@ -469,7 +469,7 @@ class World:
         self._commit_as("gateway_bridges", own.bridges.ways)
         self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters, own.bridges.clusters)
         self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints, own.bridges.endpoints)
-        self._report(own.diagnostics, ways_round.diagnostics)
+        self._report(own.diagnostics, bypasses.diagnostics)
 
     def _generate(self) -> None:
         """Status and generated objects. They exist only if peerd has a cluster to write to."""
@@ -490,7 +490,7 @@ class World:
             remote=self._calls.remote.wire,
             flat=self.flat.wire,
             routing=self._calls.routing,
-            wishes=self._wishes.table,
+            steering=self._steering.table,
             weights=self._weights,
         )
         self._commit_as("federation", status.table)

@@ -10,7 +10,7 @@ from peerd.derive.attachments.routes import RouteRule, TrafficObject, in_order, 
 from peerd.derive.attachments.targets import GATEWAY, GATEWAY_CLASS, WAYPOINT_CLASS, host_targets, targets_of
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.generated_names import service_entry_name
-from peerd.derive.policy.meanings import Place
+from peerd.derive.policy.normal_forms import Place
 from peerd.explain.facts import dig
 from peerd.explain.hops import Finding, Hop, Result, Step, listed, percent
 from peerd.explain.name import is_ordinary

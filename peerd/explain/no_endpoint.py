@@ -22,7 +22,7 @@ _CLEAR, _UNSEEN, _VAGUE, _VAGUE_HERE = range(4)
 _Ranked = tuple[int, Hop]
 
 
-class Lack(Record, frozen=True):
+class MissingEndpoint(Record, frozen=True):
     """A cause and its fix. It is `vague` if there are simply no Pods, which may well be meant."""
 
     text: str
@@ -90,64 +90,72 @@ def _inside(cluster: str, far: View | None, called: Service, port: int, home: Vi
     return _VAGUE if lack.vague else _CLEAR, lack.hop(far, Fraction())
 
 
-def lack_of(service: Service, port: int, view: View, *, from_afar: bool) -> Lack:
+def lack_of(service: Service, port: int, view: View, *, from_afar: bool) -> MissingEndpoint:
     """Say why *view* has no endpoint for a port of *service*. A caller *from_afar* is in another cluster."""
     return next(_lacks(service, port, view, from_afar=from_afar))
 
 
-def _lacks(service: Service, port: int, view: View, *, from_afar: bool) -> Iterator[Lack]:
+def _lacks(service: Service, port: int, view: View, *, from_afar: bool) -> Iterator[MissingEndpoint]:
     what = "Service {}/{}".format(*object_of(service))
     tree = view.service_object(service)
     ready = [each for each in view.records.ready(service) if each.cluster_id == view.cluster]
     with_port = [each for each in ready if own_port(service, each, port) is not None]
     if all(each.service_port != port for each in service.ports) and service.addresses:
-        yield Lack(*no_port(view.cluster, port))
+        yield MissingEndpoint(*no_port(view.cluster, port))
     if ready and not with_port:
         targets = {each["port"]: each.get("targetPort") for each in dig(tree, "spec", "ports") or ()}
         if isinstance(name := targets.get(port), str):
             text = f"{what} has the targetPort {name!r}, but no container of its Pods has a port of that name"
-            yield Lack(text, "name the container's port so, or write its number as targetPort")
-        yield Lack(f"no Pod of {what} has a port behind port {port}", "correct the Service's ports")
+            yield MissingEndpoint(text, "name the container's port so, or write its number as targetPort")
+        yield MissingEndpoint(
+            f"no Pod of {what} has a port behind port {port}", "correct the Service's ports"
+        )
     for workload in with_port if from_afar else ():
         if workload.native_tunnel or view.has_sidecar(workload):
             text = f"other clusters cannot reach {workload.name}, because it has a sidecar"
-            yield Lack(
+            yield MissingEndpoint(
                 text, f"use ambient, put a waypoint in front of the Service, or open its bridge ({BRIDGE})"
             )
         if workload.tunnel_protocol is TunnelProtocol.NONE:
             text, fix = outside_mesh(workload, view)
-            yield Lack(f"other clusters cannot reach {workload.name}, because it {text}", fix)
+            yield MissingEndpoint(f"other clusters cannot reach {workload.name}, because it {text}", fix)
     if with_port and (service.load_balancing or LoadBalancing()).mode is Mode.STRICT:
         text = f"{what} has internalTrafficPolicy Local, and no ready Pod on the caller's node"
-        yield Lack(text, "run a Pod on that node, or remove the field")
+        yield MissingEndpoint(text, "run a Pod on that node, or remove the field")
     if with_port:
-        yield Lack(f"{what} has ready Pods, but they are not offered yet", "try again", vague=True)
+        yield MissingEndpoint(f"{what} has ready Pods, but they are not offered yet", "try again", vague=True)
     for workload in filter(view.owns, view.records.members(service)):
         yield _unready(service.hostname, view.pod(workload), workload.namespace, workload.name)
     if service.name.count(".") == 2:  # the name of one Pod
-        yield Lack(f"no running Pod has the hostname {service.name.partition('.')[0]}", "start that Pod")
+        yield MissingEndpoint(
+            f"no running Pod has the hostname {service.name.partition('.')[0]}", "start that Pod"
+        )
     if tree is not None and view.objects.has("Pod", service.namespace):
         yield from _of_selector(what, tree, view)
-    yield Lack(f"{what} has no endpoint", "check its selector and its Pods", vague=True)
+    yield MissingEndpoint(f"{what} has no endpoint", "check its selector and its Pods", vague=True)
 
 
-def _of_selector(what: str, service: Tree, view: View) -> Iterator[Lack]:
+def _of_selector(what: str, service: Tree, view: View) -> Iterator[MissingEndpoint]:
     namespace, selector = service["metadata"]["namespace"], dig(service, "spec", "selector")
     if not selector:
-        yield Lack(f"{what} has no selector and no ready endpoint", "give it a selector", vague=True)
+        yield MissingEndpoint(
+            f"{what} has no selector and no ready endpoint", "give it a selector", vague=True
+        )
     pods = [pod for pod in view.objects.of("Pod", namespace) if dig(pod, "status", "phase") != "Succeeded"]
     for pod in pods:
         if selector.items() <= (dig(pod, "metadata", "labels") or {}).items():
             yield _unready(what, pod, namespace, pod["metadata"]["name"])
     written = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
-    yield Lack(f"the selector {written} of {what} matches no Pod", "correct it, or start Pods", vague=True)
+    yield MissingEndpoint(
+        f"the selector {written} of {what} matches no Pod", "correct it, or start Pods", vague=True
+    )
 
 
-def _unready(what: str, pod: Tree | None, namespace: str, name: str) -> Lack:
+def _unready(what: str, pod: Tree | None, namespace: str, name: str) -> MissingEndpoint:
     if pod is None:
-        return Lack(f"no endpoint of {what} is ready, such as {name}", "see its Events and logs")
+        return MissingEndpoint(f"no endpoint of {what} is ready, such as {name}", "see its Events and logs")
     fix = f"see `kubectl describe pod {name} -n {namespace}`"
-    return Lack(f"no Pod of {what} is ready ({name} {_state(pod)})", fix)
+    return MissingEndpoint(f"no Pod of {what} is ready ({name} {_state(pod)})", fix)
 
 
 def _state(pod: Tree) -> str:

@@ -2,7 +2,7 @@
 
 from fractions import Fraction
 
-from peerd.derive.policy.meanings import Place
+from peerd.derive.policy.normal_forms import Place
 from peerd.explain.attached import authorization_policies
 from peerd.explain.hops import Hop, Result, Step, listed
 from peerd.explain.records import key_of

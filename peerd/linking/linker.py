@@ -22,7 +22,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
 from peerd.model.steps import run_to_end
-from peerd.peering.core.linking import Announced, Choice, Link, allow_list, choose_links
+from peerd.peering.core.linking import Announced, Choice, CurrentLink, allow_list, choose_links
 from peerd.peering.core.members import CAPABILITY
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot, PeerTable
@@ -225,7 +225,7 @@ class Linking:
 
     def _links(
         self, rows: tuple[PeerSnapshot, ...], proven: Mapping[ObjectKey, Member | None], announced: Announced
-    ) -> Iterator[Link]:
+    ) -> Iterator[CurrentLink]:
         now = self._clock.time()
         self._since = {row.key: self._since.get(row.key, now) for row in rows}
         # A link has no cluster label if the id is not a valid label value. Then the link's name gives the id.
@@ -235,7 +235,7 @@ class Linking:
         for row in rows:
             since, last, shown = self._since[row.key], row.counts.last_heartbeat, row.refused
             cluster = row.remote.cluster or row.cluster or names.get(row.key.name, "")
-            yield Link(
+            yield CurrentLink(
                 cluster=cluster,
                 remote=row.remote,
                 member=proven[row.key],
@@ -248,7 +248,7 @@ class Linking:
                 refused=None if shown is None else (",".join(shown.uris), shown.issuer_key_sha256),
             )
 
-    def _without_misnamed(self, links: Iterable[Link]) -> tuple[Link, ...]:
+    def _without_misnamed(self, links: Iterable[CurrentLink]) -> tuple[CurrentLink, ...]:
         """Delete automatic links without a cluster label at which another cluster than theirs answers."""
         kept = []
         for link in links:
@@ -260,7 +260,7 @@ class Linking:
                 kept.append(link)
         return tuple(kept)
 
-    def _without_left(self, announced: Announced, links: Iterable[Link]) -> Announced:
+    def _without_left(self, announced: Announced, links: Iterable[CurrentLink]) -> Announced:
         """Leave out clusters that no longer link automatically, even if others still announce them."""
         self._left |= {link.cluster for link in links if not link.takes_part}
         if not self._left:
@@ -271,7 +271,7 @@ class Linking:
             announced.introduced, [each for each in announced.reported if each.cluster not in self._left]
         )
 
-    def _write(self, choice: Choice, links: tuple[Link, ...], announced: Announced) -> None:
+    def _write(self, choice: Choice, links: tuple[CurrentLink, ...], announced: Announced) -> None:
         proven = {*announced.introduced, *(link.member for link in links)}
         refused = dict(choice.refused)
         written: dict[str, ObjectKey] = {}

@@ -49,7 +49,7 @@ SCOPE = Key(
     "solo.io/service-scope", SERVICES, values.one_of("global", "global-only", "segment", "cluster"), "",
     "[Who can call the service](global-services.md): `global`, `global-only`, `segment` or `cluster`."
     " A ServiceEntry does not inherit it", example="global", place=LABELS, may_be_empty=False,
-    restriction=Restriction("cluster", "the scope is cluster", "scope", harmless="(?i)(g.*|true|)"))
+    restriction=Restriction("cluster", "the scope is cluster", "scope", harmless="(?i)(g[lo].*|true|)"))
 TAKEOVER = Key(
     "solo.io/service-takeover", ("Service", "Namespace"), values.boolean, False,
     "In this cluster, the Service's own name [reaches all clusters](global-services.md)",

@@ -18,7 +18,7 @@ from peerd import __version__, limits
 from peerd.identity.fair_queue import FairQueue
 from peerd.model.printable import json_lines, printable
 from peerd.transport.address import join_address
-from peerd.transport.crowd import Crowd
+from peerd.transport.fair_share import FairShare
 from peerd.transport.lobby import LATE, Arrival, Lobby
 
 _END_OF_HEAD = b"\r\n\r\n"
@@ -85,7 +85,7 @@ class HttpServer:
             left=_left,
         )
         self._tasks: dict[asyncio.Task[None], socket.socket] = {}
-        self._unanswered: Crowd[asyncio.Task[None]] = Crowd()
+        self._unanswered: FairShare[asyncio.Task[None]] = FairShare()
         self._scrapes = FairQueue(1)
         self._next_scrape = 0.0
 

@@ -16,11 +16,11 @@ from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.messages import Hello
 from peerd.peering.core.session import PeerEvent, PeerState
+from peerd.peering.discovery_peers import DiscoveryPeers
 from peerd.peering.link import Connect, PeerLink, Trusting
 from peerd.peering.peers import PeerTable
 from peerd.peering.rounds import Rounds
 from peerd.peering.targets import Resolve, Targets, resolve_host, resolver_of_announced
-from peerd.peering.tellers import Tellers
 from peerd.transport.tasks import Slice
 
 log = structlog.get_logger(__name__)
@@ -71,7 +71,7 @@ class Dialer:
         self._dials = asyncio.Semaphore(PEER_DIALS.value)
         self._syncs = asyncio.Semaphore(PEER_SYNCS.value)
         self._rounds = Rounds(publish or self._derived)
-        self.tellers = Tellers(source) if automatic else None
+        self.discovery = DiscoveryPeers(source) if automatic else None
         self._remotes: dict[ObjectKey, RemotePeer] = {}
         self._links: dict[ObjectKey, PeerLink] = {}
         self._tasks: dict[ObjectKey, asyncio.Task[None]] = {}
@@ -181,7 +181,7 @@ class Dialer:
             rounds=self._rounds,
             derived=self._derived,
             trusting=self._trusting,
-            tellers=self.tellers,
+            discovery=self.discovery,
         )
         task = self._tasks[remote.key] = asyncio.ensure_future(link.run())
         task.add_done_callback(_log_failure)
@@ -191,8 +191,8 @@ class Dialer:
         if task is not None:
             self._table.detach(key)
             self._links.pop(key).stop()
-            if self.tellers is not None:
-                self.tellers.gone(key)
+            if self.discovery is not None:
+                self.discovery.gone(key)
             task.cancel()
             self._stopping.add(task)
             task.add_done_callback(self._stopping.discard)

@@ -24,10 +24,10 @@ from peerd.peering.core.session import PeerEvent, PeerSession
 from peerd.peering.core.shared_traffic import totals_in
 from peerd.peering.core.subscription import Delivery
 from peerd.peering.core.validation import PeerIsSelfError, check_certificate
+from peerd.peering.discovery_peers import DiscoveryPeers
 from peerd.peering.peers import PeerEntry, PeerTraffic
 from peerd.peering.rounds import Rounds
 from peerd.peering.targets import Target, Targets
-from peerd.peering.tellers import Tellers
 from peerd.transport.base import Channel, ClientStream, PeerCertificate, StatusCode, StreamClosed
 from peerd.transport.tasks import Slice, first_of, run_in_turns
 
@@ -67,7 +67,7 @@ class PeerLink:
     *dials* limits how many links connect at the same time. *syncs* limits how many links import a large
     message at the same time. After the first sync, each small message waits for the next round of *rounds*.
     *derived* waits until derivation has processed the changes that the importer emitted. We ask some peers
-    which clusters they know, and *tellers* chooses those peers. *tellers* is None if this cluster does not
+    which clusters they know, and *discovery* chooses those peers. It is None if this cluster does not
     link automatically.
     """
 
@@ -89,7 +89,7 @@ class PeerLink:
         rounds: Rounds,
         derived: Callable[[], Awaitable[None]],
         trusting: Trusting,
-        tellers: Tellers | None = None,
+        discovery: DiscoveryPeers | None = None,
     ) -> None:
         self._remote = remote
         self._key = remote.key
@@ -107,7 +107,7 @@ class PeerLink:
         self._rounds = rounds
         self._derived = derived
         self._trusting = trusting
-        self._tellers = tellers
+        self._discovery = discovery
         self._pending = 0  # changes that wait for derivation
         self._work = Slice()
         self._log = log.bind(peer=str(remote.key), cluster=remote.cluster or None)
@@ -263,8 +263,8 @@ class PeerLink:
             await first_of(self._tasks)
         finally:
             self._tasks = []  # ended tasks would keep the whole session in memory
-            if self._tellers is not None:
-                self._tellers.gone(self._key)
+            if self._discovery is not None:
+                self._discovery.gone(self._key)
             closed(self._clock.time())
             self._update_traffic(session, heartbeats)
         raise _LostError
@@ -335,10 +335,10 @@ class PeerLink:
         return self._syncs
 
     def _ask_for_members(self, session: PeerSession) -> list[bytes]:
-        info, tellers = self._importer.counts(self._key).info, self._tellers
-        if tellers is None or info is None or CAPABILITY not in info.capabilities:
+        info, discovery = self._importer.counts(self._key).info, self._discovery
+        if discovery is None or info is None or CAPABILITY not in info.capabilities:
             return []
-        return session.follow(MEMBER) if tellers.connected(self._key) else []
+        return session.follow(MEMBER) if discovery.connected(self._key) else []
 
     def _ask_for_view(self, session: PeerSession) -> list[bytes]:
         info = self._importer.counts(self._key).info

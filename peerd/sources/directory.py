@@ -29,8 +29,8 @@ from peerd.sources.files import (
     find_truncation,
     list_files,
 )
+from peerd.sources.malformed import file_may_restrict
 from peerd.sources.manifests import FileKey, Manifest, UnknownKind, labels_of, parse, with_last_good_objects
-from peerd.sources.slips import file_may_restrict
 
 SETTLE_SECONDS = 0.2
 """A file is read when it has not changed for this long. A file missing this long counts as deleted (D7)."""

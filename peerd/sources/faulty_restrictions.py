@@ -12,7 +12,7 @@ from peerd.model import keys
 from peerd.model.key import ANNOTATIONS, UNREADABLE, Key, similar_key
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import AnnotatedMeta
-from peerd.sources.slips import earlier_values
+from peerd.sources.malformed import earlier_values
 from peerd.sources.validation import Fault, FaultKind, Path
 
 Tree = dict[Any, Any]

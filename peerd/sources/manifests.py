@@ -15,12 +15,12 @@ from peerd.model.kube.meta import KubeObject, ObjectKey, ObjectMeta
 from peerd.model.printable import some
 from peerd.model.problems.sources import SourceProblem
 from peerd.model.record import Record
-from peerd.sources import slips
+from peerd.sources import malformed
 from peerd.sources.decode import DecodeError, decode_checked
 from peerd.sources.defaults import complete
 from peerd.sources.faulty_policies import POLICIES
 from peerd.sources.faulty_restrictions import closed_namespace
-from peerd.sources.slips import Slip
+from peerd.sources.malformed import Malformed
 from peerd.sources.validation import Fault, check_names
 
 _UID_NAMESPACE = uuid.UUID("6f5b3c1e-8f6a-5d0b-9a44-0c7f5c1d2e3a")
@@ -54,7 +54,7 @@ class Manifest(Record, frozen=True):
     # The creation times that peerd chose for objects without one in the file. The next parse reuses them.
     created: dict[FileKey, str] = {}
     # Documents that do not say which objects they are. The objects that they may hide stay.
-    slips: tuple[Slip, ...] = ()
+    malformed: tuple[Malformed, ...] = ()
 
 
 def parse(path: str, raw: bytes, modified: float, created: Mapping[FileKey, str] | None = None) -> Manifest:
@@ -101,12 +101,12 @@ def collect(
         tuple(parser.unknown.values()),
         (*parser.diagnostics, *parser.warnings()),
         parser.created,
-        tuple(parser.slips),
+        tuple(parser.malformed),
     )
 
 
 def with_last_good_objects(manifest: Manifest, previous: Manifest, where: str) -> Manifest:
-    """Return *manifest* with the last good state of each object that is broken, or that a slip may hide."""
+    """Return *manifest* with the last good state of each object that is broken or may be hidden."""
     good = {
         key: previous.objects[key]
         for key in manifest.broken
@@ -134,11 +134,11 @@ def labels_of(keys: Iterable[FileKey]) -> str:
 
 
 def _hidden(manifest: Manifest, previous: Manifest) -> Iterator[FileKey]:
-    by_name: dict[str, list[Slip]] = {}
-    for slip in manifest.slips:
-        by_name.setdefault(slip.name, []).append(slip)
+    by_name: dict[str, list[Malformed]] = {}
+    for part in manifest.malformed:
+        by_name.setdefault(part.name, []).append(part)
     for kind, key in previous.objects.keys() - manifest.objects.keys() - set(manifest.broken):
-        if any(slip.fits(kind, key.name) for name in ("", key.name) for slip in by_name.get(name, ())):
+        if any(part.fits(kind, key.name) for name in ("", key.name) for part in by_name.get(name, ())):
             yield kind, key
 
 
@@ -155,8 +155,9 @@ class _Parser:
         self.broken: set[FileKey] = set()
         self.unknown: dict[tuple[str, str], UnknownKind] = {}
         self.diagnostics: list[Diagnostic] = []
-        self.slips: dict[Slip, None] = {}
-        self._lists: dict[str, tuple[str, str]] = {}  # by kind: the last list's place, and `slips.unfinished`
+        self.malformed: dict[Malformed, None] = {}
+        # By kind: the last list's place, and `malformed.unfinished`.
+        self._lists: dict[str, tuple[str, str]] = {}
         self._faults: dict[tuple[object, ...], list[Diagnostic]] = {}  # groups of similar faults
 
     def finish(self) -> None:
@@ -164,7 +165,9 @@ class _Parser:
         for kind_name, (place, field) in self._lists.items():
             if field:
                 kind = kind_name.removesuffix("List")
-                self._slip(Slip(kind), SourceProblem.ListIncomplete(place, field), blocks_start=True)
+                self._malformed(
+                    Malformed(kind), SourceProblem.ListIncomplete(place, field), blocks_start=True
+                )
 
     def warnings(self) -> Iterator[Diagnostic]:
         for first, *others in self._faults.values():
@@ -176,12 +179,16 @@ class _Parser:
         if tree is None:
             return  # an empty document: a comment, or a trailing separator
         if not isinstance(tree, dict):
-            blocks = self._only_objects or slips.may_restrict(tree)
-            self._slip(Slip(), SourceProblem.NotAnObject(place, "(whole document)"), blocks_start=blocks)
+            blocks = self._only_objects or malformed.may_restrict(tree)
+            self._malformed(
+                Malformed(), SourceProblem.NotAnObject(place, "(whole document)"), blocks_start=blocks
+            )
             return
-        if slips.is_merged(tree):
-            self._slip(
-                Slip(), SourceProblem.ObjectsMerged(place, "metadata"), blocks_start=slips.may_restrict(tree)
+        if malformed.is_merged(tree):
+            self._malformed(
+                Malformed(),
+                SourceProblem.ObjectsMerged(place, "metadata"),
+                blocks_start=malformed.may_restrict(tree),
             )
         api_version, kind_name = tree.get("apiVersion"), tree.get("kind")
         if item_type is not None and kind_name is None:
@@ -189,23 +196,23 @@ class _Parser:
         if not isinstance(api_version, str) or not isinstance(kind_name, str):
             field = "apiVersion" if not isinstance(api_version, str) else "kind"
             kind_name = kind_name if isinstance(kind_name, str) else ""
-            slip = Slip(kind_name if kind_name in KINDS_BY_NAME else "", slips.name_in(tree))
-            blocks = (self._only_objects and not slip.name) or slips.may_restrict(tree)
-            self._slip(slip, SourceProblem.KindMissing(place, field, field), blocks_start=blocks)
+            part = Malformed(kind_name if kind_name in KINDS_BY_NAME else "", malformed.name_in(tree))
+            blocks = (self._only_objects and not part.name) or malformed.may_restrict(tree)
+            self._malformed(part, SourceProblem.KindMissing(place, field, field), blocks_start=blocks)
             return
         kind = kind_of(api_version, kind_name)
         if kind is not None:
             self._add_object(tree, kind, place)
         elif kind_name.endswith("List") and "items" in tree:
-            self._lists[kind_name] = place, slips.unfinished(tree)
+            self._lists[kind_name] = place, malformed.unfinished(tree)
             self._add_items(tree["items"], place, api_version, kind_name)
         else:
             self._add_unknown(tree, place, api_version, kind_name)
 
     def _add_items(self, items: object, place: str, api_version: str, kind_name: str) -> None:
         if items is not None and not isinstance(items, list):
-            blocks = self._only_objects or slips.may_restrict(items)
-            self._slip(Slip(), SourceProblem.ItemsNotAList(place, "items"), blocks_start=blocks)
+            blocks = self._only_objects or malformed.may_restrict(items)
+            self._malformed(Malformed(), SourceProblem.ItemsNotAList(place, "items"), blocks_start=blocks)
             return
         # An API server writes the items of a PodList without apiVersion and kind.
         item_type = None if kind_name == "List" else (api_version, kind_name.removesuffix("List"))
@@ -213,11 +220,11 @@ class _Parser:
             self.add(item, f"{place}, items[{index}]", item_type)
 
     def _add_unknown(self, tree: dict[Any, Any], place: str, api_version: str, kind_name: str) -> None:
-        name, intended = slips.name_in(tree), slips.intended_kind(api_version, kind_name)
+        name, intended = malformed.name_in(tree), malformed.intended_kind(api_version, kind_name)
         is_list = "items" in tree or kind_name.endswith("List")
         if not name and not intended and (self._only_objects or is_list or kind_name == "Status"):
-            self._slip(
-                Slip(), SourceProblem.NeitherObjectNorList(place, "kind", kind_name), blocks_start=True
+            self._malformed(
+                Malformed(), SourceProblem.NeitherObjectNorList(place, "kind", kind_name), blocks_start=True
             )
             return
         metadata = tree.get("metadata")
@@ -227,8 +234,8 @@ class _Parser:
         if fix := _unknown_kind_fix(tree, kind_name, intended):
             unknown = msgspec.structs.replace(unknown, fix=fix)
         if intended:
-            self.slips[Slip(intended, name)] = None
-            if slips.may_restrict(tree):
+            self.malformed[Malformed(intended, name)] = None
+            if malformed.may_restrict(tree):
                 self._report(
                     SourceProblem.PolicyKindUnknown(unknown.object, "kind", api_version, kind_name, fix),
                     blocks_start=True,
@@ -244,16 +251,16 @@ class _Parser:
             missing = name in (None, "")
             message = "is missing" if missing else "is not a string"
             fix = "name the object" if missing else 'write it in quotes: "…"'
-            blocks = kind.name in POLICIES or slips.may_restrict(tree)
-            self._slip(
-                Slip(kind.name),
+            blocks = kind.name in POLICIES or malformed.may_restrict(tree)
+            self._malformed(
+                Malformed(kind.name),
                 SourceProblem.NameMissing(f"{kind.name} in {place}", "metadata.name", message, fix),
                 blocks_start=blocks,
             )
             return
         if "/" in name and kind.name in POLICIES:  # derivation would leave the policy out
-            self._slip(
-                Slip(kind.name),
+            self._malformed(
+                Malformed(kind.name),
                 SourceProblem.PolicyNameHasSlash(f"{kind.name} in {place}", "metadata.name"),
                 blocks_start=True,
             )
@@ -261,8 +268,8 @@ class _Parser:
         namespace = str(metadata.get("namespace") or "default") if kind.namespaced else ""
         key = (kind.name, ObjectKey(namespace, name))
         label = f"{kind.name}/{key[1]}"
-        if kind.namespaced and slips.has_doubtful_namespace(tree):
-            self.slips[Slip(kind.name, name)] = None
+        if kind.namespaced and malformed.has_doubtful_namespace(tree):
+            self.malformed[Malformed(kind.name, name)] = None
             if kind.name in POLICIES:
                 self._report(
                     SourceProblem.PolicyNamespaceUnclear(
@@ -279,7 +286,7 @@ class _Parser:
                 self.broken.add(key)
                 if kind.name == "Namespace" and (closed := closed_namespace(name, tree)):
                     self.objects[key] = closed
-            blocks = slips.may_restrict(tree)
+            blocks = malformed.may_restrict(tree)
             self.diagnostics.append(msgspec.structs.replace(error.diagnostic, blocks_start=blocks))
             self._add_faults(kind, label, error.other_faults)
             return
@@ -309,8 +316,8 @@ class _Parser:
         uid = metadata.uid or str(uuid.uuid5(_UID_NAMESPACE, f"{kind_name}/{namespace}/{name}"))
         return msgspec.structs.replace(metadata, namespace=namespace, uid=uid, creation_timestamp=created)
 
-    def _slip(self, slip: Slip, problem: Diagnostic, *, blocks_start: bool) -> None:
-        self.slips[slip] = None
+    def _malformed(self, part: Malformed, problem: Diagnostic, *, blocks_start: bool) -> None:
+        self.malformed[part] = None
         self._report(problem, blocks_start=blocks_start)
 
     def _report(self, problem: Diagnostic, *, blocks_start: bool = False) -> None:

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable
 
 from peerd.limits import HANDSHAKE_RATE, HELLO_BYTES, PEER_HANDSHAKES, WAITING_CONNECTIONS, hit
-from peerd.transport.crowd import Crowd
+from peerd.transport.fair_share import FairShare
 from peerd.transport.lobby import Arrival, Lobby
 
 _HANDSHAKE_RECORD = b"\x16"
@@ -40,7 +40,7 @@ class Handshakes:
         self._patience = seconds * _WORTH_STARTING
         self._start = start
         self._refused = refused
-        self._line: Crowd[Arrival] = Crowd()
+        self._line: FairShare[Arrival] = FairShare()
         self._scheduled = False
         self._next_turn = float("-inf")  # it lies in the past while a burst is allowed
 

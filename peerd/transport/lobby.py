@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from peerd.limits import Limit, hit
 from peerd.transport.address import join_address
-from peerd.transport.crowd import Crowd
+from peerd.transport.fair_share import FairShare
 
 LATE = "it did not send its first message in time"
 """The reason for closing a connection whose time in the lobby is over."""
@@ -73,7 +73,7 @@ class Lobby:
         self._heard = heard
         self._left = left
         self._listeners: list[socket.socket] = []
-        self._waiting: Crowd[Arrival] = Crowd()
+        self._waiting: FairShare[Arrival] = FairShare()
 
     async def start(self, host: str, port: int) -> tuple[str, int]:
         """Listen, and return the bound address. An empty *host* means all interfaces. Raises OSError."""

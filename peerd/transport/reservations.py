@@ -15,7 +15,7 @@ from peerd.limits import (
     Limit,
     hit,
 )
-from peerd.transport.crowd import Crowd
+from peerd.transport.fair_share import FairShare
 
 
 class Reservation:
@@ -42,8 +42,8 @@ class Reservations:
     """The reservations of one port. Callers who wait take turns."""
 
     def __init__(self) -> None:
-        self._granted: Crowd[Reservation] = Crowd()
-        self._waiting: Crowd[Reservation] = Crowd()
+        self._granted: FairShare[Reservation] = FairShare()
+        self._waiting: FairShare[Reservation] = FairShare()
 
     def request(self, reservation: Reservation, window: int) -> None:
         """Grant *reservation* now or later. While it waits, its sender can send *window* bytes."""

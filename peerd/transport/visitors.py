@@ -4,7 +4,7 @@ from collections.abc import Callable, Hashable
 
 from peerd.limits import CALL_BYTES, CALLER_CALL_BYTES, PEER_HANDSHAKES, Limit, hit
 from peerd.transport.base import Allowance
-from peerd.transport.crowd import Crowd
+from peerd.transport.fair_share import FairShare
 from peerd.transport.reservations import Reservations
 
 
@@ -13,8 +13,8 @@ class Visitors:
 
     def __init__(self, refused: Callable[["Visitor", str], None]) -> None:
         self.refused = refused
-        self.untrusted: Crowd[Visitor] = Crowd()
-        self.calls: Crowd[Visitor] = Crowd()
+        self.untrusted: FairShare[Visitor] = FairShare()
+        self.calls: FairShare[Visitor] = FairShare()
         """Weighs each connection by the bytes of its unfinished calls. Lasting streams do not count."""
         self.reservations = Reservations()
 

@@ -17,7 +17,7 @@ from tests.support.builders.identities import material
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.plain_tunnels import (
     WINDOW,
-    Crowd,
+    FairShare,
     Pod,
     as_sidecar,
     connected,
@@ -55,7 +55,7 @@ class Site:
         return connected(self.gateway.hbone, self.front)
 
     def crowd(self):
-        return Crowd(self.gateway.hbone, client_context(self.front))
+        return FairShare(self.gateway.hbone, client_context(self.front))
 
     async def until_passing(self):
         await until(lambda: passes(self.gateway.hbone, self.front, WEB))

@@ -15,7 +15,7 @@ from peerd.sources.directory import DirectorySource
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import until
-from tests.unit.sources.test_slips import POLICY, SLIPS
+from tests.unit.sources.test_malformed import MALFORMED, POLICY
 
 MESH = """\
 apiVersion: v1
@@ -48,7 +48,9 @@ async def started(cluster, **settings):
 
 
 @pytest.mark.parametrize(
-    "broken", [SLIPS["a tab"], f"{POLICY}---\n{MESH % '[shop'}"], ids=["a policy", "the mesh configuration"]
+    "broken",
+    [MALFORMED["a tab"], f"{POLICY}---\n{MESH % '[shop'}"],
+    ids=["a policy", "the mesh configuration"],
 )
 async def test_peerd_is_ready_only_when_the_input_is_corrected(east, broken):
     east.write("policy", broken)
@@ -67,6 +69,6 @@ async def test_peerd_is_ready_only_when_the_input_is_corrected(east, broken):
 
 
 async def test_the_setting_starts_peerd_without_the_policy(east):
-    east.write("policy", SLIPS["a tab"])
+    east.write("policy", MALFORMED["a tab"])
     async with started(east, wait_for_policies=False) as (peerd, _), asyncio.timeout(60):
         await peerd.ready()

@@ -171,8 +171,8 @@ An inventory in --inventories writes only:
 Host names and addresses outside the:
   - tests/unit/derive/test_export_to.py::test_an_export_to_that_differs_from_what_ztunnels_do_is_reported
 A mistake in a file or:
-  - tests/unit/sources/test_slips.py::test_a_slip_keeps_the_last_good_policy_and_blocks_the_next_start
-  - tests/unit/sources/test_slips.py::test_an_incomplete_answer_of_a_feed_deletes_nothing_and_blocks_a_start
+  - tests/unit/sources/test_malformed.py::test_malformed_input_keeps_the_last_good_policy_and_blocks_the_next_start
+  - tests/unit/sources/test_malformed.py::test_an_incomplete_answer_of_a_feed_deletes_nothing_and_blocks_a_start
 After a start, peerd serves no:
   - tests/integration/test_unreadable_policies.py::test_peerd_is_ready_only_when_the_input_is_corrected
 No ztunnel enforces a dry-run policy:

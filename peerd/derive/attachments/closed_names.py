@@ -20,7 +20,7 @@ from peerd.derive.names.generated_names import alias_role, service_entry_name
 from peerd.derive.names.narrow_names import Narrowed
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.conditions import ADDRESS, Condition
-from peerd.derive.policy.meanings import Place
+from peerd.derive.policy.normal_forms import Place
 from peerd.derive.problems import keyed, some_of
 from peerd.limits import STATUS_NAMES
 from peerd.model.address import Service

@@ -14,7 +14,7 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import Waypoint, Waypoints
 from peerd.derive.policy import conditions
 from peerd.derive.policy.conditions import Condition, conditions_of
-from peerd.derive.policy.meanings import PODS, Place, hash_of, of_authorization
+from peerd.derive.policy.normal_forms import PODS, Place, hash_of, of_authorization
 from peerd.model import keys
 from peerd.model.kube.attached import ALL_UNREADABLE, Attached, can_refuse
 from peerd.model.kube.istio import AuthorizationPolicy, WorkloadEntry

@@ -10,7 +10,7 @@ from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.policy.conditions import ACCOUNT, PRINCIPAL, Condition
-from peerd.derive.policy.meanings import Place, hash_of
+from peerd.derive.policy.normal_forms import Place, hash_of
 from peerd.derive.policy.several_uris import change_against_gap, whole_principals
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.model.diagnostic import Diagnostic

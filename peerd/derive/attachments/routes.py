@@ -7,7 +7,7 @@ import msgspec
 
 from peerd.derive.attachments.targets import HOSTNAME, targets_of
 from peerd.derive.local.services import hostname
-from peerd.derive.policy.meanings import Place
+from peerd.derive.policy.normal_forms import Place
 from peerd.model.kube.attached import Attached
 from peerd.model.kube.meta import TargetReference
 from peerd.model.record import Record

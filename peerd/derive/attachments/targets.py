@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from peerd.derive.policy.meanings import Place
+from peerd.derive.policy.normal_forms import Place
 from peerd.model.kube.meta import TargetReference
 
 GATEWAY, GATEWAY_CLASS = "Gateway", "GatewayClass"

@@ -12,7 +12,7 @@ from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.policy.meanings import Place
+from peerd.derive.policy.normal_forms import Place
 from peerd.derive.problems import some_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.attached import Attached, can_refuse

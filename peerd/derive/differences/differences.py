@@ -10,7 +10,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.labels import Labels, contains
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.names.narrow_names import is_narrow
-from peerd.derive.policy.meanings import Meaning, Place, combine, unpack
+from peerd.derive.policy.normal_forms import Meaning, Place, combine, unpack
 from peerd.derive.workloads.endpoints import Endpoints
 from peerd.model.differences import AppliedPolicy, Aspect, Comparison, PolicyDigests
 from peerd.model.federation import FederatedService

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import Labels, Selection, SelectorIndex
-from peerd.derive.policy.meanings import (
+from peerd.derive.policy.normal_forms import (
     PODS,
     Meaning,
     Mtls,

@@ -8,15 +8,15 @@ from peerd.derive.generated.istiod_weights import IstiodWeights
 from peerd.derive.generated.ordinary_entries import OrdinaryEntries
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
-from peerd.derive.generated.reserves import Reserves
 from peerd.derive.generated.service_entries import GeneratedServices
 from peerd.derive.generated.service_imports import ServiceImports
+from peerd.derive.generated.standby_endpoints import StandbyEndpoints
 from peerd.derive.generated.waypoint_loops import WaypointLoops
 from peerd.derive.generated.workload_entries import GeneratedWorkloads
 from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.names.segments import Segments
-from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.derive.routing.weights import Weights
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
@@ -41,7 +41,7 @@ class Generation:
         remote: Collection[str, Workload],
         flat: Collection[str, Workload],
         routing: Routing,
-        wishes: Collection[str, Wish],
+        steering: Collection[str, SteeringPolicy],
         weights: Weights,
     ) -> None:
         services = GeneratedServices(
@@ -60,13 +60,13 @@ class Generation:
         self.tables: list[Collection[str, Any]] = [entries, imports.table]
         if mode.has_istiod:
             weighted = IstiodWeights(
-                engine, given, placement=placement, wishes=wishes, plans=routing.plans, weights=weights
+                engine, given, placement=placement, steering=steering, plans=routing.plans, weights=weights
             )
             endpoints: list[Collection[str, Workload]] = [weighted.workloads, remote, flat]
             sidecars = None
             if mode.istiod_serves_only_envoys:  # in other modes, ztunnels would get these endpoints too
                 sidecars = RemoteSidecars(engine, given, routing=routing)
-                reserves = Reserves(engine, given, routing=routing)
+                reserves = StandbyEndpoints(engine, given, routing=routing)
                 endpoints += [sidecars.table, reserves.table]
                 self.diagnostics.append(sidecars.diagnostics)
             loops = WaypointLoops(engine, given.global_services, routing)

@@ -11,8 +11,8 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.placement import Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.problems import keyed
-from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.shares import Plan
+from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.derive.routing.weights import Weights, spread
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
@@ -32,7 +32,7 @@ class IstiodWeights:
         given: GivenNames,
         *,
         placement: Placement,
-        wishes: Collection[str, Wish],
+        steering: Collection[str, SteeringPolicy],
         plans: Collection[str, Plan],
         weights: Weights,
     ) -> None:
@@ -40,11 +40,11 @@ class IstiodWeights:
         self._mode = given.settings.mode
         self._global_services = given.global_services
         self._placement = placement
-        self._wishes = wishes
+        self._steering = steering
         self._weights = weights
         self.workloads = engine.derive_many("workloads with istiod's weights", plans, self._workloads)
         self.diagnostics = engine.derive_many(
-            "steering that istiod cannot do", wishes, self._check, joined=(weights.plans,)
+            "steering that istiod cannot do", steering, self._check, joined=(weights.plans,)
         )
 
     def _totals(self, plan: Plan, endpoints: dict[str, list[Workload]]) -> dict[str, int]:
@@ -87,34 +87,36 @@ class IstiodWeights:
         name = ctx.get(self._global_services.names, key)
         return "" if name is None else f"{name.namespace}/{name.name}"
 
-    def _check(self, ctx: Context, _key: str, wish: Wish) -> dict[str, Diagnostic]:
-        scoped = ctx.get(self._global_services.scoped, wish.service)
-        where = f"{'Service' if scoped is None else scoped.info.source}/{wish.service}"
+    def _check(self, ctx: Context, _key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
+        scoped = ctx.get(self._global_services.scoped, policy.service)
+        where = f"{'Service' if scoped is None else scoped.info.source}/{policy.service}"
         callers = "ingress gateways and waypoints" if self._mode.istiod_serves_only_envoys else "its proxies"
-        return keyed(self._problems(ctx, wish, where, callers))
+        return keyed(self._problems(ctx, policy, where, callers))
 
-    def _problems(self, ctx: Context, wish: Wish, where: str, callers: str) -> Iterator[Diagnostic]:
-        if other := self._placement.same_selector(ctx, wish.service):
+    def _problems(
+        self, ctx: Context, policy: SteeringPolicy, where: str, callers: str
+    ) -> Iterator[Diagnostic]:
+        if other := self._placement.same_selector(ctx, policy.service):
             text = f"Service {other} has the same selector, so the annotations of the older apply to both"
-            yield SteeringProblem.SteeringSharesSelector(where, wish.steering.field, callers, text)
-        for each in ctx.find(self._global_services.definitions, wish.key):
-            imported = ctx.get(self._global_services.imports, (each.peer, wish.service))
+            yield SteeringProblem.SteeringSharesSelector(where, policy.steering.field, callers, text)
+        for each in ctx.find(self._global_services.definitions, policy.key):
+            imported = ctx.get(self._global_services.imports, (each.peer, policy.service))
             if imported is not None and imported.service.sidecars and self._mode.istiod_serves_only_envoys:
                 text = "the annotations do not apply to Pods with a sidecar in other clusters"
-                yield SteeringProblem.SteeringSkipsSidecars(where, wish.steering.field, callers, text)
+                yield SteeringProblem.SteeringSkipsSidecars(where, policy.steering.field, callers, text)
                 break
         plan = ctx.same(self._weights.plans)
         if plan is None:
             return
-        endpoints = self._weights.endpoints(ctx, wish.key)
+        endpoints = self._weights.endpoints(ctx, policy.key)
         totals = self._totals(plan, endpoints)
         whole = sum(totals.values())
         errors = (abs(totals[each.cluster] / whole - (each.route.part or 0)) for each in plan.routes.values())
         if whole and max(errors) > _TOLERANCE:
             text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
-            yield SteeringProblem.WeightsTooCoarse(where, wish.steering.field, callers, text)
+            yield SteeringProblem.WeightsTooCoarse(where, policy.steering.field, callers, text)
         remote = (each for cluster in endpoints.keys() - {self._cluster} for each in endpoints[cluster])
         names = {entry.service for workload in remote if workload.addresses for entry in workload.services}
-        if others := {self._service_of(ctx, name) for name in sorted(names)} - {wish.service}:
+        if others := {self._service_of(ctx, name) for name in sorted(names)} - {policy.service}:
             text = f"Pods of other clusters also serve {min(others)}, and have one weight for both"
-            yield SteeringProblem.WeightsSharePods(where, wish.steering.field, callers, text)
+            yield SteeringProblem.WeightsSharePods(where, policy.steering.field, callers, text)

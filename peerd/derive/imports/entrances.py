@@ -7,7 +7,7 @@ from typing import TypeVar
 import msgspec
 import xxhash
 
-from peerd.derive.imports.outdated_links import Link, OutdatedLink, find_outdated
+from peerd.derive.imports.outdated_links import LinkAddresses, OutdatedLink, find_outdated
 from peerd.limits import TOLD_GATEWAYS
 from peerd.model import keys
 from peerd.model.address import is_loopback, parse_ip
@@ -144,7 +144,7 @@ def find_entrances(
     # If a user has edited the Gateway, it may no longer lead to the cluster that announced these addresses.
     is_same = cluster == info.cluster if cluster else history.link == dialled
     current = announced if is_same else ()
-    link = Link(() if follows else own, dialled, xds_port(gateway))
+    link = LinkAddresses(() if follows else own, dialled, xds_port(gateway))
     outdated = find_outdated(link, info, current, history, beside_istiod=beside_istiod)
     hosts = {host_port(host, 0)[0] for host in dialled}
     previous = tuple(place for place in history.previous if place[0] in hosts)

@@ -35,7 +35,7 @@ from peerd.model.routing import Health, Reason
 from peerd.model.trust_domains import Admission
 
 
-class Link(Record, frozen=True, order=True):
+class ConnectedLink(Record, frozen=True, order=True):
     """An istio-remote Gateway with a connected peer.
 
     If several links lead to one cluster, the first link in sort order is used.
@@ -62,11 +62,11 @@ class Links:
         """Return the Gateways that lead to the same cluster as *gateway* and are preferred to it."""
         return ctx.ask(self._preferred, gateway)
 
-    def _link(self, ctx: Context, key: str, gateway: Gateway) -> Link | None:
+    def _link(self, ctx: Context, key: str, gateway: Gateway) -> ConnectedLink | None:
         view = ctx.same(self._views)
         if view is None or view.info is None or view.freshness is Freshness.EXPIRED:
             return None
-        return Link(
+        return ConnectedLink(
             stale=view.freshness is Freshness.STALE,
             created=oldest_first(gateway.metadata.creation_timestamp),
             gateway=key,
@@ -81,7 +81,7 @@ class Links:
         links = sorted(ctx.find(self._by_cluster, own.cluster))
         return tuple(link.gateway for link in links if link < own)
 
-    def _diagnostics(self, ctx: Context, _key: str, own: Link) -> dict[str, Diagnostic]:
+    def _diagnostics(self, ctx: Context, _key: str, own: ConnectedLink) -> dict[str, Diagnostic]:
         links = sorted(ctx.find(self._by_cluster, own.cluster))
         others = ", ".join(link.gateway for link in links if link != own)
         if not others:

@@ -15,7 +15,7 @@ from peerd.model.printable import some
 from peerd.model.record import Record
 
 
-class Link(Record, frozen=True):
+class LinkAddresses(Record, frozen=True):
     """The addresses that an istio-remote Gateway gives for the peer's gateway."""
 
     data: tuple[DataPlaneAddress, ...]  # for HBONE; empty if the announced addresses are used anyway
@@ -32,7 +32,7 @@ class OutdatedLink(Record, frozen=True):
 
 
 def find_outdated(
-    link: Link,
+    link: LinkAddresses,
     info: PeerInfo,
     usable: Sequence[DataPlaneAddress],
     history: GatewayHistory,
@@ -103,7 +103,7 @@ def _text(names: Iterable[str]) -> str:
     return some(list(dict.fromkeys(names)))
 
 
-def _fix(link: Link, old: str, new: str, first: DataPlaneAddress) -> str:
+def _fix(link: LinkAddresses, old: str, new: str, first: DataPlaneAddress) -> str:
     steps: list[str] = []
     if host_port(first.value, 0)[0] not in {host_port(each, 0)[0] for each in link.addresses}:
         steps.append(f"write {new} instead of {old}")

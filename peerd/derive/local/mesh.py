@@ -7,8 +7,8 @@ from typing import Any
 import msgspec
 
 from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.cluster_lists import ExportList, read_list
-from peerd.derive.local.export_to import check_export_to
+from peerd.derive.local.export_lists import ExportList, read_list
+from peerd.derive.local.istio_export_to import check_export_to
 from peerd.derive.problems import keyed, name_of
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic

@@ -8,7 +8,7 @@ from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.labels import SelectorIndex
 from peerd.derive.local import services
 from peerd.derive.local.claims import Claims
-from peerd.derive.local.export_to import check_export_to
+from peerd.derive.local.istio_export_to import check_export_to
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.services import (
     SERVICE,

@@ -5,7 +5,7 @@ import msgspec
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.export_to import check_annotation
+from peerd.derive.local.istio_export_to import check_annotation
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
 from peerd.derive.local.waypoints import Waypoints, binding_diagnostics
 from peerd.derive.problems import name_of

@@ -10,7 +10,7 @@ import msgspec
 
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.cluster_lists import ExportList, misplaced_list, read_list
+from peerd.derive.local.export_lists import ExportList, misplaced_list, read_list
 from peerd.derive.local.mesh import NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries, resolution_of
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo, Services

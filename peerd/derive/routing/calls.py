@@ -6,13 +6,13 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.hop.links import HopLinks
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.detours import Detours
 from peerd.derive.routing.drained_exports import DrainedExports
 from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
+from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.derive.routing.unusual_routes import UnusualRoutes
+from peerd.derive.routing.waypoint_failover import Detours
 from peerd.model.address import Service
 
 
@@ -26,7 +26,7 @@ class Calls:
         *,
         exports: Summaries,
         own_draining: Collection[str, int],
-        wishes: Collection[str, Wish],
+        steering: Collection[str, SteeringPolicy],
         for_machines: Collection[str, Service],
         hop: HopLinks,
         istiod_has_ours: Callable[[Context, str], bool],
@@ -37,7 +37,7 @@ class Calls:
             given,
             exports=exports,
             answering=given.gateways.answering,
-            wishes=wishes,
+            steering=steering,
             is_usable=istiod_has_ours if beside else None,
             has_envoys=given.settings.mode.istiod_serves_only_envoys,
         )

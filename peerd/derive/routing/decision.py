@@ -18,9 +18,9 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed
-from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.ranks import BEST, DRAINED, FAILING, Ranks, detour_key, rank_of
 from peerd.derive.routing.shares import Candidate, Plan, plan
+from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Mode, Scope, ServicePorts
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
@@ -62,7 +62,7 @@ class Routing:
         *,
         exports: Summaries,
         answering: Collection[str, Total],
-        wishes: Collection[str, Wish],
+        steering: Collection[str, SteeringPolicy],
         is_usable: Callable[[Context, str], bool] | None = None,
         has_envoys: bool = False,
     ) -> None:
@@ -78,9 +78,9 @@ class Routing:
             "peers that must see the caller", (given.global_services.imports,), _needs_caller
         )
         self._own = engine.memo("our own part in names", self._find_own)
-        self.plans = engine.derive_many("plans of steered names", wishes, self._plans)
+        self.plans = engine.derive_many("plans of steering names", steering, self._plans)
         self.steered = engine.derive_many("imports that plans name", self.plans, _imports_of)
-        self.diagnostics = engine.derive_many("steering that has no effect", wishes, self._check)
+        self.diagnostics = engine.derive_many("steering that has no effect", steering, self._check)
 
     def own(self, ctx: Context, service: str, key: str) -> Reason:
         """Return our own state: SERVING, NO_ENDPOINTS or WAYPOINT_DOWN. *service* is `<namespace>/<name>`."""
@@ -196,28 +196,28 @@ class Routing:
             share = _of_all_requests(share, untouched, 0 if taken is None else taken.amount)
         return share, 1 if local else FINER
 
-    def _plans(self, ctx: Context, key: str, wish: Wish) -> dict[str, Plan]:
+    def _plans(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Plan]:
         name = ctx.get(self._global_services.names, key)
         if name is None or not name.peers or self._global_services.is_closed(ctx, key):
             return {}
-        own, info = self.own(ctx, wish.service, key), self._local(ctx, wish.service, key)
+        own, info = self.own(ctx, policy.service, key), self._local(ctx, policy.service, key)
         if info is not None and _stays_on_node(info):
             return {}
-        keys = (key, detour_key(key)) if self.skips_waypoint(ctx, wish.service, key) else (key,)
+        keys = (key, detour_key(key)) if self.skips_waypoint(ctx, policy.service, key) else (key,)
         candidates = list(self._candidates(ctx, name, keys[-1]))
-        steering = wish.steering
+        steering = policy.steering
         if info is not None and own is Reason.SERVING:
             if info.service.has_waypoint:
                 # Our waypoint would also send on the calls that peers have steered to us, maybe in a circle.
                 steering = Steering(steering.failover)
-            if not wish.binds_us or steering == Steering():
+            if not policy.binds_us or steering == Steering():
                 return {}
             ports = frozenset(port.service_port for port in info.service.ports)
             ready = self._exports.count_endpoints(ctx, info.key)
             candidates.insert(0, Candidate(self._cluster, "", ready, ports))
         if not candidates:
             return {}
-        return dict.fromkeys(keys, plan(wish.service, wish.author, steering, candidates))
+        return dict.fromkeys(keys, plan(policy.service, policy.author, steering, candidates))
 
     def _candidates(self, ctx: Context, name: GlobalName, key: str) -> Iterator[Candidate]:
         """Yield the peers that would get calls without annotations. *key* is the name's or its detour's."""
@@ -256,11 +256,11 @@ class Routing:
         arrived = ctx.get(self._global_services.flat_endpoints, key)
         return 0 if arrived is None else arrived.amount
 
-    def _check(self, ctx: Context, key: str, wish: Wish) -> dict[str, Diagnostic]:
-        info, steering = self._local(ctx, wish.service, key), wish.steering
-        if info is None or not wish.binds_us:
+    def _check(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
+        info, steering = self._local(ctx, policy.service, key), policy.steering
+        if info is None or not policy.binds_us:
             return {}
-        where = f"{info.source}/{wish.service}"
+        where = f"{info.source}/{policy.service}"
         if _stays_on_node(info):
             return keyed([SteeringProblem.SteeringStaysOnNode(where, steering.field)])
         if info.service.has_waypoint and (steering.weights or steering.min_ready):

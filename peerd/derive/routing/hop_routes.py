@@ -15,9 +15,9 @@ from peerd.derive.hop.links import HopLinks
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.routing.annotations import Wish
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import BEST, FAILING, detour_key, rank_of
+from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import LoadBalancing, Locality, Scope, Service, Workload
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute, HopTarget, is_hop
@@ -53,7 +53,7 @@ class HopRoutes:
         targets: Collection[str, HopTarget],
         names: GlobalServices,
         routing: Routing,
-        wishes: Collection[str, Wish],
+        steering: Collection[str, SteeringPolicy],
         exports: Collection[str, FederatedService],
         services: Sequence[Collection[str, Service]],
         workloads: Sequence[Collection[str, Workload]],
@@ -62,14 +62,14 @@ class HopRoutes:
         self._targets = engine.view("which targets the hop has", targets, lambda _old, _new: True)
         self._names = names
         self._routing = routing
-        self._wishes = wishes
+        self._steering = steering
         self._exports = exports
         self._services = services
         self._endpoints = engine.index("endpoints behind the hop", workloads, _names_behind_hop)
         imported = engine.derive("names of the hop", names.names, self._imported)
         self._own = engine.derive("our exports behind the hop", imported, self._export)
         self.table = engine.derive_many(
-            "routes of the hop", imported, self._routes, joined=(*services, wishes, self._own)
+            "routes of the hop", imported, self._routes, joined=(*services, steering, self._own)
         )
         self.services = engine.derive("services behind the hop", self._own, self._service, joined=services)
 
@@ -98,7 +98,7 @@ class HopRoutes:
         service = self._served(ctx)
         if service is None or self._names.is_closed(ctx, key):
             return {}
-        # If a name has a waypoint here, ztunnels call only the waypoints of other clusters (detours.py).
+        # If a name has a waypoint here, ztunnels call only the waypoints of other clusters.
         called = detour_key(key) if service.has_waypoint else key
         line = sorted(self._candidates(ctx, name, called))
         endpoints = ctx.find(self._endpoints, called)
@@ -111,8 +111,8 @@ class HopRoutes:
         return routes
 
     def _candidates(self, ctx: Context, name: GlobalName, called: str) -> Iterator[_Candidate]:
-        wish, own, targets = ctx.same(self._wishes), ctx.same(self._own), self._targets
-        order = () if wish is None else wish.steering.failover
+        policy, own, targets = ctx.same(self._steering), ctx.same(self._own), self._targets
+        order = () if policy is None else policy.steering.failover
         if own is not None and called == name.key and ctx.get(targets, OWN_CLUSTER) is not None:
             yield _Candidate(BEST, waits=True, position=-1, target=OWN_CLUSTER, cluster="", ports=_ports(own))
         for each in ctx.find(self._names.definitions, name.key):

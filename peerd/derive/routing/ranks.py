@@ -32,7 +32,7 @@ def rank_of(imported: Import) -> int | None:
 
 
 def detour_key(key: str) -> str:
-    """Return the resource name of the Service that stands for the peers' waypoints of a name (detours.py).
+    """Return the resource name of the Service that stands for the peers' waypoints of a name.
 
     No user's name can be the same, because host names have no underscore.
     """

@@ -16,7 +16,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.detours import Detours
+from peerd.derive.routing.waypoint_failover import Detours
 from peerd.limits import PLACES
 from peerd.model.address import (
     GatewayAddress,

@@ -9,9 +9,9 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.detours import Detours
 from peerd.derive.routing.ranks import is_detour
 from peerd.derive.routing.shares import Plan
+from peerd.derive.routing.waypoint_failover import Detours
 from peerd.model.address import Service
 from peerd.model.federation import count_healthy
 from peerd.model.routing import WHOLE, Affected, ClusterRoute, Effect, Health, Reason, Route

@@ -14,7 +14,7 @@ from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT, Waypoints
 from peerd.derive.policy.policies import Policies
-from peerd.derive.workloads.outside import Outside
+from peerd.derive.workloads.remote_machines import RemoteMachines
 from peerd.model.address import (
     ApplicationTunnel,
     GatewayAddress,
@@ -112,7 +112,13 @@ class Endpoints:
     """Look-ups that all kinds of workload need."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, *, waypoints: Waypoints, policies: Policies, outside: Outside
+        self,
+        engine: Engine,
+        given: GivenNames,
+        *,
+        waypoints: Waypoints,
+        policies: Policies,
+        outside: RemoteMachines,
     ) -> None:
         self.mesh = given.mesh
         self.hostnames = given.hostnames

@@ -29,7 +29,7 @@ class Site(NamedTuple):
     finding: Finding
 
 
-class Link(NamedTuple):
+class DrawnLink(NamedTuple):
     """A link between two sites. The picture also has the links that other clusters report.
 
     `connections` is the number of new connections between the two sites, or None if it is unknown. `traffic`
@@ -43,7 +43,7 @@ class Link(NamedTuple):
     traffic: Level = Level.UNKNOWN
 
 
-def draw_mesh(own: Site, others: Sequence[Site], links: Iterable[Link]) -> Markup:
+def draw_mesh(own: Site, others: Sequence[Site], links: Iterable[DrawnLink]) -> Markup:
     """Draw *own* in the middle and *others* around it. Links to any other site are left out."""
     places = {own.id: _MIDDLE}
     for number, site in enumerate(others):
@@ -103,7 +103,7 @@ def _line(start: _Point, end: _Point, level: Level) -> Markup:
     return element("path", d=f"M{start[0]:.0f},{start[1]:.0f} Q{points}", class_=f"link {level.name.lower()}")
 
 
-def _number(start: _Point, end: _Point, link: Link) -> Markup:
+def _number(start: _Point, end: _Point, link: DrawnLink) -> Markup:
     count, bend = link.connections or 0, _bend(start, end)
     rounded = float(f"{count:.3g}")
     unit = next((each for each in ((1e9, "G"), (1e6, "M"), (1e3, "k")) if rounded >= each[0]), (1, ""))

@@ -13,7 +13,7 @@ from peerd.observe.page.change_list import CHANGES_TITLE, draw_changes
 from peerd.observe.page.findings import Finding
 from peerd.observe.page.frame import Facts, document
 from peerd.observe.page.markup import Content, Markup, element, join, name
-from peerd.observe.page.mesh_picture import Link, Site, draw_mesh, group
+from peerd.observe.page.mesh_picture import DrawnLink, Site, draw_mesh, group
 from peerd.observe.page.table import Choice, Table, age, badges, draw, fact_list, reasons
 from peerd.observe.page.traffic_table import traffic_table
 from peerd.observe.traffic import MINUTES, Traffic
@@ -146,7 +146,7 @@ def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], flows: Iterabl
         Site(f"/{each.cluster}", each.cluster, findings.member(each)) for each in clusters if each.known_by
     ]
     around = group(sites)
-    links = [Link(own.id, site.id, site.finding.level) for site in around if not site.id.startswith("/")]
+    links = [DrawnLink(own.id, site.id, site.finding.level) for site in around if not site.id.startswith("/")]
     others = list(_links_of_others(around, clusters))
     if len(around) <= _FEW:
         links = _with_connections([*links, *others], (own, *around), flows)
@@ -161,7 +161,9 @@ def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], flows: Iterabl
     return element("figure", drawn, element("figcaption", text))
 
 
-def _with_connections(links: Iterable[Link], sites: Iterable[Site], flows: Iterable[Flow]) -> list[Link]:
+def _with_connections(
+    links: Iterable[DrawnLink], sites: Iterable[Site], flows: Iterable[Flow]
+) -> list[DrawnLink]:
     """Give each link its current number of new connections, and the state of the worse direction."""
     ids = {site.label: site.id for site in sites}
     by_ends: dict[frozenset[str], list[Flow]] = {}
@@ -171,7 +173,7 @@ def _with_connections(links: Iterable[Link], sites: Iterable[Site], flows: Itera
                 flow
             )
 
-    def numbered(link: Link) -> Link:
+    def numbered(link: DrawnLink) -> DrawnLink:
         both = by_ends.get(frozenset((link.start, link.end)), [])
         counts = [
             each.pair.opened
@@ -185,7 +187,7 @@ def _with_connections(links: Iterable[Link], sites: Iterable[Site], flows: Itera
     return list(map(numbered, links))
 
 
-def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> Iterator[Link]:
+def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> Iterator[DrawnLink]:
     """Yield the links reported by the clusters in *sites*. If the two ends disagree, the worse state wins."""
     ids = {site.label: site.id for site in sites}
     levels: dict[tuple[str, str], Level] = {}
@@ -198,4 +200,4 @@ def _links_of_others(sites: Iterable[Site], clusters: Iterable[MeshCluster]) -> 
                     level = Level.UNKNOWN
                 start, end = sorted((ids[cluster.cluster], ids[neighbour.cluster]))
                 levels[start, end] = max(level, levels.get((start, end), level))
-    return (Link(start, end, level) for (start, end), level in levels.items())
+    return (DrawnLink(start, end, level) for (start, end), level in levels.items())

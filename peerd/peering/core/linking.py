@@ -41,7 +41,7 @@ class Allowed(Record, frozen=True):
         return all(allowed in {_ANY, value} for allowed, value in pairs)
 
 
-class Link(Record, frozen=True):
+class CurrentLink(Record, frozen=True):
     """One of our links, as it is now."""
 
     cluster: str
@@ -92,7 +92,11 @@ def allow_list(entries: Iterable[str], trust_domain: str) -> tuple[Allowed, ...]
 
 
 def choose_links(
-    own: str, links: Iterable[Link], announced: Announced, allowed: Sequence[Allowed], expire_after: int
+    own: str,
+    links: Iterable[CurrentLink],
+    announced: Announced,
+    allowed: Sequence[Allowed],
+    expire_after: int,
 ) -> Choice:
     """Return the automatic links that cluster *own* should have.
 
@@ -150,7 +154,11 @@ class _Holders:
     """
 
     def __init__(
-        self, links: Iterable[Link], reported: Iterable[Member], allowed: Sequence[Allowed], expire_after: int
+        self,
+        links: Iterable[CurrentLink],
+        reported: Iterable[Member],
+        allowed: Sequence[Allowed],
+        expire_after: int,
     ) -> None:
         silent = {
             link.cluster: link
@@ -224,7 +232,7 @@ def _dialled(remote: RemotePeer) -> set[HostPort]:
     return {host_port(each, remote.port) for each in remote.addresses}
 
 
-def _owners(links: Iterable[Link], announced: Announced) -> dict[str, str]:
+def _owners(links: Iterable[CurrentLink], announced: Announced) -> dict[str, str]:
     """Return the owner of each CA: the first cluster that proves it has a certificate from that CA.
 
     Without this rule, a member could announce clusters that do not exist, and answer in their names. A
@@ -247,13 +255,13 @@ def _owners(links: Iterable[Link], announced: Announced) -> dict[str, str]:
     return owners
 
 
-def _is_renamed(link: Link, member: Member) -> bool:
+def _is_renamed(link: CurrentLink, member: Member) -> bool:
     """Return whether the link's cluster was renamed: *member* has the link's address but a different id."""
     places = {each.value for each in member.addresses if each.control_port in {0, link.remote.port}}
     return member.cluster != link.cluster and not places.isdisjoint(link.remote.addresses)
 
 
-def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
+def _doubles(links: Iterable[CurrentLink], announced: Announced) -> dict[str, str]:
     """Return a message for each id that two connected clusters share. Only one of the two is linked.
 
     They count as two clusters only if both their CAs and their addresses differ. Otherwise peerd assumes that
@@ -273,7 +281,7 @@ def _doubles(links: Iterable[Link], announced: Announced) -> dict[str, str]:
 
 
 def _candidates(
-    links: Iterable[Link], announced: Announced, heard: Container[str], expire_after: int
+    links: Iterable[CurrentLink], announced: Announced, heard: Container[str], expire_after: int
 ) -> Iterator[tuple[Member, bool]]:
     """Yield pairs: a candidate, and whether its link stays unchanged. The most reliable come first."""
     present = {link.cluster: link for link in links if link.remote.automatic}
@@ -316,7 +324,7 @@ def _leads_to(remote: RemotePeer, member: Member) -> bool:
     )
 
 
-def _as_member(link: Link) -> Member:
+def _as_member(link: CurrentLink) -> Member:
     remote = link.remote
     return Member(
         link.cluster,

@@ -1,9 +1,9 @@
-proves: A scope nobody knows is told on the object that has it, and counts as not written there.
+proves: An unknown scope is reported on its object. It counts as cluster, unless it is a misspelt global.
 covers: [global services, scope]
 clusters:
   west:
     - Namespace shop: {labels: {solo.io/service-scope: global}}
-    - Service shop/reviews: {labels: {solo.io/service-scope: galaxy, solo.io/service-takeover: maybe}}
+    - Service shop/reviews: {labels: {solo.io/service-scope: globl, solo.io/service-takeover: maybe}}
     - Pods shop/reviews: 1
     - Namespace bank: {labels: {solo.io/service-scope: namespace}}
     - Service bank/ledger: {}

@@ -116,7 +116,7 @@ async def passes(gateway: tuple[str, int], material: TlsMaterial, authority: str
         return False
 
 
-class Crowd(contextlib.ExitStack):
+class FairShare(contextlib.ExitStack):
     """Callers that open tunnels, and then never read. Its methods block."""
 
     def __init__(self, gateway: tuple[str, int], context: ssl.SSLContext) -> None:

@@ -8,8 +8,8 @@ from peerd.model.changes import ObjectChange, PeerChange, TrustChange
 from peerd.model.diagnostic import Level
 from peerd.model.federation import Freshness, PeerInfo, PeerView, Trust
 from peerd.model.keys import EXPORT_TO, IMPORTERS
+from peerd.sources.malformed import file_may_restrict
 from peerd.sources.manifests import parse
-from peerd.sources.slips import file_may_restrict
 from tests.support.builders import kube_objects
 from tests.support.builders.audiences import GLOBAL, exported, key_of, link, shop, system
 from tests.support.builders.kube_objects import kube_object

@@ -4,7 +4,7 @@ from itertools import combinations
 
 from peerd.model.diagnostic import Level
 from peerd.observe.page.findings import Finding
-from peerd.observe.page.mesh_picture import Link, Site, draw_mesh, group
+from peerd.observe.page.mesh_picture import DrawnLink, Site, draw_mesh, group
 from tests.support.oracles.html_page import read_page
 
 LIVE, STALE = Finding(Level.OK, "live"), Finding(Level.ERROR, "stale")
@@ -21,14 +21,16 @@ def draw(others, links):
 
 def test_clusters_and_links_are_drawn_with_their_states():
     others = (Site("w", "west", LIVE), Site("s", "south", STALE))
-    drawn = draw(others, [Link("", "w", Level.OK), Link("", "s", Level.ERROR)])
+    drawn = draw(others, [DrawnLink("", "w", Level.OK), DrawnLink("", "s", Level.ERROR)])
     assert [each["class"] for each in drawn.all("path")] == ["link ok", "link error"]
     assert [each.text for each in drawn.all("text")] == ["east", "ready", "west", "live", "south", "stale"]
     assert drawn.find(id="mesh-text").text == "west: live; south: stale"
 
 
 def test_links_between_other_clusters_are_drawn_too():
-    drawn = draw(sites(4), [Link("live-0", "live-2", Level.OK), Link("live-0", "unknown", Level.OK)])
+    drawn = draw(
+        sites(4), [DrawnLink("live-0", "live-2", Level.OK), DrawnLink("live-0", "unknown", Level.OK)]
+    )
     assert len(list(drawn.all("path"))) == 1
 
 

@@ -11,7 +11,7 @@ from peerd.peering.core.linking import (
     SHORT_BREAK,
     Allowed,
     Announced,
-    Link,
+    CurrentLink,
     allow_list,
     choose_links,
 )
@@ -50,7 +50,7 @@ def link(cluster, *, automatic=True, connected=True, **fields):
         issuer=peer.issuer if automatic else "",
         automatic=automatic,
     )
-    default = Link(cluster, remote, peer if connected else None, answered=True, silent=1.0)
+    default = CurrentLink(cluster, remote, peer if connected else None, answered=True, silent=1.0)
     return replace(default, **fields)
 
 

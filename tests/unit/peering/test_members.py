@@ -4,9 +4,9 @@ from random import Random
 
 from peerd.limits import MEMBER_TELLERS
 from peerd.model.kube.meta import ObjectKey
-from peerd.peering import tellers as choice
+from peerd.peering import discovery_peers as choice
 from peerd.peering.core.members import CAPABILITY
-from peerd.peering.tellers import Tellers
+from peerd.peering.discovery_peers import DiscoveryPeers
 from tests.support.rigs.peering import renamed
 from tests.unit.peering.test_linking import member
 
@@ -15,7 +15,7 @@ async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch, new_pe
     monkeypatch.setattr(choice, "MEMBER_TELLERS", MEMBER_TELLERS._replace(value=1))
     names = ("east", "west", "north", "old")
     east, west, north, old = (new_peer(name) for name in names)
-    tellers = east.dialer.tellers = Tellers(Random(1))
+    discovery = east.dialer.discovery = DiscoveryPeers(Random(1))
     for each in (west, north):
         each.info = renamed(each.info, capabilities=(CAPABILITY,))
         each.service.commit_members([("south", member("south")), ("far", member("far"))])
@@ -24,7 +24,7 @@ async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch, new_pe
         await each.start()
     keys = [east.link(old), east.link(west)]
     await east.until(lambda: all(east.row(key).counts.synced for key in keys), "both")
-    assert tellers.asked == {keys[1]}
+    assert discovery.asked == {keys[1]}
     assert set(east.importer.members(keys[1])) == {member("south"), member("far")}
     assert list(east.importer.members(keys[0])) == []
 
@@ -39,7 +39,7 @@ async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch, new_pe
     assert list(east.importer.members(last)) == []
 
     east.dialer.configure([(keys[1], None)])
-    assert tellers.asked == set(), "nobody asks a peer for its members once its Gateway is deleted"
+    assert discovery.asked == set(), "nobody asks a peer for its members once its Gateway is deleted"
 
 
 class Mesh:
@@ -47,12 +47,12 @@ class Mesh:
 
     def __init__(self, size):
         self.links = [set() for _ in range(size)]
-        self.tellers = [Tellers(Random(number)) for number in range(size)]
+        self.discovery = [DiscoveryPeers(Random(number)) for number in range(size)]
 
     def connect(self, first, second):
         for here, there in ((first, second), (second, first)):
             self.links[here].add(there)
-            self.tellers[here].connected(ObjectKey("", str(there)))
+            self.discovery[here].connected(ObjectKey("", str(there)))
 
     def settle(self):
         """Add links until no cluster learns of any more clusters."""
@@ -60,7 +60,7 @@ class Mesh:
             (here, there)
             for here, linked in enumerate(self.links)
             for there in {
-                each for teller in self.tellers[here].asked for each in self.links[int(teller.name)]
+                each for teller in self.discovery[here].asked for each in self.links[int(teller.name)]
             }.difference(linked, {here})
         ]:
             for pair in new:
@@ -82,10 +82,10 @@ def test_two_large_meshes_that_join_by_their_last_clusters_become_one(monkeypatc
 
 
 def test_the_number_of_peers_that_are_asked_hardly_grows_with_the_mesh():
-    tellers = Tellers(Random(1))
+    discovery = DiscoveryPeers(Random(1))
     for number in range(1_000):
-        tellers.connected(ObjectKey("", str(number)))
-    assert 16 < len(tellers.asked) < 50
-    asked = set(tellers.asked)
+        discovery.connected(ObjectKey("", str(number)))
+    assert 16 < len(discovery.asked) < 50
+    asked = set(discovery.asked)
     for number in range(1_000):
-        assert tellers.connected(ObjectKey("", str(number))) == (ObjectKey("", str(number)) in asked)
+        assert discovery.connected(ObjectKey("", str(number))) == (ObjectKey("", str(number)) in asked)

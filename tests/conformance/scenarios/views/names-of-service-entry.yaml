@@ -25,7 +25,7 @@ start:
         - spiffe://cluster.local/ns/shop/sa/legacy
     told:
       WorkloadEntry/shop/vm-1:
-      - 'has no effect: an endpoint gets its scope from its Service or ServiceEntry'
+      - has no effect on this object
   east:
     services:
       shop/legacy.shop.mesh.internal:
@@ -49,7 +49,7 @@ the label goes:
         - vm-1
     told:
       WorkloadEntry/shop/vm-1:
-      - 'has no effect: an endpoint gets its scope from its Service or ServiceEntry'
+      - has no effect on this object
   east:
     ways:
     - NetworkGateway/west/198.51.100.10/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
@@ -63,4 +63,4 @@ an entry without endpoints cannot be global:
       ServiceEntry/shop/legacy:
       - NONE has no endpoints to share
       WorkloadEntry/shop/vm-1:
-      - 'has no effect: an endpoint gets its scope from its Service or ServiceEntry'
+      - has no effect on this object

@@ -23,7 +23,8 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Service/shop/reviews:
-      - unknown 'PreferMoon'
+      - '''PreferMoon'' is not one of PreferNetwork, PreferClose, PreferRegion, PreferSameZone, PreferSameNode,
+        Any, so it is ignored'
   east:
     services:
       shop/reviews.shop.mesh.internal:

@@ -26,10 +26,10 @@ start:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Namespace/bank:
-      - unknown scope 'namespace'
+      - '''namespace'' is not one of global, global-only, segment, cluster, so the scope is cluster'
       Service/shop/reviews:
-      - '''maybe'' means false'
-      - unknown scope 'galaxy'
+      - '''globl'' is not one of global, global-only, segment, cluster, so it is ignored'
+      - '''maybe'' is not one of true, false, so it means false'
   east:
     services:
       shop/reviews.shop.mesh.internal:

@@ -6,7 +6,7 @@ from typing import Generic, TypeVar
 T = TypeVar("T", bound=Hashable)
 
 
-class Crowd(Generic[T]):
+class FairShare(Generic[T]):
     """Items, each with an owner and a weight. The owners are in a line, and their items are in order of age.
 
     A server that is full could refuse newcomers, but then a flood would keep everybody out. Instead it drops

@@ -1,7 +1,7 @@
 """Recognise input that does not say which objects it holds (decision D7).
 
 An object that is no longer in a file or a feed counts as deleted. That is wrong if the object is still there,
-but has a mistake in `apiVersion`, `kind` or `metadata`, or if only a part of a list has arrived. A `Slip`
+but has a mistake in `apiVersion`, `kind` or `metadata`, or if only a part of a list has arrived. `Malformed`
 says which objects such input may stand for. These objects keep their last good state.
 """
 
@@ -17,7 +17,7 @@ from peerd.model.record import Record
 Tree = dict[Any, Any]
 
 
-class Slip(Record, frozen=True):
+class Malformed(Record, frozen=True):
     """The objects that a faulty document may stand for. An empty field fits every object."""
 
     kind: str = ""
@@ -65,7 +65,7 @@ _OTHER_PROJECTS = {
     ("policy.linkerd.io", "AuthorizationPolicy"),
     ("security.istio.io", "RequestAuthentication"),
 }
-"""Real kinds that look like a slip in one of ours."""
+"""Real kinds that look like a typo in one of ours."""
 
 
 def intended_kind(api_version: str, kind_name: str) -> str:

@@ -14,7 +14,7 @@ from peerd.derive.routing.remote_endpoints import remote_ports, remote_uid, remo
 from peerd.model.address import ServicePorts, Workload
 
 
-class Reserves:
+class StandbyEndpoints:
     """One Workload for each import that is a reserve, by uid. No ztunnel gets them."""
 
     def __init__(self, engine: Engine, given: GivenNames, *, routing: Routing) -> None:

@@ -23,7 +23,7 @@ from peerd.model.keys import EXPORT_TO
 from peerd.model.problems.exports import ExportProblem
 
 
-class WaysRound:
+class ExportBypasses:
     """*members* returns the workloads to which the gateway may forward calls for a service."""
 
     def __init__(

@@ -9,7 +9,7 @@ _FIRST = 16
 _LATER = 4
 
 
-class Tellers:
+class DiscoveryPeers:
     """Chooses the peers whose lists of known clusters we ask for.
 
     We ask the first 16 peers that connect, and a few later peers chosen at random. Without the random choice,

@@ -22,7 +22,7 @@ spec:
   rules: [{from: [{source: {namespaces: [front]}}]}]
 """
 KEY = "AuthorizationPolicy/shop/only-front"
-SLIPS = {
+MALFORMED = {
     "a tab": POLICY + "\tstray: tab\n",
     "UTF-16 without a mark": POLICY.encode("utf-16-le").decode(),
     "empty": "\n",
@@ -63,8 +63,8 @@ def blocks(sink):
     return any(problem.blocks_start for problems in sink.problems.values() for problem in problems)
 
 
-@pytest.mark.parametrize("text", SLIPS.values(), ids=SLIPS)
-async def test_a_slip_keeps_the_last_good_policy_and_blocks_the_next_start(directory, text):
+@pytest.mark.parametrize("text", MALFORMED.values(), ids=MALFORMED)
+async def test_malformed_input_keeps_the_last_good_policy_and_blocks_the_next_start(directory, text):
     directory.write("policy.yaml", POLICY)
     async with running(directory) as sink:
         good = sink.objects[KEY]
@@ -114,7 +114,7 @@ async def test_a_faulty_file_without_policies_does_not_block_the_start(directory
         assert not blocks(sink)
 
 
-async def test_a_slip_keeps_other_kinds_too_until_it_is_removed(directory):
+async def test_malformed_input_keeps_other_kinds_too_until_it_is_removed(directory):
     directory.write("a.yaml", one="a", two="a", three="a")
     async with running(directory) as sink:
         directory.write("a.yaml", namespaces(one="b", two="b").replace("Namespace", "Namspace", 1))

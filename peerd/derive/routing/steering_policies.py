@@ -23,7 +23,7 @@ from peerd.model.steering import Steering, parse_steering, read_steering
 _NAMES = frozenset({FAILOVER.name, WEIGHTS.name, MIN_READY.name, ALLOW_STEERING.name})
 
 
-class Wish(Record, frozen=True):
+class SteeringPolicy(Record, frozen=True):
     """The annotations that count for one name."""
 
     key: str  # the resource name of the name
@@ -37,8 +37,8 @@ class _Annotated(BareMetadata, frozen=True):
     kind: str = ""
 
 
-class Wishes:
-    """`table` has a Wish for each name that is steered, by the name's resource name."""
+class SteeringPolicies:
+    """`table` has a SteeringPolicy for each name that is steered, by the name's resource name."""
 
     def __init__(
         self,
@@ -73,14 +73,18 @@ class Wishes:
             engine.aggregate("clusters that links name", (links,), _cluster_of_link),
             engine.aggregate("clusters that peers name", (given.inputs.views,), _cluster_of_peer),
         )
-        self.table = engine.derive("wishes of names", given.global_services.definitions, self._wish)
-        self._by_service = engine.index("wishes of services", self.table, lambda _key, wish: (wish.service,))
+        self.table = engine.derive(
+            "steering policies of names", given.global_services.definitions, self._policy
+        )
+        self._by_service = engine.index(
+            "steering policies of services", self.table, lambda _key, policy: (policy.service,)
+        )
         self.diagnostics = tuple(
             engine.derive_many(f"mistakes in {table.name}", table, self._check)
             for table in (of_services, of_entries, self._of_namespaces)
         )
 
-    def _wish(self, ctx: Context, key: str, definitions: tuple[Definition, ...]) -> Wish | None:
+    def _policy(self, ctx: Context, key: str, definitions: tuple[Definition, ...]) -> SteeringPolicy | None:
         """Use our own annotations, or else one peer's. Prefer an allowed peer, then the oldest Service."""
         namespace = definitions[0].namespace
         service = f"{namespace}/{definitions[0].name}"
@@ -88,7 +92,7 @@ class Wishes:
             return None  # it leads to one cluster
         ours = ctx.get(self._of_objects, service), ctx.get(self._of_namespaces, namespace)
         if steering := read_steering(*ours, is_known=partial(self._is_known, ctx)):
-            return Wish(key, service, steering, self._cluster)
+            return SteeringPolicy(key, service, steering, self._cluster)
         allowed = ALLOW_STEERING.read(*ours)
         offers = [
             ((permission != "true", oldest_first(each.created), each.cluster), each.steering)
@@ -101,7 +105,11 @@ class Wishes:
         # A peer may have links that we lack. But if its weights also leave out its own id, that is misspelt.
         if author not in dict(steering.weights):
             steering = parse_steering(*steering.texts, is_known=partial(self._is_known, ctx))
-        return None if steering is None else Wish(key, service, steering, author, binds_us=not is_limited)
+        return (
+            None
+            if steering is None
+            else SteeringPolicy(key, service, steering, author, binds_us=not is_limited)
+        )
 
     def _is_known(self, ctx: Context, cluster: str) -> bool:
         return cluster == self._cluster or any(ctx.get(table, cluster) is not None for table in self._linked)
@@ -132,12 +140,12 @@ class Wishes:
                 yield problem(where, key.field, ", ".join(unknown), self._cluster)
 
     def _check_service(self, ctx: Context, where: str, key: str, steering: Steering) -> Iterator[Diagnostic]:
-        wishes = ctx.find(self._by_service, key)
-        if not wishes:
+        policies = ctx.find(self._by_service, key)
+        if not policies:
             yield SteeringProblem.SteeringNotGlobal(where, steering.field)
             return
         definitions = self._global_services.definitions
-        serving = {each.cluster for wish in wishes for each in ctx.find(definitions, wish.key)}
+        serving = {each.cluster for policy in policies for each in ctx.find(definitions, policy.key)}
         absent = [cluster for cluster, weight in steering.weights if weight and cluster not in serving]
         if absent:
             yield SteeringProblem.WeightWithoutService(where, WEIGHTS.field, ", ".join(map(repr, absent)))

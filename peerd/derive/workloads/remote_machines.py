@@ -28,7 +28,7 @@ class Networks(Record, frozen=True):
     names: tuple[str, ...]
 
 
-class Outside:
+class RemoteMachines:
     """Extra data for machines in other networks. Without such machines, nothing is changed or added.
 
     `gateways` are the Workloads of our own east-west gateway.
