@@ -5,8 +5,6 @@ branches of `peerd/xds/core` these inputs reach.
 """
 
 import asyncio
-import base64
-import json
 import random
 import resource as process
 import sys
@@ -31,9 +29,10 @@ from peerd.xds.core.messages import (
 )
 from peerd.xds.core.protobuf import map_entry, read_map_entry, with_fields
 from peerd.xds.debug import parse_debug_request
+from tests.conformance.recorded_requests import WORLD, recorded_requests
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.ads import running_ads
-from tests.support.rigs.delta import NODE, Driver, drop, names, policy, put, ztunnel_store
+from tests.support.rigs.delta import NODE, Driver, drop, names, put, ztunnel_store
 from tests.support.waiting import until
 
 COUNTED = 20_000
@@ -42,7 +41,6 @@ TRACED = 50  # branches are traced in one out of every TRACED state machines
 BOUND = 128 * 1024 * 1024  # bytes by which the process may grow during the whole run
 SEED = 20_261_121
 
-TRANSCRIPTS = Path(__file__).parent / "transcripts"
 ROOM = str(Path(protocol_server.__file__).parent)
 WORDS = (
     "*",
@@ -60,21 +58,6 @@ WORDS = (
     "w0: bad; w1",
 )
 TYPES = (ADDRESS, AUTHORIZATION, "", "type.googleapis.com/new.Type", "istio.io/debug/syncz")
-WORLD = (
-    put("w0", b"1", aliases=("n/1",), groups=("node/node-a", "service/ns/svc")),
-    put("w1", b"2", groups=("service/ns/svc",)),
-    put("ns/svc", b"3", aliases=("n/2",)),
-    policy("ns/p", b"4"),
-)
-
-
-def recorded_requests():
-    return [
-        base64.b64decode(entry["bytes"])
-        for path in sorted(TRANSCRIPTS.glob("*.json"))
-        for entry in json.loads(path.read_text())
-        if entry["from"] == "client"
-    ]
 
 
 class Mutator:

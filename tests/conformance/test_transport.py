@@ -21,7 +21,7 @@ from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.http2_options import Http2Options
 from tests.simulation.network import Fabric, Host, SimChannel
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.rigs.streams import ending
+from tests.support.rigs.streams import echo, ending
 
 METHOD = "/peerd.test.Service/Method"
 LIMIT = 64 * 1024  # the largest message that the servers of these tests accept
@@ -108,11 +108,6 @@ async def opened(kit, handler):
 
 async def within(awaitable):
     return await asyncio.wait_for(awaitable, SOON)
-
-
-async def echo(stream):
-    while (message := await stream.receive()) is not None:
-        await stream.send(message)
 
 
 async def test_rule_1_messages_arrive_whole_and_in_order(kit):

@@ -8,10 +8,10 @@ from functools import partial
 import pytest
 
 from peerd.demo.ztunnel import Ztunnel
-from tests.e2e.test_installed import ADDRESSES, PodPorts, clusters, commands, in_west, section
-from tests.integration.test_documented_commands import BLOCK, ROOT
+from tests.e2e.installing import ADDRESSES, PodPorts, clusters, commands, in_west, section
 from tests.support.fakes.kubelet import Kubelet
 from tests.support.rigs.checked_pair import cni_configuration
+from tests.support.rigs.documented import BLOCK, ROOT, comparable
 from tests.support.rigs.installed import Shell
 from tests.support.rigs.installed.controllers import NODE
 from tests.support.rigs.operated import write_kubeconfig
@@ -29,17 +29,6 @@ def steps():
     for (language, text), (following, output) in zip(blocks, [*blocks[1:], ("", "")], strict=True):
         if language == "bash":
             yield text, output if following == "text" else ""
-
-
-def comparable(output):
-    """Return the sorted lines. Hashes, ztunnel's version and the random parts of names are masked."""
-    for pattern, text in (
-        (r"\b(peerd|istio-eastwest|ztunnel)-[a-z0-9-]+", r"\1-…"),
-        (r"\b[0-9a-f]{64}\b", "…"),
-        (r" (demo|1\.32\.0) ", " … "),
-    ):
-        output = re.sub(pattern, text, output)
-    return sorted(" ".join(line.split()) for line in output.splitlines())
 
 
 async def test_page_shows_what_the_commands_print(two_api_servers, clusters, tmp_path):

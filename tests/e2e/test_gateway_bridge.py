@@ -11,7 +11,7 @@ from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError, SocketPipe, TlsPipe
 from peerd.model.keys import BRIDGE
 from peerd.transport.tasks import stop_listening
-from tests.e2e.test_gateway_traffic import SIDECAR, clusters, revocation_list, tls
+from tests.e2e.gateway_clusters import SIDECAR, clusters, revocation_list, tls
 from tests.support.builders import kube_objects, manifests
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, HBONE_PORT
 from tests.support.waiting import PATIENCE, until

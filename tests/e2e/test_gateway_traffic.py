@@ -3,10 +3,7 @@
 import asyncio
 import contextlib
 import itertools
-import json
 import ssl
-
-import pytest
 
 from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError, RefusedError
@@ -14,23 +11,18 @@ from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.observe import debug
 from peerd.peering.core.session import PeerState
 from peerd.transport.tasks import stop_listening
+from tests.e2e.gateway_clusters import SIDECAR, clusters, revocation_list, tls
 from tests.support.builders import manifests
-from tests.support.builders.cas import revocations
-from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.gateways import (
     GATEWAY_IDENTITY,
     HBONE_PORT,
     PEERS_PORT,
-    GatewayCluster,
 )
 from tests.support.waiting import PATIENCE, cancel, until
 
+__all__ = ["clusters"]
+
 HOST = "reviews.shop.mesh.internal"
-
-
-@pytest.fixture
-async def clusters(new_peerd):
-    return [new_peerd(name, GatewayCluster) for name in ("east", "west", "north")]
 
 
 async def joined(east, *others):
@@ -111,24 +103,6 @@ async def test_a_request_arrives_at_the_right_pod_and_the_answer_returns(cluster
     assert await until_answered(east, "west")
 
 
-def revocation_list(cluster):
-    ca = cluster.bundle()
-    text = revocations(ca, ca.certificate.serial_number).decode()
-    return json.dumps(kube_object("ConfigMap", "istio-ca-crl", "istio-system", data={"ca-crl.pem": text}))
-
-
-SIDECAR = """\
-apiVersion: v1
-kind: Pod
-metadata:
-  name: legacy-1
-  namespace: shop
-  labels: {{app: legacy, security.istio.io/tlsMode: istio}}
-spec: {{serviceAccountName: legacy}}
-status: {{phase: Running, podIP: {address}, conditions: [{{type: Ready, status: "True"}}]}}
-"""
-
-
 async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_path):
     """The caller acts as a sidecar of another cluster."""
     _, west, _ = clusters
@@ -171,18 +145,6 @@ async def test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni(clusters, tmp_pat
     assert not await call(sni, "h2"), "a sidecar might pass other TLS on to its application"
     await gateway.until_logged(route="sidecar", **{"dst.service": sni, "dst.addr": f"{address}:8080"})
     server.close()
-
-
-def tls(material, directory, server):
-    """Return the TLS settings that sidecars use with each other."""
-    (directory / "pem").write_bytes(material.certificate_chain + material.private_key)
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_REQUIRED
-    context.load_verify_locations(cadata=material.roots.decode())
-    context.load_cert_chain(directory / "pem")
-    context.set_alpn_protocols(["istio"])
-    return context
 
 
 async def test_scaled_to_zero_and_back(clusters):

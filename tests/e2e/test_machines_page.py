@@ -15,8 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.test_commands_page import comparable
-from tests.e2e.test_installed import (
+from tests.e2e.installing import (
     ADDRESSES,
     WITH_HELM,
     PodPorts,
@@ -25,10 +24,10 @@ from tests.e2e.test_installed import (
     install_with_helm,
     section,
 )
-from tests.integration.test_documented_commands import BLOCK, ROOT
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes import recorded_ztunnel
 from tests.support.fakes.kubelet import Kubelet
+from tests.support.rigs.documented import BLOCK, ROOT, comparable
 from tests.support.rigs.installed.ambient import Ambient, wait_until
 from tests.support.rigs.installed.controllers import NODE
 

@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.test_installed import ADDRESSES, BLOCK, clusters, install_with_helm, section
+from tests.e2e.installing import ADDRESSES, clusters, install_with_helm, section
+from tests.support.rigs.documented import BLOCK
 from tests.support.rigs.installed import images
 from tests.support.rigs.installed.ambient import NODE, Ambient, wait_until
 

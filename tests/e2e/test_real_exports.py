@@ -8,8 +8,8 @@ from pathlib import Path
 from peerd.identity.ca_bundle import load_bundle
 from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.transport.tls import public_key_sha256
-from tests.e2e.test_installed import ADDRESSES, clusters, install_with_helm
-from tests.e2e.test_real_ztunnel import ZTUNNEL, pytestmark
+from tests.e2e.installing import ADDRESSES, clusters, install_with_helm
+from tests.e2e.ztunnels import ZTUNNEL, pytestmark
 from tests.support.builders import identities, kube_objects
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes import hand_made

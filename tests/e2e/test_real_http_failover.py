@@ -15,16 +15,8 @@ from functools import partial
 import pytest
 import yaml
 
-from tests.e2e.test_installed import (
-    ADDRESSES,
-    WITH_HELM,
-    Clusters,
-    commands,
-    install_with_helm,
-    is_well,
-    section,
-)
-from tests.e2e.test_real_istiod import (
+from tests.e2e.installing import ADDRESSES, WITH_HELM, Clusters, commands, install_with_helm, is_well, section
+from tests.e2e.istiods import (
     BEHIND_WAYPOINT,
     GLOBAL,
     INGRESS,
@@ -36,8 +28,8 @@ from tests.e2e.test_real_istiod import (
     pytestmark,
     waypoint,
 )
-from tests.integration.test_documented_commands import BLOCK
 from tests.support.builders import kube_objects
+from tests.support.rigs.documented import BLOCK
 from tests.support.rigs.installed.ambient import Ambient
 from tests.support.rigs.installed.istio_proxies import IstioProxy
 from tests.support.rigs.installed.istiod import Istio

@@ -15,8 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.test_installed import check, clusters, files, in_west, section
-from tests.e2e.test_real_external_ca import (
+from tests.e2e.external_ca import (
     call_both_ways,
     has_no_key,
     install_peerd,
@@ -26,6 +25,7 @@ from tests.e2e.test_real_external_ca import (
     two_clusters,
     ztunnels,
 )
+from tests.e2e.installing import check, clusters, files, in_west, section
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.go_build import module_directory
 from tests.support.rigs.installed import images

@@ -6,38 +6,36 @@ The checkout needs `pilot-discovery`, `pilot-agent` and `istioctl` in its folder
 Envoy instead of Istio's build of Envoy.
 """
 
-import asyncio
-import os
 import re
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from pathlib import Path
 
 import pytest
 
-from tests.e2e.test_installed import clusters, install_with_helm, section
+from tests.e2e.installing import clusters, section
+from tests.e2e.istiods import (
+    BEHIND_WAYPOINT,
+    GLOBAL,
+    INGRESS,
+    ISTIOCTL,
+    ROUTE,
+    WITHOUT_PODS,
+    apply,
+    condition,
+    goes_through_waypoint,
+    pytestmark,
+    waypoint,
+    with_istiod,
+)
 from tests.support.builders.kube_objects import kube_object
-from tests.support.go_build import module_directory
 from tests.support.rigs.installed import outside
-from tests.support.rigs.installed.ambient import Ambient, wait_until
-from tests.support.rigs.installed.istiod import Istio
+from tests.support.rigs.installed.ambient import wait_until
 from tests.support.waiting import eventually
 
-__all__ = ["clusters"]
+__all__ = ["clusters", "pytestmark"]
 
-ZTUNNEL, ISTIO = Path(os.environ.get("PEERD_TEST_ZTUNNEL", "")), Path(os.environ.get("PEERD_TEST_ISTIO", ""))
-ISTIOCTL = ISTIO / "out/istioctl"
-pytestmark = [
-    pytest.mark.timeout(1800),
-    pytest.mark.skipif(
-        Path() == ISTIO, reason="make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout"
-    ),
-]
-
-GLOBAL = {"solo.io/service-scope": "global"}
-BEHIND_WAYPOINT = GLOBAL | {"istio.io/use-waypoint": "waypoint"}
 
 # West's Services for each column of the table in docs/beside-istiod.md. `old` has a sidecar that does not
 # accept HBONE.
@@ -49,55 +47,6 @@ CALLEES = {
 }
 NAMES = [name for names in CALLEES.values() for name in names]
 
-WAYPOINT = """
-apiVersion: gateway.networking.k8s.io/v1
-kind: Gateway
-metadata: {name: NAME, namespace: shop, labels: {istio.io/waypoint-for: service}}
-spec:
-  gatewayClassName: istio-waypoint
-  listeners: [{name: mesh, port: 15008, protocol: HBONE}]
----
-apiVersion: security.istio.io/v1
-kind: AuthorizationPolicy
-metadata: {name: NAME, namespace: shop}
-spec:
-  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: NAME}]
-  action: DENY
-  rules:
-    - from: [{source: {principals: [cluster.local/ns/web/sa/front]}}]
-      to: [{operation: {paths: [PATH]}}]
-"""
-
-INGRESS = """
-apiVersion: gateway.networking.k8s.io/v1
-kind: Gateway
-metadata: {name: ingress, namespace: shop}
-spec:
-  gatewayClassName: istio
-  listeners: [{name: http, port: 8000, protocol: HTTP}]
-"""
-
-ROUTE = """
-apiVersion: gateway.networking.k8s.io/v1
-kind: HTTPRoute
-metadata: {name: NAME, namespace: shop}
-spec:
-  parentRefs: [{name: ingress}]
-  hostnames: [NAME.example.com]
-  rules:
-    - backendRefs:
-        - {group: networking.istio.io, kind: Hostname, name: NAME.shop.mesh.internal, port: 80}
-"""
-
-WITHOUT_PODS = """
-apiVersion: v1
-kind: Service
-metadata:
-  name: NAME
-  namespace: shop
-  labels: {solo.io/service-scope: global, istio.io/use-waypoint: waypoint}
-spec: {selector: {app: no-NAME}, ports: [{name: http, port: 80, targetPort: 8080}]}
-"""
 
 HEADLESS = """
 apiVersion: v1
@@ -126,19 +75,6 @@ def table(mode):
     return by_caller
 
 
-def waypoint(name="waypoint", path="/admin"):
-    return WAYPOINT.replace("NAME", name).replace("PATH", path)
-
-
-def apply(shell, *manifests):
-    (shell.directory / "manifest.yaml").write_text("\n---\n".join(manifests))
-    shell.run("kubectl apply --filename manifest.yaml")
-
-
-def definitions():
-    return module_directory(ISTIO, "sigs.k8s.io/gateway-api") / "config/crd/standard"
-
-
 def check(caller, call, expected):
     """Check a row of the table: first the calls that work, then the calls that fail."""
     for works in (True, False):
@@ -160,11 +96,6 @@ def _answer(caller, call, works, name):
     return call(name)
 
 
-def condition(shell, service):
-    path = """'{.status.conditions[?(@.type=="peering.peerd.io/Reachable")].reason}'"""
-    return shell.run(f"kubectl get service {service} --namespace shop --output jsonpath={path}").strip()
-
-
 @pytest.mark.parametrize("mode", ["split", "beside"])
 async def test_calls_between_clusters_match_the_documented_table(two_api_servers, clusters, mode):
     await with_istiod(two_api_servers, clusters, mode, _call)
@@ -173,28 +104,6 @@ async def test_calls_between_clusters_match_the_documented_table(two_api_servers
 @pytest.mark.parametrize("mode", ["split", "beside"])
 async def test_weights_hold_for_the_callers_of_istiod(two_api_servers, clusters, mode):
     await with_istiod(two_api_servers, clusters, mode, _weigh)
-
-
-async def with_istiod(two_api_servers, clusters, mode, act, network=""):
-    istio = Istio(ISTIO, ISTIO / "out", definitions(), mode, network)
-    meshes: list[Ambient] = []
-    try:
-        installed = await install_with_helm(two_api_servers, clusters, istio, network)
-        control_plane = "peerd" if mode == "split" else "istiod"
-        meshes += [
-            Ambient(ZTUNNEL, installed[name][0], name, control_plane, network=network)
-            for name in ("east", "west")
-        ]
-        try:
-            await asyncio.to_thread(act, mode, meshes, installed)
-        except AssertionError as error:
-            for name, mesh in zip(("east", "west"), meshes, strict=True):
-                error.add_note(f"{name}:\n{installed[name][0].trouble()}\n{mesh.words()}")
-            raise
-    finally:
-        for mesh in meshes:
-            mesh.close()
-        istio.close()
 
 
 def _call(mode, meshes, installed):
@@ -304,12 +213,6 @@ def _weigh(mode, meshes, installed):
     )
     if mode == "split":
         front.expect_shares(url, {"plain in east": 90, "plain in west": 10})
-
-
-def goes_through_waypoint(mesh, call, name):
-    call(name)
-    line = rf'dst\.service="{name}\.shop\.mesh\.internal" dst\.workload="waypoint'
-    return re.search(line, mesh.log.read_text("utf-8", "replace")) is not None
 
 
 def _check_policies(there, west, front):

@@ -27,7 +27,7 @@ from peerd.operate.machines import objects
 from peerd.operate.machines.folder import Access, files_of, write_folder
 from peerd.operate.machines.objects import objects_of
 from peerd.operate.overview import Certificates, GatewayPart, Overview
-from tests.e2e.test_real_ztunnel import _STAY
+from tests.e2e.ztunnels import STAY
 from tests.support.rigs.installed.ambient import wait_until
 from tests.support.rigs.installed.machine import Machine
 from tests.support.rigs.installed.network import Internet, ip
@@ -161,7 +161,7 @@ def test_a_renewed_token_goes_on_without_a_dropped_connection(site, tmp_path):
     assert wait_until(partial(legacy.get, f"http://{host}/"), "other") == "other", legacy.words()
     files = tmp_path / "files"
     files.mkdir()
-    (files / "stay.py").write_text(_STAY)
+    (files / "stay.py").write_text(STAY)
     staying = legacy.begin(f"{sys.executable} {files}/stay.py {host} {files}")
     eventually((files / "begun").exists)
     site.token("legacy", "shop/legacy")

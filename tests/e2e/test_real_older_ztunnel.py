@@ -8,8 +8,8 @@ import json
 from functools import partial
 from pathlib import Path
 
-from tests.e2e.test_installed import PodPorts, clusters, install_with_helm
-from tests.e2e.test_real_ztunnel import ZTUNNEL, pytestmark
+from tests.e2e.installing import PodPorts, clusters, install_with_helm
+from tests.e2e.ztunnels import ZTUNNEL, pytestmark
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.kubelet import Kubelet
 from tests.support.rigs.installed.ambient import Ambient, wait_until

@@ -8,8 +8,8 @@ from functools import partial
 import pytest
 
 from peerd.model.keys import BRIDGE
-from tests.e2e.test_installed import clusters, section
-from tests.e2e.test_real_istiod import (
+from tests.e2e.installing import clusters, section
+from tests.e2e.istiods import (
     BEHIND_WAYPOINT,
     GLOBAL,
     INGRESS,

@@ -1,28 +1,20 @@
 """The real ztunnel on installed clusters: `make test-ztunnel ZTUNNEL=/path/to/ztunnel`."""
 
 import asyncio
-import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-import pytest
-
-from tests.e2e.test_installed import clusters, install_with_helm
+from tests.e2e.installing import clusters, install_with_helm
+from tests.e2e.ztunnels import STAY, ZTUNNEL, pytestmark
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.prometheus import Recording, check_traffic
 from tests.support.rigs.installed.ambient import Ambient, wait_until
 from tests.support.waiting import until
 
-__all__ = ["clusters"]
-
-ZTUNNEL = os.environ.get("PEERD_TEST_ZTUNNEL", "")
-pytestmark = [
-    pytest.mark.timeout(600),
-    pytest.mark.skipif(not ZTUNNEL, reason="make test-ztunnel ZTUNNEL=/path/to/ztunnel"),
-]
+__all__ = ["clusters", "pytestmark"]
 
 
 async def test_pods_call_each_other_through_real_ztunnels(two_api_servers, clusters, tmp_path):
@@ -60,21 +52,6 @@ async def test_pods_call_each_other_through_real_ztunnels(two_api_servers, clust
             mesh.close()
 
 
-# Sends requests over one connection until there is a file `done`. Prints each answer.
-_STAY = """
-import http.client, pathlib, sys, time
-connection = http.client.HTTPConnection(sys.argv[1], timeout=20)
-files = pathlib.Path(sys.argv[2])
-while True:
-    connection.request("GET", "/")
-    print(connection.getresponse().read().decode(), flush=True)
-    (files / "begun").touch()
-    if (files / "done").exists():
-        break
-    time.sleep(0.2)
-"""
-
-
 async def test_a_drained_cluster_keeps_its_open_connections(two_api_servers, clusters, tmp_path):
     """New connections go to east while west is drained, and to west again when east has no Pods left."""
     installed = await install_with_helm(two_api_servers, clusters)
@@ -93,7 +70,7 @@ async def test_a_drained_cluster_keeps_its_open_connections(two_api_servers, clu
             assert got == expected, in_the_east.words()
 
         await answers("reviews in west")
-        command = (sys.executable, "-c", _STAY, host, str(tmp_path))
+        command = (sys.executable, "-c", STAY, host, str(tmp_path))
         staying = asyncio.ensure_future(asyncio.to_thread(partial(front.run, *command, seconds=300)))
         await until((tmp_path / "begun").exists)
         gateway = "gateways.gateway.networking.k8s.io istio-eastwest --namespace istio-system"

@@ -13,9 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e import test_installed
-from tests.e2e.test_installed import WITH_HELM, clusters, commands, install_with_helm, section
-from tests.e2e.test_real_trust_domains import GLOBAL, at_once, common_root, expect, install, link, two_sides
+from tests.e2e import installing
+from tests.e2e.installing import WITH_HELM, clusters, commands, install_with_helm, section
+from tests.e2e.istiods import GLOBAL
+from tests.e2e.trust_domains import at_once, common_root, expect, install, link, two_sides
 from tests.support.rigs.installed import images
 from tests.support.rigs.installed.ambient import Ambient, wait_until
 
@@ -90,9 +91,7 @@ async def test_an_upgrade_and_a_rollback_lose_no_request(two_api_servers, cluste
     # Version 0.1.0 cannot listen on its own default address, because that address has no host.
     works = "--set settings.xds-addr=0.0.0.0:15012 --set clusterId="
     parts = [each.replace("$(peerd charts)", f"{before}/manifests/charts") for each in WITH_HELM]
-    monkeypatch.setattr(
-        test_installed, "WITH_HELM", [each.replace("--set clusterId=", works) for each in parts]
-    )
+    monkeypatch.setattr(installing, "WITH_HELM", [each.replace("--set clusterId=", works) for each in parts])
     installed = await install_with_helm(two_api_servers, clusters)
     (east, in_east), (west, there) = installed["east"], installed["west"]
     meshes = in_the_east, in_the_west = [

@@ -28,7 +28,7 @@ from peerd.xds.core.authorization import decode_policy
 from peerd.xds.core.messages import ProtocolError, parse_ack, parse_delta_request, parse_delta_response
 from peerd.xds.core.protobuf import numbered_field, varint
 from peerd.xds.debug import parse_debug_request
-from tests.conformance.test_fuzz import WORLD, recorded_requests
+from tests.conformance.recorded_requests import WORLD, recorded_requests
 from tests.fuzz.inputs import Script
 from tests.support.rigs.delta import Driver, ztunnel_store
 from tests.support.rigs.peering import service, workload

@@ -7,6 +7,7 @@ import grpc
 import grpc.aio
 import pytest
 
+from peerd.app.parts import SystemClock
 from peerd.identity import ca_create, local_tokens
 from peerd.identity.authentication import by_token, chain
 from peerd.identity.ca_bundle import load_bundle
@@ -22,7 +23,6 @@ from tests.support.builders import cas
 from tests.support.builders.identities import START, new_root
 from tests.support.builders.pods import REVIEWS, TRUSTED, Pods
 from tests.support.oracles.ztunnel_ca_rules import check_answer
-from tests.support.rigs.peering import SystemClock
 
 Call = Callable[..., "grpc.aio.UnaryUnaryCall"]
 

@@ -5,7 +5,6 @@ import re
 import shutil
 import subprocess
 import sys
-from copy import deepcopy
 from typing import Any
 
 import pytest
@@ -17,65 +16,11 @@ from tests.support.apiserver import ApiFailure
 from tests.support.builders.kube_objects import kube_object
 from tests.support.helm import CHARTS, HelmError, helm, template
 from tests.support.helm.made import by_name, dry_run
+from tests.support.helm.values import OTHER, PEERD, with_values
 
-PEERD = yaml.safe_load((CHARTS / "peerd" / "values.yaml").read_text())
 SYSTEM = "istio-system"
 SIZING = CHARTS.parents[1] / "docs" / "sizing.md"
 
-# Sets every value of the chart peerd to something other than its default.
-OTHER: dict[str, Any] = {
-    "clusterId": "east",
-    "mode": "beside",
-    "network": "east-net",
-    "trustDomain": "east.local",
-    "caAddress": "istio-csr.cert-manager.svc:443",
-    "xdsSecret": "peerd-tls",
-    "trustedDomains": ["west.local"],
-    "clusterDomain": "east.example",
-    "revision": "canary",
-    "fixedUser": False,
-    "image.repository": "mirror/peerd",
-    "image.tag": "1.2.3",
-    "image.pullPolicy": "Always",
-    "imagePullSecrets": [{"name": "one"}, {"name": "two"}],
-    "replicas": 1,
-    "size": "large",
-    "resources": {"limits": {"memory": "5Gi"}},
-    "meshConfig": {"trustDomain": "east.local", "discoverySelectors": [{"matchLabels": {"mesh": "on"}}]},
-    "settings": {"log-level": "debug", "peering": False, "peer-trust-domains": ["a", "b"]},
-    "gateways.create": False,
-    "gateways.namespaces": ["istio-eastwest"],
-    "gateways.trustedNamespaces": [],
-    "gatewayClasses.create": False,
-    "imports.existingClaim": "peerd-snapshot",
-    "inventories": {"vms": {"source": "plugin:consul", "namespaces": {"istio-eastwest": ["legacy"]}}},
-    "aws.existingSecret": "peerd-aws",
-    "rights.createCaSecret": "never",
-    "rights.listSecrets": True,
-    "serviceAccount.annotations": {"a": "b"},
-    "podAnnotations": {"a": "b"},
-    "podLabels": {"a": "b"},
-    "nodeSelector": {"a": "b"},
-    "tolerations": [{"key": "control-plane", "operator": "Exists"}],
-    "affinity": {"nodeAffinity": {}},
-    "topologySpreadConstraints": [
-        {"maxSkew": 1, "topologyKey": "topology.kubernetes.io/zone", "whenUnsatisfiable": "ScheduleAnyway"}
-    ],
-    "priorityClassName": "",
-    "podDisruptionBudget.create": False,
-    "podDisruptionBudget.maxUnavailable": "50%",
-    "networkPolicy.create": False,
-    "podMonitor.create": True,
-    "podMonitor.interval": "30s",
-    "podMonitor.labels": {"release": "prometheus"},
-    "prometheusRule.create": True,
-    "prometheusRule.labels": {"release": "prometheus"},
-    "prometheusRule.docsUrl": "https://example.com/peerd/",
-    "dashboard.create": True,
-    "dashboard.annotations": {"grafana_folder": "Mesh"},
-    "uninstall.hook": False,
-    "uninstall.purge": True,
-}
 NEEDS = {
     "aws.existingSecret": {"inventories": OTHER["inventories"]},
     "xdsSecret": {"caAddress": OTHER["caAddress"]},
@@ -94,17 +39,6 @@ def leaves(values, default_keys=()):
             yield from leaves(value, (*default_keys, key))
         else:
             yield ".".join((*default_keys, key))
-
-
-def with_values(changes):
-    values = deepcopy(PEERD)
-    for name, value in changes.items():
-        *path, last = name.split(".")
-        place = values
-        for key in path:
-            place = place[key]
-        place[last] = value
-    return values
 
 
 def arguments(objects):

@@ -21,31 +21,15 @@ from peerd.identity.ca_bundle import CACERTS, bundle_of
 from tests.support.helm import helm, template
 from tests.support.helm.made import by_name, dry_run
 from tests.support.rigs import documented
+from tests.support.rigs.documented import ROOT, blocks, command_lines
 
-ROOT = Path(__file__).parents[2]
 PAGES = ("README.md", *sorted(str(path.relative_to(ROOT)) for path in (ROOT / "docs").glob("*.md")))
 INSTALL = "docs/install.md"
 SYSTEM = "istio-system"
 _GATEWAYS = "gateways.gateway.networking.k8s.io"  # Istio has Gateways, too
-BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
-def blocks(page):
-    return BLOCK.findall((ROOT / page).read_text("utf-8"))
-
-
-def commands(page):
-    """Return the commands in the shell blocks of a page, in order. Each command is a list of words."""
-    for language, text in blocks(page):
-        if language not in {"", "bash", "sh"}:
-            continue
-        for line in text.replace("\\\n", " ").splitlines():
-            words = shlex.split(line.replace("$(peerd charts)", "manifests/charts"), comments=True)
-            if words and words[0] in {"helm", "kubectl", "peerd", "docker"}:
-                yield words
-
-
-ALL = [(page, words) for page in PAGES for words in commands(page)]
+ALL = [(page, words) for page in PAGES for words in command_lines(page)]
 
 
 def of(program):
@@ -96,10 +80,10 @@ def test_documented_helm_installs_are_accepted(words, home, charts_cluster):
 
 
 def test_the_manual_describes_the_gateway_that_it_creates(home):
-    (install,) = [words for words in commands(INSTALL) if words[:3] == ["helm", "install", "peering"]]
+    (install,) = [words for words in command_lines(INSTALL) if words[:3] == ["helm", "install", "peering"]]
     values = yaml.safe_load((home / install[-1]).read_text())
     objects = by_name(template("peering", values, namespace=SYSTEM))
-    described = [words[3] for words in commands(INSTALL) if words[2:3] == [_GATEWAYS]]
+    described = [words[3] for words in command_lines(INSTALL) if words[2:3] == [_GATEWAYS]]
     assert described
     assert all(("Gateway", name) in objects for name in described)
 
@@ -148,7 +132,7 @@ def test_every_peerd_command_that_is_mentioned_exists(page):
     """The test also checks commands that appear in prose, and their flags."""
     text = (ROOT / page).read_text("utf-8")
     mentioned = [shlex.split(each.replace("\n", " ").replace("…", "")) for each in _MENTIONED.findall(text)]
-    for words in [*mentioned, *(words for words in commands(page) if words[0] == "peerd")]:
+    for words in [*mentioned, *(words for words in command_lines(page) if words[0] == "peerd")]:
         command: click.Command = main
         rest = words[1:]
         while isinstance(command, click.Group) and rest and not rest[0].startswith("-"):

@@ -11,9 +11,9 @@ from peerd.cli.main import main
 from peerd.identity import ca_create
 from peerd.operate.install.description import read_description
 from peerd.operate.install.releases import releases
-from tests.integration.test_documented_commands import blocks, commands
 from tests.support import helm
 from tests.support.builders.kube_objects import SYSTEM
+from tests.support.rigs.documented import blocks, command_lines
 from tests.support.rigs.operated import operated
 from tests.support.waiting import until
 
@@ -23,7 +23,7 @@ CLOUDS = [text for _, text in blocks("docs/load-balancers.md")]
 
 def documented_values(tool):
     """Run the page's command for *tool*, and return the values of each release."""
-    (words,) = [words for words in commands("docs/gitops.md") if tool in words]
+    (words,) = [words for words in command_lines("docs/gitops.md") if tool in words]
     result = CliRunner().invoke(
         main, ["install", "-", *words[3 : words.index(">")]], input=DESCRIPTION + CLOUDS[0]
     )

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.integration.test_charts import OTHER, with_values
 from tests.support.builders.kube_objects import kube_object
 from tests.support.helm import CHARTS, HelmError, helm, template
 from tests.support.helm.made import dry_run
+from tests.support.helm.values import OTHER, with_values
 
 SYSTEM = "istio-system"
 GATEWAY = Path(__file__).parents[1] / "unit" / "gateway" / "gateway_workloads" / "defaults.yaml"

@@ -16,10 +16,10 @@ from peerd.model.changes import ObjectChange
 from peerd.model.forms import ConfigError
 from peerd.model.mesh import Settings
 from peerd.sources.choose import choose
-from tests.integration.test_documented_commands import ROOT
 from tests.support.fakes.http_server import serving
 from tests.support.fakes.recorded_sink import running
 from tests.support.rigs.derived import workload
+from tests.support.rigs.documented import ROOT
 from tests.support.rigs.worlds import from_scratch
 
 ANSWERS = Path(__file__).parent / "consul"

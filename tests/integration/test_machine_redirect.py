@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from tests.support.rigs.installed.network import ip, missing
-from tests.unit.operate.test_machines import Scripts
+from tests.support.rigs.machine_scripts import Scripts
 
 _MISSING = missing()
 pytestmark = pytest.mark.skipif(bool(_MISSING), reason=_MISSING)

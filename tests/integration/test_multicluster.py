@@ -3,38 +3,27 @@
 import asyncio
 import re
 import shlex
-import time
 
 import pytest
 import pytest_asyncio
 import yaml
 
-from peerd.identity import ca_create
 from peerd.model.keys import IMPORTERS
-from tests.integration.test_documented_commands import BLOCK
 from tests.support.apiserver import kubeconfig
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.balancer import Balancer
 from tests.support.helm import helm
 from tests.support.oracles import rbac
-from tests.support.rigs.operated import ROOT, OperatedCluster, operated, peerd, write_kubeconfig
+from tests.support.rigs.documented import BLOCK
+from tests.support.rigs.operated import ROOT, OperatedCluster, peerd, running, write_kubeconfig
 from tests.support.rigs.ports import unused_ports
+
+__all__ = ["running"]
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 Pair = tuple[OperatedCluster, OperatedCluster]
 EAST, WEST = "admin@east/eu:1", "arn:aws:eks:us-west-1:123456789012:cluster/west"
-
-
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def running(module_api_servers, tmp_path_factory):
-    issuer, root = ca_create.make_root("test", time.time()), tmp_path_factory.mktemp("pair")
-    first, second = module_api_servers
-    async with operated("east", first, root, issuer) as east, operated("west", second, root, issuer) as west:
-        for cluster in (east, west):
-            await cluster.until(lambda each=cluster: asyncio.to_thread(each.roots), 30, "the root ConfigMap")
-        with first.kept(), second.kept():
-            yield east, west
 
 
 @pytest_asyncio.fixture(loop_scope="module")

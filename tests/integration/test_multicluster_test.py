@@ -16,13 +16,12 @@ import yaml
 from peerd.operate.clusters import open_clusters
 from peerd.operate.connectivity.plan import read_member
 from peerd.operate.connectivity.run import Run, Wanted
-from tests.integration.test_documented_commands import blocks
-from tests.integration.test_multicluster import running
 from tests.support.apiserver import kubeconfig
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes.called_mesh import SILENT, CalledMesh
 from tests.support.oracles import rbac
-from tests.support.rigs.operated import peerd
+from tests.support.rigs.documented import blocks
+from tests.support.rigs.operated import peerd, running
 from tests.support.rigs.ports import unused_ports
 from tests.support.rigs.stand_in_node import stand_in_node
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 import pytest
 
+from peerd.app.parts import SystemClock
 from peerd.model.changes import ImportChange
 from peerd.model.federation import Freshness
 from peerd.model.kube.meta import ObjectKey
@@ -13,7 +14,7 @@ from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.session import PeerState
 from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.fault_proxy import FaultProxy, Faults
-from tests.support.rigs.peering import PeeringCluster, SystemClock, service
+from tests.support.rigs.peering import PeeringCluster, service
 
 # The protocol's heartbeat interval (15 s) and stale time (45 s), divided by forty.
 FAST = HeartbeatRules(interval=0.375, stale_after=1.125)

@@ -15,7 +15,7 @@ from peerd.demo.show import DemoError
 from peerd.demo.ztunnel import Ztunnel
 from peerd.identity import ca_create
 from tests.support.builders import manifests
-from tests.support.rigs.forked import Forked
+from tests.support.rigs.forked_cluster import Peerd
 from tests.support.rigs.namespaces import ON_A_DISK_OF_ITS_OWN, can_mount
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import until
@@ -30,13 +30,6 @@ apiVersion: v1
 kind: Namespace
 metadata: {name: istio-system, labels: {topology.istio.io/network: %s-net}}
 """
-
-
-class Peerd(Cluster):
-    """A cluster whose process starts quickly."""
-
-    def _started(self):
-        return Forked(["serve", *self.arguments()], self.log, os.environ)
 
 
 class Pair:

@@ -1,14 +1,12 @@
 """A running peerd loses rights on a real API server, and gets them back."""
 
 import copy
-from typing import Any
 
 import pytest
 
 from tests.support.builders.kube_objects import namespace
 from tests.support.oracles import rbac
 
-Tree = dict[str, Any]
 GLOBAL = {"solo.io/service-scope": "global"}
 FEDERATED = "peering.peerd.io/Federated"
 

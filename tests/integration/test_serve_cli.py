@@ -18,9 +18,9 @@ from click.testing import CliRunner
 
 from peerd.cli.main import main
 from peerd.demo.ztunnel import Ztunnel
-from tests.integration.test_processes import Peerd
 from tests.support.builders import manifests
 from tests.support.oracles.html_page import read_page
+from tests.support.rigs.forked_cluster import Peerd
 from tests.support.rigs.ports import unused_ports
 
 pytestmark = pytest.mark.usefixtures("log_restored")

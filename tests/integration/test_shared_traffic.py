@@ -13,14 +13,14 @@ from tests.support.builders import kube_objects
 from tests.support.fakes.http_server import serving
 from tests.support.oracles.prometheus import Recording, check_values
 from tests.support.waiting import until
-from tests.unit.observe.test_ztunnel_counters import RECORDED, line
+from tests.unit.observe.recorded import COUNTERS, line
 
 
 def test_prometheus_selects_the_series_that_peerd_reads_itself(tmp_path):
     lost = {"source_cluster": "west", "destination_cluster": "unknown", "destination_workload": "unknown"}
     inbound = {"reporter": "destination", "source_cluster": "unknown"}
     text = (
-        RECORDED
+        COUNTERS
         + line(1, "connections_closed", **lost, response_flags="CONNECT")
         + line(1, "sent_bytes", **lost, destination_service="unknown")
         + line(1, "sent_bytes", **inbound, connection_security_policy="unknown")

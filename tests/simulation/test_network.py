@@ -8,13 +8,9 @@ import pytest
 from peerd.transport.base import StatusCode, StreamClosed
 from tests.simulation.loop import run
 from tests.simulation.network import Fabric, Host
+from tests.support.rigs.streams import echo
 
 METHOD = "/x/Echo"
-
-
-async def echo(stream):
-    while (message := await stream.receive()) is not None:
-        await stream.send(message)
 
 
 async def opened():

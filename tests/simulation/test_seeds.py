@@ -9,11 +9,11 @@ import sys
 from pathlib import Path
 
 from tests.simulation import shrink
+from tests.simulation.breaking import drops_imports_with_the_stream
 from tests.simulation.faults import FAULTS, USERS
 from tests.simulation.history import History
 from tests.simulation.seeds import Result, make_ca, plan_of, run_plan, run_seed
 from tests.simulation.simulate import Total
-from tests.simulation.test_validators import drops_imports_with_the_stream
 
 
 def test_missing_events_are_reported():

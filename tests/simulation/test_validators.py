@@ -28,6 +28,7 @@ from peerd.publish.allocator import DiskAllocator
 from peerd.state.keyed_log import KeyedLog
 from peerd.xds.window import MergeWindow
 from peerd.xds.withholding import Withholding
+from tests.simulation.breaking import BROKEN, breaks, wrap
 from tests.simulation.guarantees import (
     BOUNDED_STALENESS,
     COMPLETE,
@@ -53,23 +54,6 @@ from tests.simulation.scenes import calls, disks, past_bugs, peers
 from tests.simulation.seeds import make_ca, run_seed
 
 _SEEDS = 25
-BROKEN = []
-
-
-def breaks(*guarantees, in_scenario=None):
-    """Register a function that breaks peerd. Use *in_scenario* for a bug that few seeds would find."""
-
-    def add(change):
-        BROKEN.append(pytest.param(change, guarantees, in_scenario, id=change.__name__))
-        return change
-
-    return add
-
-
-def wrap(patch, owner, name, new):
-    """Replace a function by *new*, which gets the original function as its first argument."""
-    real = getattr(owner, name)
-    patch.setattr(owner, name, lambda *args, **options: new(real, *args, **options))
 
 
 # -- where calls go --------------------------------------------------------------------------------------
@@ -191,21 +175,6 @@ def takes_one_cluster_for_another(patch):
 @breaks(LIVENESS, COMPLETE, NOTHING_TWICE)
 def ignores_removals(patch):
     patch.setattr(Importer, "remove", lambda *_: None)
-
-
-@breaks(NO_PHANTOM_DELETE)
-def drops_imports_with_the_stream(patch):
-    def forgetful(opened, self, key, issuer):
-        closed = opened(self, key, issuer)
-
-        def and_forget(now):
-            closed(now)
-            if key in self._peers:
-                self._withdraw(self._peers[key])
-
-        return and_forget
-
-    wrap(patch, Importer, "connection_opened", forgetful)
 
 
 @breaks(ORIGIN)

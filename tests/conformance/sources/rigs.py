@@ -7,13 +7,14 @@ import zlib
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import AsyncExitStack, aclosing
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol
 
 import pytest
 import yaml
 from aiohttp import web
 
 from peerd.kube.http import HttpTransport
+from peerd.operate.trees import Tree
 from peerd.sources import http_feed
 from peerd.sources.base import Source
 from peerd.sources.choose import choose
@@ -23,8 +24,6 @@ from tests.support.apiserver import ApiServer
 from tests.support.fakes.fake_apiserver import FakeApiServer
 from tests.support.fakes.http_server import serving
 from tests.support.rigs.kube_read import connect, source
-
-Tree = dict[str, Any]
 
 
 class Rig(Protocol):

@@ -2,11 +2,10 @@
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import yaml
 
-Tree = dict[str, Any]
+from peerd.operate.trees import Tree
 
 
 def write(path: Path, contexts: Mapping[str, tuple[Tree, Tree]], current: str | None = None) -> Path:

@@ -1,5 +1,6 @@
 """CA files for tests, and a clock that the test sets."""
 
+import base64
 import datetime as dt
 import shutil
 import subprocess
@@ -16,6 +17,7 @@ from cryptography.x509.oid import NameOID
 from peerd.identity import ca_create, pem, x509_builder
 from peerd.identity.ca_bundle import parse_bundle
 from peerd.identity.x509_builder import Issuer
+from tests.support.builders.kube_objects import kube_object
 
 DAY = 86_400.0
 NOW = 1_800_000_000.0  # 2027-01-15; no test reads the real clock
@@ -113,3 +115,35 @@ def revocations(issuer, *serials):
         entry = x509.RevokedCertificateBuilder().serial_number(serial)
         crl = crl.add_revoked_certificate(entry.revocation_date(now - dt.timedelta(hours=age)).build())
     return crl.sign(issuer.key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+
+
+CA = x509.BasicConstraints(ca=True, path_length=None)
+
+
+def constrained(permitted=(), excluded=()):
+    return x509.NameConstraints(list(permitted) or None, list(excluded) or None)
+
+
+def a_ca(issuer, *extensions):
+    key = pem.new_key()
+    builder = (
+        x509.CertificateBuilder()
+        .subject_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "mesh")]))
+        .issuer_name(issuer.certificate.subject)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(x509_builder.utc(NOW - DAY))
+        .not_valid_after(x509_builder.utc(NOW + 30 * DAY))
+    )
+    for extension in extensions:
+        builder = builder.add_extension(extension, critical=True)
+    return Issuer(builder.sign(issuer.key, hashes.SHA256()), key)
+
+
+def files_of(ca, root):
+    return ca_create.cacerts_files(ca.certificate, ca.key, (), (root.certificate,))
+
+
+def secret(name, files):
+    data = {key: base64.b64encode(value).decode() for key, value in files.items()}
+    return kube_object("Secret", name, "istio-system", data=data)

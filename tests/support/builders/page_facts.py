@@ -2,16 +2,18 @@
 
 import msgspec
 
-from peerd.model.federation import RemotePeer, ServedName, ServingCluster
+from peerd.model.federation import Neighbour, PeerInfo, RemotePeer, ServedName, ServingCluster, SharedView
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION
 from peerd.observe.debug import CertificatesView, CertificateView, PublishingView, Snapshot, StreamView
 from peerd.peering.core.importer import ImportCounts
+from peerd.peering.core.resources import encode_view
 from peerd.peering.core.session import PeerState, PeerStatus
 from peerd.peering.peers import PeerSnapshot, PeerTraffic
 from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import TypeView
+from peerd.xds.core.protobuf import decode_frame
 
 NOW = 1_800_000_000.0
 DAY = 86_400.0
@@ -80,3 +82,18 @@ NAMES = Names(name("reviews", ("east", 3, False), ("west", 5, False)), name("car
 
 def snapshot(**changes):
     return msgspec.structs.replace(HEALTHY, **changes)
+
+
+def shows(cluster, view, state=PeerState.LIVE, **counts):
+    """A peer that shares its view."""
+    info = PeerInfo(cluster, f"{cluster}-net", "cluster.local", cluster, capabilities=("view",))
+    payload = decode_frame(encode_view(view).frame).payload
+    return peer(cluster, state, info=info, view=payload, **counts)
+
+
+NORTH = SharedView(3, 1, (Neighbour("far", "live", NOW - 9), Neighbour("east", "live", NOW)))
+WEST = SharedView(
+    5, 0, (Neighbour("north", "refused", NOW - 60, "<b>no</b> \x1b[31m"), Neighbour("east", "live"))
+)
+OWN = SharedView(2, 0, (Neighbour("north", "live"), Neighbour("west", "live")))
+SHARED = snapshot(peers=(shows("north", NORTH), shows("west", WEST)), view=OWN)

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from peerd.identity.certificate_messages import decode_certificate_response, encode_certificate_request
 from peerd.transport.base import PeerCertificate
 
 
@@ -23,3 +24,10 @@ class FakeStream:
 
     async def send(self, message):
         self.sent.append(message)
+
+
+async def ask_for_certificate(service, request):
+    stream = FakeStream([encode_certificate_request(request)])
+    await service.handle(stream)
+    (answer,) = stream.sent
+    return decode_certificate_response(answer)

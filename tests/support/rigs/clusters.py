@@ -189,3 +189,7 @@ def eastwest_gateway(address="", *, labels=None):
             "Gateway", "eastwest", "istio-system", labels=labels, spec=spec, status=status
         ),
     )
+
+
+def config_map(text, name="istio", namespace="istio-system"):
+    return put("ConfigMap", {"metadata": {"name": name, "namespace": namespace}, "data": {"mesh": text}})

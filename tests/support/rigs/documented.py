@@ -4,6 +4,7 @@ Each new block needs a test that runs its commands exactly as they are written.
 """
 
 import re
+import shlex
 import subprocess
 from pathlib import Path
 
@@ -21,7 +22,7 @@ PAGES = (
     "docs/migration.md",
     "docs/beside-istiod.md",
 )
-_BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 _TUTORIAL = (
     "Install the command", "Install the clusters", "Link them", "Test the links", "Run the application",
     "Call it", "Cut west off", "Bring it back", "Clean up",
@@ -59,7 +60,7 @@ def with_commands():
     for page in PAGES:
         for part in re.split(r"^(?=## )", (ROOT / page).read_text("utf-8"), flags=re.MULTILINE):
             heading = part.partition("\n")[0].lstrip("# ")
-            for language, text in _BLOCK.findall(part):
+            for language, text in BLOCK.findall(part):
                 if language in {"", "bash", "sh"} and re.search(
                     r"^(?![A-Z_]+=)\w[\w.-]* ", text, re.MULTILINE
                 ):
@@ -81,3 +82,29 @@ def run_in_bash(text, directory, environment):
         text=True,
         check=False,
     )
+
+
+def comparable(output):
+    """Return the sorted lines. Hashes, ztunnel's version and the random parts of names are masked."""
+    for pattern, text in (
+        (r"\b(peerd|istio-eastwest|ztunnel)-[a-z0-9-]+", r"\1-…"),
+        (r"\b[0-9a-f]{64}\b", "…"),
+        (r" (demo|1\.32\.0) ", " … "),
+    ):
+        output = re.sub(pattern, text, output)
+    return sorted(" ".join(line.split()) for line in output.splitlines())
+
+
+def blocks(page):
+    return BLOCK.findall((ROOT / page).read_text("utf-8"))
+
+
+def command_lines(page):
+    """Return the commands in the shell blocks of a page, in order. Each command is a list of words."""
+    for language, text in blocks(page):
+        if language not in {"", "bash", "sh"}:
+            continue
+        for line in text.replace("\\\n", " ").splitlines():
+            words = shlex.split(line.replace("$(peerd charts)", "manifests/charts"), comments=True)
+            if words and words[0] in {"helm", "kubectl", "peerd", "docker"}:
+                yield words

@@ -4,11 +4,11 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from peerd.gateway.manifests import Installation
+from peerd.operate.trees import Tree
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.kube_cluster import KubeCluster
 
 SYSTEM = "istio-system"
-Tree = dict[str, Any]
 KINDS = {"ServiceAccount", "Service", "Deployment", "PodDisruptionBudget", "HorizontalPodAutoscaler"}
 PATIENCE = 60.0
 INSTALLATION = Installation(

@@ -13,13 +13,13 @@ from typing import Any
 
 import yaml
 
+from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiServer
 from tests.support.builders.kube_objects import kube_object
 
 _ATTEMPTS = 40  # a busy machine may need many attempts to create all objects in one second
 _GRACE = 3600  # grace period in seconds, so that a deleted Pod stays in the state Terminating
 _SYSTEM = "istio-system"  # this namespace is created even if the recorded case does not have it
-Tree = dict[str, Any]
 
 
 def load(server: ApiServer, file: Path) -> None:

@@ -26,6 +26,7 @@ from peerd.demo.cluster import Cluster
 from peerd.demo.show import DemoError
 from peerd.demo.ztunnel import Ztunnel
 from peerd.identity import ca_create
+from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiServer
 from tests.support.builders.kube_objects import (
     HTTP,
@@ -46,7 +47,6 @@ from tests.support.waiting import until
 SERVE = (sys.executable, "-m", "peerd.cli.main", "serve")
 AUDIENCE = "istio-ca"
 BUSY = 3.0  # factor for all timeouts, to allow for a busy machine
-Tree = dict[str, Any]
 ZTUNNEL: Tree = pod("ztunnel-1", "ztunnel", "10.244.0.250", namespace=SYSTEM)
 
 

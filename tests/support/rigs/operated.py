@@ -9,11 +9,12 @@ No Envoy runs. The gateway's port 15012 leads straight to peerd, and a stand-in 
 
 import asyncio
 import io
+import time
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any
 
+import pytest_asyncio
 import yaml
 from click.testing import CliRunner, Result
 
@@ -31,7 +32,6 @@ from tests.support.waiting import cancel
 ROOT = Path(__file__).parents[3]
 CLASSES = ROOT / "manifests" / "base" / "gateway-classes.yaml"
 GATEWAY = f"spiffe://cluster.local/ns/{SYSTEM}/sa/istio-eastwest"
-Tree = dict[str, Any]
 
 
 class OperatedCluster(KubeCluster):
@@ -105,3 +105,14 @@ async def peerd(*words: str, config: str | Path, text: str = "", code: int | Non
     )
     assert code in {None, done.exit_code}, f"{words}: {done.exit_code}\n{done.output}\n{done.exc_info}"
     return done
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def running(module_api_servers, tmp_path_factory):
+    issuer, root = ca_create.make_root("test", time.time()), tmp_path_factory.mktemp("pair")
+    first, second = module_api_servers
+    async with operated("east", first, root, issuer) as east, operated("west", second, root, issuer) as west:
+        for cluster in (east, west):
+            await cluster.until(lambda each=cluster: asyncio.to_thread(each.roots), 30, "the root ConfigMap")
+        with first.kept(), second.kept():
+            yield east, west

@@ -2,12 +2,12 @@
 
 import asyncio
 import random
-import time
 import uuid
 from collections.abc import Awaitable, Callable, Sequence
 
 import msgspec
 
+from peerd.app.parts import SystemClock
 from peerd.model.address import Locality, Port, ServicePorts, TunnelProtocol, Workload
 from peerd.model.changes import Change, ImportChange, ImportedWorkloadChange, PeerChange
 from peerd.model.clock import Clock
@@ -29,14 +29,6 @@ from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.tls import TlsMaterial
 from peerd.xds.connections import ConnectionRegistry
 from tests.support.builders.mesh_certs import PEERD, Authority
-
-
-class SystemClock:
-    def time(self) -> float:
-        return time.time()
-
-    def monotonic(self) -> float:
-        return time.monotonic()
 
 
 class TestTls:

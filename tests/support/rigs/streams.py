@@ -1,4 +1,4 @@
-"""Reads the end of a gRPC stream."""
+"""Reads the end of a gRPC stream, or echoes its messages."""
 
 import asyncio
 
@@ -14,3 +14,8 @@ async def ending(stream):
     except StreamClosed as closed:
         return closed
     return StreamClosed(StatusCode.OK)
+
+
+async def echo(stream):
+    while (message := await stream.receive()) is not None:
+        await stream.send(message)

@@ -10,10 +10,9 @@ from peerd.app.parts import SystemClock
 from peerd.kube.base import ApiUnreachableError, Response
 from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
-from tests.support.builders.cas import self_signed_files
+from tests.support.builders.cas import secret, self_signed_files
 from tests.support.fakes.fake_apiserver import Scripted, kinds
 from tests.support.rigs.virtual import virtual
-from tests.unit.publish.test_ca_secret import secret
 
 CONFIG = ServeConfig("kube", "state", cluster_id="east")
 

@@ -15,15 +15,8 @@ from tests.support.builders import kube_objects
 from tests.support.oracles.beside import manifests
 from tests.support.rigs.clusters import Cluster, gone, pod, put, remote_gateway, service, sidecar, system
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
+from tests.unit.derive.sidecars import GATEWAY, PASSTHROUGH, USES_WAYPOINT, east, endpoints, own_gateway
 from tests.unit.derive.test_obstacles import allow, deny, make, rule
-from tests.unit.derive.test_remote_sidecars import (
-    GATEWAY,
-    PASSTHROUGH,
-    USES_WAYPOINT,
-    east,
-    endpoints,
-    own_gateway,
-)
 
 HOST = "old.shop.mesh.internal"
 KEY, SNI = f"shop/{HOST}", f"outbound_.80_._.{HOST}"

@@ -2,11 +2,10 @@
 
 import pytest
 
-from tests.support.rigs.clusters import namespace
+from tests.support.rigs.clusters import config_map, namespace
 from tests.support.rigs.derived import diagnostics
 from tests.support.rigs.worlds import from_scratch
 from tests.unit.derive.builders import manifest
-from tests.unit.derive.test_mesh import config_map
 
 PRIVATE = config_map("serviceEntryVisibility: {defaultVisibility: NAMESPACE}")
 

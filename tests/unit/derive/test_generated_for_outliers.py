@@ -6,9 +6,20 @@ from peerd.model.changes import IstiodChange
 from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.mode import RunMode
 from tests.support.rigs.clusters import node, pod, service
+from tests.support.rigs.routing import (
+    FAILING,
+    GOOD,
+    SERVICE,
+    Mesh,
+    behind_waypoint,
+    change,
+    percent,
+    reviews,
+    scale,
+    shop,
+    steered,
+)
 from tests.unit.derive.builders import GLOBAL
-from tests.unit.derive.test_routing import FAILING, GOOD, Mesh, behind_waypoint, reviews
-from tests.unit.derive.test_steering import SERVICE, change, percent, scale, shop, steered
 
 MILLION = pytest.approx(1_000_000, rel=0.01)
 

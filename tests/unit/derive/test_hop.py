@@ -18,19 +18,22 @@ from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.rigs import explained
 from tests.support.rigs.clusters import gone, node, put, remote_gateway, service
-from tests.support.rigs.worlds import from_scratch
-from tests.unit.derive.builders import GLOBAL
-from tests.unit.derive.test_routing import (
+from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
     GOOD,
     HOST,
     Mesh,
     behind_waypoint,
+    change,
+    notes,
     pods,
     reviews,
+    scale,
+    steered,
 )
-from tests.unit.derive.test_steering import change, notes, scale, steered
+from tests.support.rigs.worlds import from_scratch
+from tests.unit.derive.builders import GLOBAL
 
 ISSUER = "a" * 64
 REPLICAS = {("10.0.9.1", 15007), ("10.0.9.2", 15007)}

@@ -9,16 +9,12 @@ from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import LabelRequirement, LabelSelector, ObjectMeta
 from peerd.model.mesh import MeshConfig, ScopeRule, Settings
 from peerd.model.mode import RunMode
-from tests.support.rigs.clusters import namespace, pod, put, service, system
+from tests.support.rigs.clusters import config_map, namespace, pod, service, system
 from tests.support.rigs.derived import diagnostics, workload
 from tests.support.rigs.worlds import Seen, finish, from_scratch
 from tests.unit.derive.builders import manifest
 
 OBJECTS = [namespace("shop", {"env": "prod"}), pod("p", "app", "10.0.0.1"), service("s")]
-
-
-def config_map(text, name="istio", namespace="istio-system"):
-    return put("ConfigMap", {"metadata": {"name": name, "namespace": namespace}, "data": {"mesh": text}})
 
 
 def derived(*objects, **settings):

@@ -7,9 +7,7 @@ from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress, ProbedLink
 from peerd.publish.service_conditions import ROUTED
 from tests.support.rigs.clusters import pod, service
-from tests.unit.derive import test_bridges
-from tests.unit.derive.builders import GLOBAL
-from tests.unit.derive.test_routing import (
+from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
     GOOD,
@@ -20,6 +18,8 @@ from tests.unit.derive.test_routing import (
     pods,
     reviews,
 )
+from tests.unit.derive import test_bridges
+from tests.unit.derive.builders import GLOBAL
 
 WEST = "istio-system/west"
 

@@ -2,45 +2,17 @@
 
 import pytest
 
-from peerd.model.changes import IstiodChange
-from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import manifests
 from tests.support.rigs.clusters import Cluster, pod, remote_gateway, service, sidecar, system
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
-
-PASSTHROUGH = {"name": "tls-passthrough", "port": 15443, "protocol": "TLS"}
-USES_WAYPOINT = {"istio.io/use-waypoint": "wp"}
-
-
-def own_gateway(*listeners, **more):
-    return gateway("istio-eastwest", "203.0.113.7", listeners=listeners, **more)
-
-
-GATEWAY = own_gateway(HBONE, PASSTHROUGH)
+from tests.unit.derive.sidecars import GATEWAY, PASSTHROUGH, USES_WAYPOINT, east, endpoints, own_gateway
 
 
 def west(*objects, labels=GLOBAL):
     """Return a cluster with a global Service. The Service's only Pod has a sidecar."""
     own = (system("west-net"), service("old", labels), sidecar("old-1", "old", "10.9.0.1"))
     return Cluster("west", [*own, *objects], mode=RunMode.SPLIT)
-
-
-def east(peer, *objects, mode=RunMode.SPLIT):
-    link = remote_gateway("peer-west", "west-net", "203.0.113.7")
-    flags = IstiodChange(IstiodFlags(True))
-    cluster = Cluster("east", [flags, system("east-net"), link, *objects], mode=mode)
-    cluster.pull("peer-west", peer)
-    return cluster
-
-
-def endpoints(cluster):
-    """Return the TLS mode and the spec of each generated WorkloadEntry."""
-    return [
-        (tree["metadata"]["labels"]["security.istio.io/tlsMode"], tree["spec"])
-        for key, tree in manifests(cluster.generated).items()
-        if key.startswith("WorkloadEntry")
-    ]
 
 
 def test_istiod_gets_the_gateway_as_endpoint_and_the_gateway_knows_the_sni():

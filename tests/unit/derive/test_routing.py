@@ -1,100 +1,32 @@
 """Where the calls of a name go when clusters have faults, as a model of ztunnel sees it (decision D60)."""
 
-from collections import Counter
-from fractions import Fraction
-
 import pytest
 
-from peerd.model.address import Locality, ip_text
-from peerd.model.changes import ProbeChange
+from peerd.model.address import Locality
 from peerd.model.diagnostic import Level
 from peerd.model.federation import Freshness
 from peerd.model.generated import GeneratedWorkloadEntry
-from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
-from peerd.model.routing import DATA_PLANE, Affected, Effect, Health, Probed, ProbedAddress, Reason
+from peerd.model.routing import DATA_PLANE, Affected, Effect, Probed, ProbedAddress, Reason
 from peerd.observe.page import findings
-from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED, service_conditions
+from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
 from tests.support.builders import kube_objects
-from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
-from tests.support.rigs.clusters import Cluster, gone, node, pod, put, remote_gateway, service, system
-from tests.unit.derive.builders import GLOBAL, gateway, waypoint
-
-HOST = "reviews.shop.mesh.internal"
-NAME = f"shop/{HOST}"
-HALVES = {"west": Fraction(1, 2), "north": Fraction(1, 2)}
-ADDRESSES = {"west": "198.51.100.20", "north": "198.51.100.30"}
-GOOD, RECOVERING, FAILING = Health.GOOD, Health.RECOVERING, Health.FAILING
-
-
-def pods(cluster, count=2, **options):
-    return [
-        pod(f"{cluster}-{n}", "reviews", f"10.{len(cluster)}.{ord(cluster[0])}.{n + 1}", **options)
-        for n in range(count)
-    ]
-
-
-def reviews(cluster, labels=GLOBAL, **options):
-    return [
-        node("n", cluster, f"{cluster}-a"),
-        service("reviews", labels, **options),
-        *pods(cluster, node="n"),
-    ]
-
-
-def behind_waypoint(cluster, *, ready=True):
-    gate = pod(f"wp-{cluster}", "wp", f"10.9.{ord(cluster[0])}.1", account=f"wp-{cluster}", ready=ready)
-    labels = {**GLOBAL, "istio.io/use-waypoint": "wp"}
-    return [*reviews(cluster, labels), waypoint(), service("wp", ports=(15008,)), gate]
-
-
-class Mesh:
-    """East calls. West and north serve `reviews` with two Pods each, and both answer probes."""
-
-    def __init__(self, east=(), *, flat=False, objects=reviews, **settings):
-        self.flat = flat
-        self.east = Cluster("east", [system(self.network("east")), *east], **settings)
-        self.peers = {name: Cluster(name, [system(self.network(name)), *objects(name)]) for name in ADDRESSES}
-        for name, peer in self.peers.items():
-            self.link(name, ADDRESSES[name])
-            self.east.pull(name, peer)
-            self.probed(name, GOOD)
-
-    def network(self, name):
-        return "flat" if self.flat else name
-
-    def link(self, name, *addresses, **options):
-        self.east.apply([remote_gateway(name, self.network(name), *addresses, **options)])
-
-    def probed(self, name, health):
-        address = ProbedAddress(f"{ADDRESSES[name]}:15008", GOOD if self.flat else health)
-        self.results(name, Probed((address,), health if self.flat else None))
-
-    def results(self, name, probed):
-        self.east.apply([ProbeChange(ObjectKey("istio-system", name), probed)])
-
-    def targets(self, host=HOST, **client):
-        caller = Client(network=self.network("east"), cluster="east", **client)
-        return Ztunnel(self.east.addresses.values()).request(caller, host, 80)
-
-    def shares(self, host=HOST, **client):
-        shares = Counter()
-        for target in self.targets(host, **client):
-            assert not target.problem
-            shares[target.workload.cluster_id] += target.share
-        return shares
-
-    def gateways(self):
-        places = (target.workload.network_gateway.destination for target in self.targets())
-        return {getattr(place, "hostname", None) or ip_text(place.address) for place in places}
-
-    def conditions(self):
-        conditions = service_conditions("east", [self.east.federation[NAME]], {}, ())
-        return {each.type: (f"{each.status}, {each.reason}", each.message) for each in conditions}
-
-    def shown(self):
-        return self.east.world.served_names.get(NAME)
-
+from tests.support.oracles.ztunnel_choice import RefusedError
+from tests.support.rigs.clusters import gone, put, service
+from tests.support.rigs.routing import (
+    ADDRESSES,
+    FAILING,
+    GOOD,
+    HALVES,
+    HOST,
+    NAME,
+    RECOVERING,
+    Mesh,
+    behind_waypoint,
+    pods,
+    reviews,
+)
+from tests.unit.derive.builders import GLOBAL, gateway
 
 # -- clusters ------------------------------------------------------------------------------------------------
 

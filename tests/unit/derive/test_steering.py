@@ -22,60 +22,35 @@ from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.rigs.clusters import Cluster, gone, node, put, remote_gateway, service, system
 from tests.support.rigs.documented import ROOT
-from tests.unit.derive.builders import GLOBAL
-from tests.unit.derive.test_routing import (
+from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
     GOOD,
     HOST,
     NAME,
     RECOVERING,
+    SERVICE,
     Mesh,
     behind_waypoint,
+    change,
+    notes,
+    percent,
     pods,
     reviews,
+    scale,
+    shop,
+    steered,
 )
+from tests.unit.derive.builders import GLOBAL
 
 LOCAL_HOST = "reviews.shop.svc.cluster.local"
 CLUSTERS = ("east", "west", "north")
-SERVICE = "Service/shop/reviews"
 NETWORKS = pytest.mark.parametrize("flat", [False, True], ids=["gateways", "flat"])
-
-
-def notes(**annotations):
-    return {f"peering.peerd.io/{name.replace('_', '-')}": value for name, value in annotations.items()}
-
-
-def steered(labels=GLOBAL, *, spec=None, **annotations):
-    return service("reviews", labels, annotations=notes(**annotations), **(spec or {}))
-
-
-def shop(**annotations):
-    return put("Namespace", kube_objects.kube_object("Namespace", "shop", annotations=notes(**annotations)))
 
 
 def three(*, flat=False, mode=RunMode.STANDALONE, **annotations):
     """East, west and north have two Pods each. East's Service has the *annotations*."""
     return Mesh([*reviews("east"), steered(**annotations)], flat=flat, mode=mode)
-
-
-def scale(mesh, name, ready):
-    """Give a cluster *ready* ready Pods, and one that is not ready."""
-    cluster = mesh.peers.get(name, mesh.east)
-    cluster.apply([*pods(name, max(2, ready + 1), ready=False, node="n"), *pods(name, ready, node="n")])
-    if name != "east":
-        mesh.east.pull(name, cluster)
-
-
-def change(mesh, name, *objects):
-    mesh.peers[name].apply(objects)
-    mesh.east.pull(name, mesh.peers[name])
-
-
-def percent(mesh, host=HOST, **client):
-    """Return each cluster's share in whole per cent. A share below one in a million does not count."""
-    shares = mesh.shares(host, **client)
-    return {cluster: round(100 * share) for cluster, share in shares.items() if share > 1e-6}
 
 
 # -- weights -------------------------------------------------------------------------------------------------

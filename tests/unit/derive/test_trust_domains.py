@@ -9,11 +9,10 @@ from peerd.model.changes import TrustChange
 from peerd.model.federation import ListedDomain, Trust
 from peerd.model.mesh import Settings
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
-from tests.support.rigs.clusters import Cluster, gone, namespace, remote_gateway
+from tests.support.rigs.clusters import Cluster, config_map, gone, namespace, remote_gateway
 from tests.support.rigs.derived import diagnostics
 from tests.support.rigs.worlds import Seen, finish, from_scratch
 from tests.unit.derive.builders import gateway, manifest
-from tests.unit.derive.test_mesh import config_map
 
 PROBE = "cluster.local/ns/lab/sa/probe"
 PEER = gateway(

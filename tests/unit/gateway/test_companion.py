@@ -20,18 +20,9 @@ from peerd.identity.certificate_signer import sign_request
 from peerd.model.gateway_config import BOOTSTRAP_FILE
 from peerd.model.resource import CREATE_CERTIFICATE_METHOD
 from peerd.transport.base import StatusCode, StreamClosed
+from tests.support.builders.cas import Turned
 from tests.support.rigs.envoys import identity_of, make_ca, settings
 from tests.support.waiting import cancel, until
-
-
-class Clock:
-    def __init__(self):
-        self.now = time.time()
-
-    def time(self):
-        return self.now
-
-    monotonic = time
 
 
 class Ca:
@@ -40,7 +31,7 @@ class Ca:
     def __init__(self, bundle, identity):
         self.bundle = bundle
         self.identity = identity
-        self.clock = Clock()
+        self.clock = Turned(time.time())
         self.fail = 0
         self.asked = []
         self.keys = []
@@ -253,7 +244,7 @@ async def test_a_silent_envoy_does_not_block_the_companion(companion):
 @pytest.mark.parametrize(("left", "pause"), [(3600, 1800), (110, 55), (2, 5), (-60, 5)])
 async def test_a_certificate_that_arrives_late_in_its_life_is_not_renewed_at_once(given, ca, left, pause):
     """The CA backdates its certificates, or its clock is behind."""
-    clock = Clock()
+    clock = Turned(time.time())
     clock.now = ca.clock.now + 86_400 - left
     companion = Companion(given, ca, clock, Random(1), look=0.01)
     await companion.prepare()

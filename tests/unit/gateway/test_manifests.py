@@ -3,7 +3,6 @@
 import json
 from pathlib import Path
 
-import msgspec
 import pytest
 import yaml
 
@@ -15,35 +14,11 @@ from peerd.gateway.manifests import (
 )
 from peerd.kube.resources import AUTOSCALER, DEPLOYMENT, DISRUPTION_BUDGET, SERVICE
 from peerd.limits import GATEWAY_TRUST_BYTES, hits
-from peerd.model.kube.gateway import Gateway
 from peerd.publish.gateway_conditions import GatewayFacts, gateway_status, service_addresses
 from tests.support.rigs.gateway_objects import INSTALLATION
+from tests.unit.gateway.gateways import gateway, only
 
 GOLDEN = Path(__file__).parent / "gateway_workloads"
-
-
-def gateway(name="istio-eastwest", infrastructure=None, **meta):
-    """Return a Gateway as the chart makes it."""
-    tree = {
-        "metadata": {
-            "name": name,
-            "namespace": "istio-system",
-            "uid": "6a0e5c1c-0000-4000-8000-000000000001",
-            "labels": {"istio.io/expose-istiod": "15012", "topology.istio.io/network": "east-net"},
-            **meta,
-        },
-        "spec": {
-            "gatewayClassName": "istio-eastwest",
-            "listeners": [{"name": "cross-network", "port": 15008, "protocol": "HBONE"}],
-            **({"infrastructure": infrastructure} if infrastructure else {}),
-        },
-    }
-    return msgspec.convert(tree, Gateway)
-
-
-def only(manifests, resource):
-    (tree,) = [tree for ref, tree in manifests.items() if ref.resource is resource]
-    return tree
 
 
 CASES = {

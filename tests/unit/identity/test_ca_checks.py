@@ -4,17 +4,14 @@ from pathlib import Path
 
 import pytest
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes
 from cryptography.x509 import DNSName, NameOID, UniformResourceIdentifier
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from peerd.identity import ca_checks, ca_create, own_certificate, pem, x509_builder
+from peerd.identity import ca_checks, own_certificate, pem, x509_builder
 from peerd.identity.ca_bundle import BundleError, load_bundle
-from peerd.identity.x509_builder import Issuer
 from tests.support.builders import cas
-from tests.support.builders.cas import DAY, NOW
+from tests.support.builders.cas import CA, DAY, NOW, a_ca, constrained, files_of
 
-CA = x509.BasicConstraints(ca=True, path_length=None)
 SERVER, CLIENT = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
 ACME = x509.DirectoryName(x509.Name([x509.NameAttribute(NameOID.ORGANIZATION_NAME, "acme")]))
 IDENTITY = UniformResourceIdentifier("spiffe://cluster.local/ns/shop/sa/reviews")
@@ -24,30 +21,6 @@ def usage(*allowed):
     names = "digital_signature content_commitment key_encipherment data_encipherment key_agreement"
     names += " key_cert_sign crl_sign encipher_only decipher_only"
     return x509.KeyUsage(**{name: name in allowed for name in names.split()})
-
-
-def constrained(permitted=(), excluded=()):
-    return x509.NameConstraints(list(permitted) or None, list(excluded) or None)
-
-
-def a_ca(issuer, *extensions):
-    key = pem.new_key()
-    builder = (
-        x509.CertificateBuilder()
-        .subject_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "mesh")]))
-        .issuer_name(issuer.certificate.subject)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(x509_builder.utc(NOW - DAY))
-        .not_valid_after(x509_builder.utc(NOW + 30 * DAY))
-    )
-    for extension in extensions:
-        builder = builder.add_extension(extension, critical=True)
-    return Issuer(builder.sign(issuer.key, hashes.SHA256()), key)
-
-
-def files_of(ca, root):
-    return ca_create.cacerts_files(ca.certificate, ca.key, (), (root.certificate,))
 
 
 def verify_for_both(chain):

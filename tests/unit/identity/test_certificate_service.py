@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 
 from peerd import limits
 from peerd.identity import ca_create, certificate_service
-from peerd.identity.certificate_messages import decode_certificate_response, encode_certificate_request
+from peerd.identity.certificate_messages import encode_certificate_request
 from peerd.identity.certificate_service import CertificateService
 from peerd.identity.certificate_signer import MAX_TTL
 from peerd.model.identity import Caller, CallerKind, CertificateRequest, SpiffeId
@@ -16,7 +16,7 @@ from peerd.transport.base import StatusCode, StreamClosed
 from tests.support.builders import cas
 from tests.support.builders.cas import DAY, NOW, Turned
 from tests.support.builders.pods import REVIEWS, TRUSTED, ZTUNNEL, Pods
-from tests.support.fakes.fake_stream import FakeStream
+from tests.support.fakes.fake_stream import FakeStream, ask_for_certificate
 from tests.support.oracles.ztunnel_ca_rules import check_answer
 
 OWN = "spiffe://td/ns/istio-system/sa/ztunnel"
@@ -34,24 +34,17 @@ def _service(caller=ZTUNNEL, pods=None, clock=None, **options):
     return CertificateService(lambda: bundle, authenticate, known, TRUSTED, clock or Turned(), **options)
 
 
-async def _call(service, request):
-    stream = FakeStream([encode_certificate_request(request)])
-    await service.handle(stream)
-    (answer,) = stream.sent
-    return decode_certificate_response(answer)
-
-
 async def test_the_caller_gets_its_own_identity():
     service, csr = _service(), cas.csr(uri="spiffe://td/ns/kube-system/sa/admin")
 
-    check_answer(await _call(service, CertificateRequest(csr)), csr, OWN, NOW)
+    check_answer(await ask_for_certificate(service, CertificateRequest(csr)), csr, OWN, NOW)
     assert service.counts == {"requests": 1, "issued": 1}
 
 
 async def test_a_ztunnel_gets_the_identity_of_a_workload_of_its_node():
     csr = cas.csr(uri=REVIEWS)
 
-    chain = await _call(_service(), CertificateRequest(csr, 3600, REVIEWS))
+    chain = await ask_for_certificate(_service(), CertificateRequest(csr, 3600, REVIEWS))
 
     leaf = check_answer(chain, csr, REVIEWS, NOW)
     assert leaf.not_valid_after_utc.timestamp() == NOW + 3600
@@ -62,9 +55,11 @@ async def test_a_certificate_for_another_lives_a_day_at_most(asked):
     """ztunnel's token expires within hours. A certificate for the caller itself may last longer."""
     csr = cas.csr()
     service = _service()
-    other = check_answer(await _call(service, CertificateRequest(csr, asked, REVIEWS)), csr, REVIEWS, NOW)
+    other = check_answer(
+        await ask_for_certificate(service, CertificateRequest(csr, asked, REVIEWS)), csr, REVIEWS, NOW
+    )
     assert other.not_valid_after_utc.timestamp() == NOW + DAY
-    own = check_answer(await _call(service, CertificateRequest(csr, asked)), csr, OWN, NOW)
+    own = check_answer(await ask_for_certificate(service, CertificateRequest(csr, asked)), csr, OWN, NOW)
     assert own.not_valid_after_utc.timestamp() == NOW + min(asked, 30 * DAY), "the CA's end is the limit"
 
 
@@ -73,7 +68,7 @@ async def test_a_caller_cannot_fill_the_log_with_refused_requests():
     with capture_logs() as logs:
         for _ in range(100):
             with pytest.raises(StreamClosed):
-                await _call(service, CertificateRequest("", 0, "x" * 50_000))
+                await ask_for_certificate(service, CertificateRequest("", 0, "x" * 50_000))
     assert 0 < len(logs) <= 50
     assert len(str(logs[0])) < 5_000
 
@@ -150,7 +145,7 @@ async def test_a_bad_request_gets_istiods_code_and_text(request_, code, text, co
     service = _service()
 
     with pytest.raises(StreamClosed) as caught:
-        await _call(service, request_)
+        await ask_for_certificate(service, request_)
 
     assert (caught.value.code, caught.value.message) == (code, text)
     assert service.counts[counted] == 1
@@ -159,7 +154,9 @@ async def test_a_bad_request_gets_istiods_code_and_text(request_, code, text, co
 
 async def test_a_refused_impersonation_is_logged():
     with capture_logs() as logs, pytest.raises(StreamClosed):
-        await _call(_service(), CertificateRequest(cas.csr(), 0, "spiffe://td/ns/shop/sa/ratings"))
+        await ask_for_certificate(
+            _service(), CertificateRequest(cas.csr(), 0, "spiffe://td/ns/shop/sa/ratings")
+        )
 
     assert logs[0]["caller"] == OWN
     assert logs[0]["wanted"] == "spiffe://td/ns/shop/sa/ratings"
@@ -172,7 +169,7 @@ async def test_a_caller_without_an_identity_gets_no_certificate(caller):
     service = _service(caller)
 
     with pytest.raises(StreamClosed) as caught:
-        await _call(service, CertificateRequest(cas.csr()))
+        await ask_for_certificate(service, CertificateRequest(cas.csr()))
 
     assert (caught.value.code, caught.value.message) == (
         StatusCode.UNAUTHENTICATED,
@@ -197,7 +194,7 @@ async def test_an_expired_ca_is_not_the_callers_fault():
     clock.now = NOW + 31 * DAY
 
     with pytest.raises(StreamClosed) as caught:
-        await _call(service, CertificateRequest(cas.csr()))
+        await ask_for_certificate(service, CertificateRequest(cas.csr()))
 
     assert caught.value.code is StatusCode.INTERNAL
     assert caught.value.message == "CSR signing error (the signing certificate has expired)"
@@ -211,9 +208,9 @@ async def test_impersonation_is_refused_until_the_pods_are_known():
     pods.synced = False
 
     with pytest.raises(StreamClosed) as caught:
-        await _call(service, CertificateRequest(cas.csr(), 0, REVIEWS))
+        await ask_for_certificate(service, CertificateRequest(cas.csr(), 0, REVIEWS))
     assert caught.value.code is StatusCode.UNAVAILABLE
-    assert await _call(service, CertificateRequest(cas.csr()))
+    assert await ask_for_certificate(service, CertificateRequest(cas.csr()))
 
 
 async def test_signing_happens_off_the_event_loop(monkeypatch):
@@ -229,10 +226,10 @@ async def test_signing_happens_off_the_event_loop(monkeypatch):
     monkeypatch.setattr(certificate_service, "sign_request", slow)
     monkeypatch.setattr(limits, "CSRS_WAITING", limits.CSRS_WAITING._replace(value=2))
     service, before = _service(), limits.hits(limits.CSRS_WAITING)
-    waiting = [asyncio.create_task(_call(service, CertificateRequest("x"))) for _ in range(2)]
+    waiting = [asyncio.create_task(ask_for_certificate(service, CertificateRequest("x"))) for _ in range(2)]
     await signing.wait()
     with pytest.raises(StreamClosed) as caught:
-        await _call(service, CertificateRequest("x"))
+        await ask_for_certificate(service, CertificateRequest("x"))
     held.set()
 
     assert await asyncio.gather(*waiting) == [("leaf", "roots")] * 2
@@ -246,6 +243,8 @@ async def test_a_token_without_a_pod_buys_a_day_unless_the_operator_allows_more(
     """The caller need not be a machine now: the token of a removed machine works for a while."""
     identity, csr = SpiffeId("td", "shop", "legacy"), cas.csr()
     service = _service(Caller(CallerKind.WORKLOAD, identity), long_for_all=long_for_all)
-    leaf = check_answer(await _call(service, CertificateRequest(csr, 20 * 86_400)), csr, str(identity), NOW)
+    leaf = check_answer(
+        await ask_for_certificate(service, CertificateRequest(csr, 20 * 86_400)), csr, str(identity), NOW
+    )
     assert leaf.not_valid_after_utc.timestamp() == NOW + days * DAY
     assert ["--long-certificates=all" in each.fix for each in service.diagnostics] == [True] * (days == 1)

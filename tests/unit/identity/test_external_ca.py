@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from peerd.app.parts import SystemClock
 from peerd.identity import ca_create, certificate_client
 from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.certificate_rules import PodIndex
@@ -18,7 +19,6 @@ from peerd.sources.istiod import explicit_flags
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.tls import client_context
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.rigs.peering import SystemClock
 from tests.support.waiting import cancel
 
 OWN = SpiffeId("cluster.local", "istio-system", "peerd")

@@ -25,12 +25,12 @@ from peerd.model.identity import (
 from peerd.transport.base import StreamClosed
 from peerd.transport.tls import FixedTls, TlsMaterial
 from tests.support.builders import cas
-from tests.support.builders.cas import NOW, Turned
+from tests.support.builders.cas import CA, NOW, Turned, a_ca, constrained, files_of
 from tests.support.builders.pods import REVIEWS, TRUSTED, ZTUNNEL, Pods
+from tests.support.fakes.fake_stream import ask_for_certificate
 from tests.support.rigs.clusters import put
-from tests.unit.gateway import test_manifests as manifests
-from tests.unit.identity.test_ca_checks import CA, a_ca, constrained, files_of
-from tests.unit.identity.test_certificate_service import _call
+from tests.support.rigs.gateway_objects import INSTALLATION
+from tests.unit.gateway.gateways import gateway, only
 
 BUNDLE = cas.bundle_of(cas.cluster_files(ca_create.make_root("ours", NOW)))
 THEIRS = pem.write_certificates(cas.ca("theirs").certificate).decode()
@@ -69,7 +69,7 @@ async def signed(domains, caller=ZTUNNEL, wanted="", *, machine=False):
     pods.running.add(("n1", "_placeholder_", "_"))
     options = {"additions": Placeholders(domains, lambda: "td").update, "is_machine": lambda _caller: machine}
     service = CertificateService(lambda: BUNDLE, authenticate, pods, TRUSTED, Turned(), **options)
-    chain = await _call(service, CertificateRequest(cas.csr(), 0, wanted))
+    chain = await ask_for_certificate(service, CertificateRequest(cas.csr(), 0, wanted))
     names = x509.load_pem_x509_certificate(chain[0].encode()).extensions.get_extension_for_class(
         x509.SubjectAlternativeName
     )
@@ -199,8 +199,8 @@ def test_an_entry_keeps_its_age_when_it_moves_to_another_config_map():
 def test_a_gateway_that_has_the_whole_list_is_not_waited_for():
     """An entry was deleted and made again, so the Pod is older. Nothing would ever replace it."""
     domains = listing(entry("west"))
-    made = workloads(manifests.gateway(), {}, manifests.INSTALLATION, listed=domains.entries)
-    labels = manifests.only(made, DEPLOYMENT)["spec"]["template"]["metadata"]["labels"]
+    made = workloads(gateway(), {}, INSTALLATION, listed=domains.entries)
+    labels = only(made, DEPLOYMENT)["spec"]["template"]["metadata"]["labels"]
     labels["gateway.networking.k8s.io/gateway-name"] = "eastwest"
     pod = put("Pod", {"metadata": metadata("gateway", NOW - HOUR, labels)})
     assert state(domains, NOW, pod) == (0, False)

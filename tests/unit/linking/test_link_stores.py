@@ -7,6 +7,7 @@ import asyncio
 
 import msgspec
 
+from peerd.app.parts import SystemClock
 from peerd.derive.imports.peers import is_automatic
 from peerd.linking.stores import ClusterLinks, DirectoryLinks
 from peerd.model.changes import ObjectChange
@@ -18,7 +19,6 @@ from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.publish.link_manifests import automatic_link
 from peerd.sources.decode import decode_tree
 from peerd.state.keyed_log import Table
-from tests.support.rigs.peering import SystemClock
 from tests.support.rigs.virtual import virtual
 from tests.support.waiting import until
 from tests.unit.app.test_publishing import GATEWAY, running

@@ -13,9 +13,8 @@ from peerd.observe.traffic import Traffic
 from peerd.operate.proxy_status import flow_notes, flow_rows
 from peerd.peering.core.session import PeerState
 from peerd.peering.core.shared_traffic import encode_totals
-from tests.support.builders.page_facts import NAMES, NOW, peer, snapshot
+from tests.support.builders.page_facts import NAMES, NORTH, NOW, WEST, peer, shows, snapshot
 from tests.support.oracles.html_page import read_page
-from tests.unit.observe.test_mesh import NORTH, WEST, shows
 
 
 def flow(source, destination, opened, failed=0):

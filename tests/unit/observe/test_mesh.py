@@ -3,31 +3,14 @@
 import msgspec
 
 from peerd.model.diagnostic import Level
-from peerd.model.federation import Neighbour, PeerInfo, SharedView
+from peerd.model.federation import Neighbour, SharedView
 from peerd.observe.mesh import mesh, mesh_page
 from peerd.observe.page.findings import member
 from peerd.observe.page.frame import Facts
 from peerd.observe.page.page import page
 from peerd.observe.page.table import Choice
-from peerd.peering.core.resources import encode_view
 from peerd.peering.core.session import PeerState
-from peerd.xds.core.protobuf import decode_frame
-from tests.support.builders.page_facts import NAMES, NOW, peer, snapshot
-
-
-def shows(cluster, view, state=PeerState.LIVE, **counts):
-    """A peer that shares its view."""
-    info = PeerInfo(cluster, f"{cluster}-net", "cluster.local", cluster, capabilities=("view",))
-    payload = decode_frame(encode_view(view).frame).payload
-    return peer(cluster, state, info=info, view=payload, **counts)
-
-
-NORTH = SharedView(3, 1, (Neighbour("far", "live", NOW - 9), Neighbour("east", "live", NOW)))
-WEST = SharedView(
-    5, 0, (Neighbour("north", "refused", NOW - 60, "<b>no</b> \x1b[31m"), Neighbour("east", "live"))
-)
-OWN = SharedView(2, 0, (Neighbour("north", "live"), Neighbour("west", "live")))
-SHARED = snapshot(peers=(shows("north", NORTH), shows("west", WEST)), view=OWN)
+from tests.support.builders.page_facts import NAMES, NOW, OWN, SHARED, WEST, peer, shows, snapshot
 
 
 def test_every_cluster_is_there_once_and_also_those_that_only_others_know():

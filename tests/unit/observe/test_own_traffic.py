@@ -9,7 +9,7 @@ from peerd.app.parts import SystemClock
 from peerd.model.config import ServeConfig
 from peerd.observe.own_traffic import OwnTraffic
 from peerd.peering.core.shared_traffic import decode_totals
-from tests.unit.observe.test_prometheus import RECORDED, server
+from tests.unit.observe.recorded import RECORDED, server
 
 
 def own_traffic(url, **settings):

@@ -2,7 +2,6 @@
 
 import asyncio
 import ssl
-from pathlib import Path
 
 import pytest
 from aiohttp import web
@@ -11,13 +10,7 @@ from peerd.app.parts import SystemClock
 from peerd.observe import prometheus
 from peerd.observe.prometheus import Prometheus
 from tests.support.apiserver import keys
-from tests.support.fakes.http_server import serving
-
-RECORDED = Path(__file__).with_name("prometheus-traffic.json").read_bytes()
-
-
-def server(answer, tls=None):
-    return serving({"/api/v1/query": answer, "/base/api/v1/query": answer}, tls)
+from tests.unit.observe.recorded import RECORDED, server
 
 
 async def first_answer(client):

@@ -5,7 +5,6 @@ from collections import Counter
 from contextlib import AsyncExitStack
 from datetime import UTC, datetime
 from ipaddress import ip_address
-from pathlib import Path
 
 import msgspec
 import pytest
@@ -17,23 +16,7 @@ from peerd.observe import ztunnel_counters
 from peerd.observe.traffic import pairs_of
 from peerd.observe.ztunnel_counters import ZtunnelCounters, add_samples
 from tests.support.fakes.http_server import serving
-
-RECORDED = Path(__file__).with_name("ztunnel-metrics.txt").read_text()
-"""The answer of west's ztunnel 1.30.3 after tests/real/test_flows.py. Each call got 20,115 bytes."""
-
-
-def line(number, metric="connections_opened", **changes):
-    labels = {
-        "reporter": "source",
-        "source_cluster": "east",
-        "destination_service": "reviews.shop.mesh.internal",
-        "destination_workload": "reviews",
-        "destination_cluster": "west",
-        "response_flags": "-",
-        "connection_security_policy": "mutual_tls",
-    }
-    text = ",".join(f'{name}="{value}"' for name, value in (labels | changes).items())
-    return f"istio_tcp_{metric}_total{{{text}}} {number}\n"
+from tests.unit.observe.recorded import COUNTERS, line
 
 
 def pairs_in(text, cluster="east"):
@@ -101,7 +84,7 @@ async def fails(_request):
 
 def test_a_real_ztunnel_counts_both_directions():
     calls = [("east", "west", 31), ("north", "west", 181), ("west", "east", 91), ("west", "north", 121)]
-    pairs = pairs_in(RECORDED, "west")
+    pairs = pairs_in(COUNTERS, "west")
     assert [(each.source, each.destination, each.opened) for each in pairs] == calls
     assert {(each.failed, each.answered / each.opened) for each in pairs} == {(0, 20_115)}
 

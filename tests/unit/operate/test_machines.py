@@ -1,7 +1,5 @@
 """`peerd machine`: the objects of a machine, and how the machine finds its control plane."""
 
-import os
-import subprocess
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -12,10 +10,11 @@ from peerd.model.address import Workload
 from peerd.model.mesh import Settings
 from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
-from peerd.operate.machines.folder import Access, files_of, write_folder
+from peerd.operate.machines.folder import Access, files_of
 from peerd.operate.machines.objects import Machine, Port, objects_of, read_machine
 from tests.support.builders.cards import overview
 from tests.support.rigs.derived import derive
+from tests.support.rigs.machine_scripts import Scripts
 
 PORTS = (Port("http-web", 80, 8080), Port("tcp-9", 9, 9))
 
@@ -73,32 +72,6 @@ def test_exactly_one_workload_matches_the_machines_ztunnel(network):
         and f"{each.namespace}/{each.name}/{each.service_account}" == settings["PROXY_WORKLOAD_INFO"]
     ]
     assert own.network == settings["NETWORK"]
-
-
-class Scripts:
-    """The folder of a machine, and stubs for the programs that its scripts call."""
-
-    def __init__(self, folder, ports=()):
-        self.folder = folder / "ztunnel"
-        self._tools = folder / "tools"
-        self._tools.mkdir()
-        served = tuple(Port(f"tcp-{port}", port, port) for port in ports)
-        machine = Machine("shop", "legacy", "203.0.113.5", "legacy", ports=served)
-        overview = SimpleNamespace(
-            system_namespace="istio-system", cluster="east", network="", cluster_domain="cluster.local"
-        )
-        write_folder(self.folder, files_of(machine, overview, Access("203.0.113.9:443", "", "first")))
-
-    def tool(self, name, text):
-        (self._tools / name).write_text(f"#!/bin/sh\n{text}\n")
-        (self._tools / name).chmod(0o755)
-
-    def run(self, name, *words, within=()):
-        lines = (self.folder / "ztunnel.env").read_text().splitlines()
-        environment = dict(line.split("=", 1) for line in lines)
-        environment["PATH"] = f"{self._tools}:{os.environ['PATH']}"
-        command = [*within, "sh", self.folder / name, *words]
-        return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
 
 
 @pytest.mark.parametrize(

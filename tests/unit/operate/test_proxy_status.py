@@ -4,7 +4,7 @@ import datetime as dt
 
 from peerd.observe.mesh import mesh_page
 from peerd.operate.proxy_status import Client, client, details, documents, mesh_rows, rows
-from tests.unit.observe.test_mesh import SHARED
+from tests.support.builders.page_facts import SHARED
 
 NOW = 1_000_000.0
 URLS = {

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
+from peerd.app.parts import SystemClock
 from peerd.limits import PEER_ADDRESSES, PEER_DIALS, hits
 from peerd.model.audience import Audience
 from peerd.model.federation import RemotePeer
@@ -23,7 +24,7 @@ from peerd.peering.peers import PeerTable
 from peerd.transport.base import Channel, PeerCertificate, StatusCode, StreamClosed
 from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.rigs.peering import SystemClock, service
+from tests.support.rigs.peering import service
 from tests.support.waiting import until
 
 KEY = ObjectKey("istio-system", "west")

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
+from peerd.app.parts import SystemClock
 from peerd.limits import PEER_FRAME_BYTES, PEER_REPLICAS, PEERS_INBOUND, hits
 from peerd.model.federation import PeerInfo, RemotePeer
 from peerd.model.identity import parse_spiffe_id
@@ -16,7 +17,7 @@ from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
 from peerd.xds.core.messages import delta_request, parse_delta_response
 from tests.support.builders.mesh_certs import PEERD
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.rigs.peering import SystemClock, service
+from tests.support.rigs.peering import service
 from tests.support.rigs.streams import ending
 from tests.support.waiting import until
 

@@ -1,7 +1,6 @@
 """The CA in a Secret: peerd finds it or creates it once, follows its changes, and never loses it."""
 
 import asyncio
-import base64
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from random import Random
@@ -15,16 +14,10 @@ from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.resources import OPERATOR_CA, SELF_SIGNED_CA
 from peerd.model.keys import GENERATED_LABEL
 from peerd.publish.ca_secret import _changed, open_ca
-from tests.support.builders.cas import NOW, Turned, self_signed_files
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.cas import NOW, Turned, secret, self_signed_files
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.rigs.virtual import virtual
 from tests.support.waiting import cancel
-
-
-def secret(name, files):
-    data = {key: base64.b64encode(value).decode() for key, value in files.items()}
-    return kube_object("Secret", name, "istio-system", data=data)
 
 
 async def opened(server):

@@ -33,6 +33,7 @@ from peerd.transport.http2_frames import (
 )
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tasks import Turns
+from tests.support.rigs.streams import echo
 
 ECHO = "/t.T/Echo"
 LATE = DataFrame(1, b"\0\0\0\0\4late").serialize()
@@ -43,11 +44,6 @@ REQUEST = [
     (":authority", "x"),
     ("content-type", "application/grpc"),
 ]
-
-
-async def echo(stream):
-    while (message := await stream.receive()) is not None:
-        await stream.send(message)
 
 
 class Raw:

@@ -19,6 +19,7 @@ from peerd.transport.tasks import Turns
 from peerd.transport.tls import FixedTls, client_context, server_context
 from peerd.transport.tls_protocol import TlsConnection, connect
 from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.streams import echo
 from tests.support.waiting import until
 
 ECHO = "/t.T/Echo"
@@ -27,11 +28,6 @@ ECHO = "/t.T/Echo"
 @pytest.fixture(scope="module")
 def tls():
     return FixedTls(Authority("east", Authority("root")).leaf())
-
-
-async def echo(stream):
-    while (message := await stream.receive()) is not None:
-        await stream.send(message)
 
 
 async def no_stream(_stream):

@@ -22,13 +22,9 @@ from peerd.transport.http2 import Http2Server
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.streams import echo
 
 METHOD = "/peerd.test.Service/Method"
-
-
-async def echo(stream):
-    while (message := await stream.receive()) is not None:
-        await stream.send(message)
 
 
 def echo_server(tls=None, **options):

@@ -1,7 +1,6 @@
 """The discovery service on the in-memory transport: a stream's life from admission to its end."""
 
 import asyncio
-from contextlib import asynccontextmanager
 from itertools import pairwise
 
 import pytest
@@ -15,91 +14,21 @@ from peerd.model.resource import (
     AUTHORIZATION,
     DEBUG,
     DEBUG_SYNCZ,
-    DELTA_METHOD,
     FEDERATED_SERVICE,
     STATE_OF_THE_WORLD_METHOD,
 )
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.admission import AdmissionLimits
-from peerd.xds.ads import AdsService, AdsStream, ztunnel_rules
-from peerd.xds.connections import ConnectionRegistry
+from peerd.xds.ads import AdsStream, ztunnel_rules
 from peerd.xds.core.client import DeltaClient
-from peerd.xds.core.messages import Node, delta_request, parse_delta_response
+from peerd.xds.core.messages import Node, delta_request
 from peerd.xds.core.server import DeltaServer
-from peerd.xds.debug import DebugTypes
-from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.rigs.delta import NODE, FakeClock, Missing, drop, names, policy, put, ztunnel_store
+from tests.support.rigs.delta import NODE, Missing, drop, names, policy, put
 from tests.support.rigs.streams import ending
 from tests.support.waiting import until
+from tests.unit.xds.serving import LOOPBACK, response, running
 
 ZTUNNEL = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", "ztunnel"))
-LOOPBACK = Caller(CallerKind.LOOPBACK)
-
-
-class Service:
-    def __init__(self, caller=LOOPBACK, **options):
-        self.clock = FakeClock()
-        self.caller = caller
-        self.store = ztunnel_store()
-        self.registry = ConnectionRegistry()
-        self.ads = AdsService(
-            self.store,
-            options.pop("rules", None) or ztunnel_rules(),
-            authenticate=self._authenticate,
-            allowed=options.pop("allowed", Authorisation(("istio-system/ztunnel",), "istio-system").allowed),
-            registry=self.registry,
-            debug=DebugTypes(self.registry, "replica-1", self._view),
-            clock=self.clock,
-            sweep_seconds=0.05,
-            **options,
-        )
-        self.network = MemoryNetwork()
-        self.server = MemoryServer(self.network, "ads", self.ads.handlers)
-
-    async def open(self, *requests, method=DELTA_METHOD):
-        stream = await self.network.channel("ads").open(method)
-        for request in requests:
-            await stream.send(request)
-        return stream
-
-    async def ztunnel(self):
-        """Connect a ztunnel, and let it accept the first answer for each of its two types."""
-        client = DeltaClient((ADDRESS, AUTHORIZATION), NODE)
-        stream = await self.open(*client.start())
-        for _ in range(2):
-            await stream.send(client.accept(await response(stream)))
-        return stream, client
-
-    def publish(self, *changes):
-        self.store.commit(changes)
-        self.ads.window.publish()
-
-    async def _authenticate(self, _stream):
-        if isinstance(self.caller, StreamClosed):
-            raise self.caller
-        return self.caller
-
-    @staticmethod
-    def _view(name, argument):
-        return f"{name}:{argument}".encode() if name in {"config_dump", "page"} else None
-
-
-@asynccontextmanager
-async def running(*arguments, **options):
-    service = Service(*arguments, **options)
-    await service.ads.start()
-    await service.server.start()
-    try:
-        yield service
-    finally:
-        await service.server.close(0)
-        await service.ads.close()
-
-
-async def response(stream):
-    message = await asyncio.wait_for(stream.receive(), 30)
-    assert message is not None
-    return parse_delta_response(message)
 
 
 async def test_a_window_closes_by_itself_and_merges_what_came_while_it_was_open():

@@ -27,7 +27,7 @@ from peerd.xds.core.server import Outgoing
 from peerd.xds.older_ztunnels import OlderZtunnels
 from tests.support.rigs.delta import NODE, drop, ztunnel_store
 from tests.support.waiting import until
-from tests.unit.xds.test_ads import response, running
+from tests.unit.xds.serving import response, running
 
 PUBLIC = Service("p", "ns", "public", canonical=True)
 PRIVATE = Service("p", "ns", "private", visibility=Visibility.NAMESPACE)

@@ -6,9 +6,9 @@ from bisect import bisect_right
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from operator import attrgetter
-from typing import Any
 
-Tree = dict[str, Any]
+from peerd.operate.trees import Tree
+
 Key = tuple[str, str]
 """Namespace and name."""
 Snapshot = tuple[int, dict[str, dict[Key, Tree]]]

@@ -20,11 +20,11 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from peerd.identity.ca_bundle import load_bundle
+from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiFailure
 from tests.support.builders.kube_objects import condition, kube_object
 from tests.support.rigs.installed.cluster import InstalledCluster
 
-Tree = dict[str, Any]
 _VERSION = "cert-manager.io/v1"
 _USAGES = {"server auth": ExtendedKeyUsageOID.SERVER_AUTH, "client auth": ExtendedKeyUsageOID.CLIENT_AUTH}
 _SECONDS = {"h": 3600, "m": 60, "s": 1}

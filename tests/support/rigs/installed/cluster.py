@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiFailure, ApiServer
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.installed import controllers
@@ -18,7 +19,6 @@ from tests.support.rigs.installed.controllers import NODE
 from tests.support.rigs.installed.network import API, DNS, Address, Internet, Names, Network, Place, Relay
 from tests.support.rigs.installed.pods import Pod
 
-Tree = dict[str, Any]
 ROOTS = "kube-root-ca.crt"
 _TURN_SECONDS = 0.2
 _SELDOM = 5  # number of loop iterations between two checks of the objects that rarely change

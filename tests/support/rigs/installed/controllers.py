@@ -2,11 +2,10 @@
 
 import hashlib
 import json
-from typing import Any
 
+from peerd.operate.trees import Tree
 from tests.support.apiserver import Client
 
-Tree = dict[str, Any]
 NODE = "node-0"
 _HASH = "pod-template-hash"
 _OWNERS = {

@@ -8,13 +8,13 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiServer
 from tests.support.rigs.installed import images
 from tests.support.rigs.installed.container import Container, expand
 from tests.support.rigs.installed.network import API, DNS, Network
 from tests.support.rigs.installed.volumes import NotYetError, Volumes, field
 
-Tree = dict[str, Any]
 _RESTART_SECONDS = 1.0  # a kubelet waits 10 s
 _REFRESH_SECONDS = 5.0  # a kubelet updates mounted ConfigMaps and Secrets once a minute
 

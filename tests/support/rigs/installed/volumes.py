@@ -6,13 +6,12 @@ import shutil
 import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any
 
+from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiServer
 from tests.support.apiserver.server import ISSUER
 from tests.support.builders.kube_objects import kube_object
 
-Tree = Mapping[str, Any]
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 

@@ -8,11 +8,10 @@ from peerd.model.address import Workload
 from peerd.operate.connectivity.objects import contents
 from peerd.operate.connectivity.plan import linked_directions
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
-from tests.support.rigs.clusters import namespace
+from tests.support.rigs.clusters import config_map, namespace
 from tests.support.rigs.derived import diagnostics
 from tests.support.rigs.worlds import from_scratch
 from tests.unit.derive.builders import manifest
-from tests.unit.derive.test_mesh import config_map
 from tests.unit.operate.connectivity.members import member
 
 

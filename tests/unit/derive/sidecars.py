@@ -1,0 +1,35 @@
+"""A cluster whose gateway has a port for sidecars."""
+
+from peerd.model.changes import IstiodChange
+from peerd.model.generated import IstiodFlags
+from peerd.model.mode import RunMode
+from tests.support.oracles.beside import manifests
+from tests.support.rigs.clusters import Cluster, remote_gateway, system
+from tests.unit.derive.builders import HBONE, gateway
+
+PASSTHROUGH = {"name": "tls-passthrough", "port": 15443, "protocol": "TLS"}
+USES_WAYPOINT = {"istio.io/use-waypoint": "wp"}
+
+
+def own_gateway(*listeners, **more):
+    return gateway("istio-eastwest", "203.0.113.7", listeners=listeners, **more)
+
+
+GATEWAY = own_gateway(HBONE, PASSTHROUGH)
+
+
+def east(peer, *objects, mode=RunMode.SPLIT):
+    link = remote_gateway("peer-west", "west-net", "203.0.113.7")
+    flags = IstiodChange(IstiodFlags(True))
+    cluster = Cluster("east", [flags, system("east-net"), link, *objects], mode=mode)
+    cluster.pull("peer-west", peer)
+    return cluster
+
+
+def endpoints(cluster):
+    """Return the TLS mode and the spec of each generated WorkloadEntry."""
+    return [
+        (tree["metadata"]["labels"]["security.istio.io/tlsMode"], tree["spec"])
+        for key, tree in manifests(cluster.generated).items()
+        if key.startswith("WorkloadEntry")
+    ]
