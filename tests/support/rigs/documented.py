@@ -105,6 +105,5 @@ def command_lines(page):
         if language not in {"", "bash", "sh"}:
             continue
         for line in text.replace("\\\n", " ").splitlines():
-            words = shlex.split(line.replace("$(peerd charts)", "manifests/charts"), comments=True)
-            if words and words[0] in {"helm", "kubectl", "peerd", "docker"}:
-                yield words
+            if re.match(r"\s*(helm|kubectl|peerd|docker)(\s|$)", line):
+                yield shlex.split(line.replace("$(peerd charts)", "manifests/charts"), comments=True)
