@@ -28,15 +28,15 @@ from peerd.kube.writer import Writer
 from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
-from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Freshness
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
 from peerd.observe.debug import PublishingView
-from peerd.observe.problems import DERIVED
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerTable
+from peerd.publish.conditions import problem
 from peerd.publish.events import NOTICE_REASONS, WARNING, Events, InvolvedObject, reason_of
 from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
 from peerd.publish.remote_secrets import RemoteSecrets
@@ -159,7 +159,7 @@ class Publishing:
 
     def problem(self, place: str, before: Sequence[Diagnostic], now: Sequence[Diagnostic]) -> None:
         """Receive the previous and the present diagnostics of a place (`peerd.observe.problems.Problems`)."""
-        self._statuses.update_diagnostics(place.removeprefix(DERIVED), before, now)
+        self._statuses.update_diagnostics(place, before, now)
         for each in before:
             self._new_problems.pop((place, each), None)
         for each in now:
@@ -269,8 +269,8 @@ class Publishing:
             if self._settled and self.lease.remaining() > 0:
                 wait = _WEBHOOK_SECONDS
                 with suppress(ApiError, ApiUnreachableError):  # missing rights are reported elsewhere
-                    problem = await find_problem(self.objects, self._config.system_namespace)
-                    self.diagnostics = () if problem is None else (problem,)
+                    found = await find_problem(self.objects, self._config.system_namespace)
+                    self.diagnostics = () if found is None else (found,)
             await asyncio.sleep(wait)
 
     def _record_problems(self) -> None:
@@ -284,9 +284,8 @@ class Publishing:
             if kind_info is None or self._statuses.shows(diagnostic):
                 continue
             namespace, _, rest = name.rpartition("/")
-            reason = "NotServed" if diagnostic.severity is Level.ERROR else "NotAsMeant"
-            text = f"{diagnostic.field}: {diagnostic.message}; {diagnostic.fix}"
-            self.events.record(InvolvedObject(resource_of(kind_info), namespace, rest), WARNING, reason, text)
+            about, (shown,) = InvolvedObject(resource_of(kind_info), namespace, rest), problem([diagnostic])
+            self.events.record(about, WARNING, shown.reason, shown.message)
 
     # -- callbacks ---------------------------------------------------------------------------------------
 

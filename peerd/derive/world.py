@@ -393,6 +393,7 @@ class World:
             endpoints=kinds,
             policies=self._policies.wire,
             peers=self._peers.table,
+            trust=self.inputs.trust,
         )
         on_bridges = BridgeRefusals(
             engine,

@@ -3,12 +3,13 @@
 from fractions import Fraction
 
 from peerd.explain.caller import Caller
+from peerd.explain.derived import details_of
 from peerd.explain.facts import dig
 from peerd.explain.hops import Hop, Result, Step
 from peerd.explain.records import own_port
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload
-from peerd.model.bridge import OPEN, Callers
+from peerd.model.bridge import Callers
 from peerd.model.keys import BRIDGE
 
 
@@ -38,7 +39,7 @@ def bridge_hop(service: Service, caller: Caller, view: View, share: Fraction) ->
 def _callers(service: Service, view: View) -> tuple[Callers, ...]:
     tree = view.service_object(service)
     if view.from_objects:  # its problems were found without the cluster's gateways
-        is_open = any(OPEN in each.get("message", "") for each in dig(tree, "status", "conditions") or ())
+        is_open = details_of(tree).bridged
     else:
         problems = view.served.problems_of(f"Service/{service.namespace}/{service.name}")
         is_open = all(each.field != BRIDGE.field for each in problems)

@@ -8,6 +8,7 @@ from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, targ
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
 from peerd.model.keys import IMPORTERS
+from peerd.model.older_versions import bars_importer
 from peerd.model.routing import WORKLOADS_FIX, Reason
 
 CHECK = "run `peerd multicluster check`"
@@ -100,7 +101,7 @@ def _way(service: Service | None, port: int, endpoints: list[Workload], home: Vi
         return Result.FAILED, f"no gateway into network {first.network} is known", "link to one"
     elif cluster in {"", home.cluster}:
         return Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known", ""
-    if link is not None and IMPORTERS.name in link.error and first.network != home.served.network:
+    if link is not None and bars_importer(link.error) and first.network != home.served.network:
         return Result.FAILED, link.error, ""
     if (fault := _failed_probes(cluster, silent, home)) is not None:
         return fault

@@ -3,7 +3,6 @@
 That tells everything about one cluster. For other clusters there is only the status that peerd has written.
 """
 
-import re
 from collections.abc import Iterator
 
 import msgspec
@@ -13,6 +12,7 @@ from peerd.derive.world import World
 from peerd.explain.facts import Call, Objects, Served, Tree, condition, dig
 from peerd.explain.hostnames import service_of
 from peerd.explain.view import View
+from peerd.model import forms, older_versions
 from peerd.model.address import NetworkAddress, Port, Scope, Service, ServicePorts, Workload, parse_ip
 from peerd.model.authorization import Authorization
 from peerd.model.changes import AllocationChange, Change, ObjectChange
@@ -23,16 +23,11 @@ from peerd.model.kube.attached import ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
 from peerd.model.record import Record
-from peerd.publish.service_conditions import FEDERATED, NO_WAY, ROUTED
+from peerd.model.service_details import ServiceDetails
+from peerd.publish.service_conditions import DETAILS, FEDERATED, NO_WAY, REACHABLE, ROUTED
 from peerd.sources.decode import DecodeError, decode_checked
 from peerd.xds.core.address import address_payload
 from peerd.xds.core.authorization import policy_payload
-
-_OWN_ID = re.compile(r"(\S+) \(this cluster\)")
-_EXPORTERS = re.compile(r"(?:served by clusters|no usable endpoint in) ([^;]+)")
-_CALLED = re.compile(r" go to ([^;]+)")
-_HERE = "this cluster"
-_STEERED = "the annotations in cluster"  # then the status lists only the clusters that get calls
 
 
 class Routed(Record, frozen=True):
@@ -48,8 +43,7 @@ class Routed(Record, frozen=True):
 
 def derived_view(call: Call, objects: Objects, context: str) -> View:
     services = (tree for (kind, _), trees in objects.lists.items() if kind == "Service" for tree in trees)
-    ids = (_OWN_ID.search(condition(tree, FEDERATED).get("message", "")) for tree in services)
-    cluster = next((match[1] for match in ids if match), context)
+    cluster = next(filter(None, (details_of(tree).cluster for tree in services)), context)
     world = World(Settings(cluster_id=cluster, system_namespace=objects.system_namespace))
     records: dict[str, Workload | Service | None] = {}
     policies: dict[str, Authorization | None] = {}
@@ -155,21 +149,18 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
     entry = next(
         (each for each in _generated(view.objects) if service.hostname in dig(each, "spec", "hosts")), None
     )
-    exporters = _names(dig(entry, "metadata", "annotations", ENTRY_CLUSTERS) or "")
-    status, federated = condition(tree, ROUTED), condition(tree, FEDERATED).get("message", "")
-    if status and (entry is not None or service.hostname in federated):
-        exporters = exporters or _names(", ".join(_EXPORTERS.findall(federated)))
-        match = _CALLED.search(status["message"])
-        called = () if match is None else _names(match[1])
+    listed = (dig(entry, "metadata", "annotations", ENTRY_CLUSTERS) or "").split(", ")
+    exporters = tuple(each for each in listed if forms.fits(forms.CLUSTER_ID, each))
+    status, details = condition(tree, ROUTED), details_of(tree)
+    if status and (entry is not None or service.hostname in details.hosts):
         scopes = () if service.load_balancing is None else service.load_balancing.routing_preference
-        here = _HERE in called
-        stays = has_own and here and scopes[:1] == (Scope.NETWORK,) and _STEERED not in status["message"]
+        stays = has_own and details.called_here and scopes[:1] == (Scope.NETWORK,) and not details.steered
         return Routed(
             status["message"] + ("; the name prefers the caller's network" if stays else ""),
             fault=status["reason"] == NO_WAY,
-            here=here,
-            others=() if stays else tuple(each for each in called if each != _HERE),
-            exporters=tuple(each for each in exporters if each != view.cluster),
+            here=details.called_here,
+            others=() if stays else details.called,
+            exporters=exporters or details.exporters,
             is_probed=True,
         )
     if has_own or not exporters:
@@ -179,7 +170,11 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
     )
 
 
-def _names(text: str) -> tuple[str, ...]:
-    """Return the clusters of a list in a status, without their marks and without the closing "3 more"."""
-    names = (each.partition(" (")[0].strip() for each in text.split(","))
-    return tuple(each for each in names if each and not each.endswith(" more"))
+def details_of(service: Tree | None) -> ServiceDetails:
+    """Return what the status of a Service says. An older peerd says it only in sentences."""
+    types = DETAILS, FEDERATED, ROUTED, REACHABLE
+    data, *sentences = (condition(service, each).get("message", "") for each in types)
+    try:
+        return msgspec.json.decode(data, type=ServiceDetails)
+    except msgspec.DecodeError:
+        return older_versions.service_details(*sentences)

@@ -56,6 +56,7 @@ class Hop(Record, frozen=True):
     endpoints: tuple[str, ...] = ()  # the Pods that it is about
     destinations: tuple[Destination, ...] = ()
     doors: tuple[Door, ...] = ()  # test connections to these ports would make the finding surer
+    code: str = ""  # if the cause is a problem of the catalogue
 
 
 class Explanation(Record, frozen=True):

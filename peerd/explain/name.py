@@ -14,7 +14,8 @@ from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, pars
 from peerd.model.audience import EVERYBODY, NOBODY
 from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.key_values import split_list
-from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, SCOPE, TO_NOBODY
+from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, SCOPE
+from peerd.model.problems.keys import KeyProblem
 from peerd.model.problems.names import NarrowNameProblem
 from peerd.model.problems.waypoints import ClosedProblem
 
@@ -257,7 +258,7 @@ def _not_chosen(call: Call, home: View, far: View) -> _Cause | None:
     if not far.from_objects:
         objects = (f"{kind}/{namespace}/{name}" for kind in ("Service", "ServiceEntry"))
         for problem in far.served.problems_of(*objects):
-            is_mistake = problem.message.endswith(TO_NOBODY)
+            is_mistake = problem.code == KeyProblem.UnreadableRestriction.code
             if is_mistake or (is_listed and home.cluster in problem.clusters):
                 return f"{far.cluster} withholds it ({problem.field}: {problem.message})", problem.fix
     fix = f"add {home.cluster} to the annotation {EXPORT_TO} there, on the Service or its Namespace"

@@ -4,7 +4,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 
 from peerd.explain import waypoint
-from peerd.explain.caller import outside_mesh
 from peerd.explain.clusters import CHECK, no_port, unseen
 from peerd.explain.facts import Share, Tree, condition, dig
 from peerd.explain.hops import Hop, Result, Step
@@ -12,8 +11,10 @@ from peerd.explain.hostnames import object_of
 from peerd.explain.name import closed
 from peerd.explain.records import own_port
 from peerd.explain.view import View
-from peerd.model.address import LoadBalancing, Mode, Service, TunnelProtocol
-from peerd.model.keys import BRIDGE
+from peerd.model.address import LoadBalancing, Mode, Service
+from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.problems.catalogue import PROBLEMS
+from peerd.model.problems.exports import ReachProblem
 from peerd.model.record import Record
 from peerd.model.routing import REFUSALS, Reason
 
@@ -28,12 +29,14 @@ class MissingEndpoint(Record, frozen=True):
     text: str
     fix: str
     vague: bool = False
+    code: str = ""
 
     def hop(self, view: View, share: Fraction) -> Hop:
         """Endpoints that are no Pods may be among the objects that could not be read."""
         kinds = {kind for kind, _ in view.objects.lists}
         is_sure = not (self.vague and view.from_objects) or {"EndpointSlice", "WorkloadEntry"} <= kinds
-        return view.hop(Step.PODS, Result.FAILED if is_sure else Result.SUSPECT, self.text, self.fix, share)
+        result = Result.FAILED if is_sure else Result.SUSPECT
+        return Hop(Step.PODS, result, self.text, self.fix, view.cluster, share, code=self.code)
 
 
 def causes(
@@ -49,8 +52,8 @@ def causes(
     ]
     is_ours = any(not each.link for each in home.served.shares) or home.service_object(service) is not None
     if is_ours or not ranked:
-        lack = lack_of(service, port, home, from_afar=False)
-        ranked.append((_VAGUE_HERE if lack.vague else _CLEAR, lack.hop(home, Fraction())))
+        missing = why_missing(service, port, home, from_afar=False)
+        ranked.append((_VAGUE_HERE if missing.vague else _CLEAR, missing.hop(home, Fraction())))
     return [hop for _, hop in sorted(ranked, key=lambda each: each[0])]
 
 
@@ -86,16 +89,16 @@ def _inside(cluster: str, far: View | None, called: Service, port: int, home: Vi
     for address in far.records.waypoints(service):
         if not waypoint.pods(far, None, address):
             return _CLEAR, waypoint.down(far, address, Fraction())
-    lack = lack_of(service, port, far, from_afar=True)
-    return _VAGUE if lack.vague else _CLEAR, lack.hop(far, Fraction())
+    missing = why_missing(service, port, far, from_afar=True)
+    return _VAGUE if missing.vague else _CLEAR, missing.hop(far, Fraction())
 
 
-def lack_of(service: Service, port: int, view: View, *, from_afar: bool) -> MissingEndpoint:
+def why_missing(service: Service, port: int, view: View, *, from_afar: bool) -> MissingEndpoint:
     """Say why *view* has no endpoint for a port of *service*. A caller *from_afar* is in another cluster."""
-    return next(_lacks(service, port, view, from_afar=from_afar))
+    return next(_causes(service, port, view, from_afar=from_afar))
 
 
-def _lacks(service: Service, port: int, view: View, *, from_afar: bool) -> Iterator[MissingEndpoint]:
+def _causes(service: Service, port: int, view: View, *, from_afar: bool) -> Iterator[MissingEndpoint]:
     what = "Service {}/{}".format(*object_of(service))
     tree = view.service_object(service)
     ready = [each for each in view.records.ready(service) if each.cluster_id == view.cluster]
@@ -105,20 +108,14 @@ def _lacks(service: Service, port: int, view: View, *, from_afar: bool) -> Itera
     if ready and not with_port:
         targets = {each["port"]: each.get("targetPort") for each in dig(tree, "spec", "ports") or ()}
         if isinstance(name := targets.get(port), str):
-            text = f"{what} has the targetPort {name!r}, but no container of its Pods has a port of that name"
-            yield MissingEndpoint(text, "name the container's port so, or write its number as targetPort")
+            yield _of_problem(what, ReachProblem.NoTargetPort("", "", port, name))
         yield MissingEndpoint(
             f"no Pod of {what} has a port behind port {port}", "correct the Service's ports"
         )
-    for workload in with_port if from_afar else ():
-        if workload.native_tunnel or view.has_sidecar(workload):
-            text = f"other clusters cannot reach {workload.name}, because it has a sidecar"
-            yield MissingEndpoint(
-                text, f"use ambient, put a waypoint in front of the Service, or open its bridge ({BRIDGE})"
-            )
-        if workload.tunnel_protocol is TunnelProtocol.NONE:
-            text, fix = outside_mesh(workload, view)
-            yield MissingEndpoint(f"other clusters cannot reach {workload.name}, because it {text}", fix)
+    objects = ["/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry")]
+    for problem in view.served.problems_of(*objects) if with_port and from_afar else ():
+        if ReachProblem.has(problem) and PROBLEMS[problem.code].reason in {"OutsideMesh", "Sidecars"}:
+            yield _of_problem(what, problem)
     if with_port and (service.load_balancing or LoadBalancing()).mode is Mode.STRICT:
         text = f"{what} has internalTrafficPolicy Local, and no ready Pod on the caller's node"
         yield MissingEndpoint(text, "run a Pod on that node, or remove the field")
@@ -138,16 +135,19 @@ def _lacks(service: Service, port: int, view: View, *, from_afar: bool) -> Itera
 def _of_selector(what: str, service: Tree, view: View) -> Iterator[MissingEndpoint]:
     namespace, selector = service["metadata"]["namespace"], dig(service, "spec", "selector")
     if not selector:
-        yield MissingEndpoint(
-            f"{what} has no selector and no ready endpoint", "give it a selector", vague=True
-        )
+        yield _of_problem(what, ReachProblem.NoSelector("", ""))
     pods = [pod for pod in view.objects.of("Pod", namespace) if dig(pod, "status", "phase") != "Succeeded"]
     for pod in pods:
         if selector.items() <= (dig(pod, "metadata", "labels") or {}).items():
             yield _unready(what, pod, namespace, pod["metadata"]["name"])
     written = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
-    yield MissingEndpoint(
-        f"the selector {written} of {what} matches no Pod", "correct it, or start Pods", vague=True
+    yield _of_problem(what, ReachProblem.SelectorMatchesNothing("", "", written))
+
+
+def _of_problem(what: str, problem: Diagnostic) -> MissingEndpoint:
+    """Derivation judges only global services. For the others, this module makes the same records."""
+    return MissingEndpoint(
+        f"{what}: {problem.message}", problem.fix, problem.severity < Level.ERROR, problem.code
     )
 
 
@@ -155,7 +155,9 @@ def _unready(what: str, pod: Tree | None, namespace: str, name: str) -> MissingE
     if pod is None:
         return MissingEndpoint(f"no endpoint of {what} is ready, such as {name}", "see its Events and logs")
     fix = f"see `kubectl describe pod {name} -n {namespace}`"
-    return MissingEndpoint(f"no Pod of {what} is ready ({name} {_state(pod)})", fix)
+    return MissingEndpoint(
+        f"no Pod of {what} is ready ({name} {_state(pod)})", fix, code=ReachProblem.NotReady.code
+    )
 
 
 def _state(pod: Tree) -> str:

@@ -42,6 +42,7 @@ def _hop(hop: Hop, *, exact: bool) -> dict[str, Any]:
         "result": hop.result,
         "text": hop.text,
         "fix": hop.fix,
+        "code": hop.code,
         "share": float(hop.share) if exact else None,
         "endpoints": hop.endpoints,
         "clusters": [

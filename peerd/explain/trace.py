@@ -16,7 +16,7 @@ from peerd.explain.clusters import CHECK, clusters_hop, gateway_hop, no_port, un
 from peerd.explain.derived import Routed, routed
 from peerd.explain.facts import Call
 from peerd.explain.hops import Explanation, Hop, Result, Step, listed
-from peerd.explain.no_endpoint import causes, lack_of
+from peerd.explain.no_endpoint import causes, why_missing
 from peerd.explain.records import (
     Chosen,
     behind_ztunnel,
@@ -379,7 +379,7 @@ class _Trace:
                 yield from self._arrive(far, caller, service, by_weight(bridged, share))
             return
         if not chosen:
-            yield lack_of(service, self._port, far, from_afar=True).hop(far, share)
+            yield why_missing(service, self._port, far, from_afar=True).hop(far, share)
             return
         if not far.from_objects and not self._home.from_objects:
             strangers = [each for each in chosen if str(identity_of(each)) not in called.subject_alt_names]
@@ -403,7 +403,7 @@ class _Trace:
         if chosen := by_weight((each for each in ready if target_port(service, each, self._port)), share):
             yield from self._arrive(view, caller, service, chosen)
         else:
-            yield lack_of(service, self._port, view, from_afar=False).hop(view, share)
+            yield why_missing(service, self._port, view, from_afar=False).hop(view, share)
 
     def _arrive(self, view: View, caller: Caller, service: Service, chosen: Chosen) -> list[Hop]:
         return arrive(view, caller, chosen, lambda each: target_port(service, each, self._port), self._port)

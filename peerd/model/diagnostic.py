@@ -5,20 +5,11 @@ from functools import total_ordering
 
 from peerd.model.record import Record
 
-SNAPSHOT_FIELD = "(snapshot of imports)"
-"""The `field` of every problem with the snapshot of imports."""
+UNLISTED = "Unlisted"
+"""The code of a problem that an older peerd or a plug-in reports."""
 
 INVENTORY_PLACE = "inventory "
 """The `where` of every problem of an inventory is this text and the inventory's name."""
-
-INVENTORY_FIELD = "(inventory)"
-"""The `field` of a problem that concerns a whole inventory."""
-
-OWN_CERTIFICATE_FIELD = "(certificate)"
-XDS_CERTIFICATE_FIELD = "(certificate for ztunnels)"
-MISDIRECTED_FIELD = "(address of the CA)"
-EXTERNAL_CA_FIELDS = (OWN_CERTIFICATE_FIELD, XDS_CERTIFICATE_FIELD, MISDIRECTED_FIELD)
-"""The `field` of every problem that comes with an external CA."""
 
 
 @total_ordering
@@ -39,7 +30,7 @@ _RANKS = {level: rank for rank, level in enumerate(Level)}
 
 
 class Diagnostic(Record, frozen=True, order=True):
-    """One problem of one object."""
+    """One problem of one object. Only the catalogue, peerd/model/problems, makes these records."""
 
     object: str  # `<Kind>/<namespace>/<name>` or `<Kind>/<name>`
     field: str  # its path, such as `spec.addresses[0]`
@@ -50,8 +41,13 @@ class Diagnostic(Record, frozen=True, order=True):
     # A policy may be missing because of this problem. At the start there is no last good state to use
     # instead, so peerd does not become ready (decision D7).
     blocks_start: bool = False
-    code: str = ""  # its name in peerd/model/problems
+    code: str = UNLISTED
     clusters: tuple[str, ...] = ()  # if it concerns only some other clusters
+
+    @property
+    def status_text(self) -> str:
+        """How a condition or an Event shows it."""
+        return f"{self.message}; {self.fix} [{self.severity.value} {self.code}]"
 
     def __str__(self) -> str:
         place = f"{self.where}: " if self.where else ""

@@ -11,8 +11,6 @@ from peerd.model.routing import Reason
 
 NAME_KEY, ROOTS_KEY = "trustDomain", "roots"
 
-CALLS_WORK_FROM = "calls work from"
-"""How the message of a refusal begins if it may last for hours, and ends by itself."""
 
 _LINK = "run `peerd multicluster link --add-trust-domains` for both clusters"
 _APPROVE = "run `peerd multicluster link` for both clusters, which names the root to approve"
@@ -142,7 +140,7 @@ def _of_certificates(holder: Party, other: Party) -> Refusal | None:
     if not entry.renewed_at:
         return None
     text = (
-        f"{CALLS_WORK_FROM} {moment(entry.renewed_at)}, when the ztunnels of {holder.cluster} have renewed"
+        f"calls work from {moment(entry.renewed_at)}, when the ztunnels of {holder.cluster} have renewed"
         f" their certificates for {other.trust_domain}"
     )
     return Refusal(Reason.RENEWING, text, _RESTART.format(holder.cluster))

@@ -30,11 +30,6 @@ ADVICE: dict[str, Advice] = {
     "rotation": Advice(
         "Fix the reported cause. `peerd certs rotate --contexts` checks that a step is safe.", "roots"
     ),
-    "peers": Advice("Run `peerd multicluster check`. It says which step of a connection fails.", "control"),
-    "peers-refused": Advice("The reason says what one side refuses. Correct that.", "control"),
-    "peers-expired": Advice(
-        "The services return when the peer reconnects. If the peer no longer exists, delete its Gateway."
-    ),
     "data": Advice("Look at the gateway's Service, its load balancer and the firewalls.", "data"),
     "pods-silent": Advice(
         "Look at the routes and firewalls between the clusters, and at NetworkPolicies for port 15008.",

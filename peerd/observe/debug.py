@@ -200,6 +200,10 @@ def peers(snapshot: Snapshot) -> list[dict[str, Any]]:
                 host_port_text((each.value, each.port))
                 for each in (() if peer.counts.info is None else peer.counts.info.addresses)
             ],
+            "toldControlAddresses": [
+                host_port_text((each.value, each.control_port))
+                for each in (() if peer.counts.info is None else peer.counts.info.addresses)
+            ],
             "address": peer.traffic.address or f"{', '.join(peer.remote.addresses)}:{peer.remote.port}",
             "freshness": peer.counts.freshness.value,
             "lastHeartbeat": time_text(peer.counts.last_heartbeat),

@@ -1,5 +1,6 @@
 """`/metrics`: metrics that istiod also has (istiod_metrics.py), and our own."""
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
@@ -56,6 +57,10 @@ def _own(snapshot: Snapshot) -> Iterator[Metric]:
         count = sum(problem.severity.value == severity for problem in snapshot.diagnostics)
         problems.add_metric([severity], count)
     yield problems
+    by_code = GaugeMetricFamily("peerd_problems", "Present problems, by code.", labels=["code", "severity"])
+    for labels, count in Counter((each.code, each.severity.value) for each in snapshot.diagnostics).items():
+        by_code.add_metric(labels, count)
+    yield by_code
     missing = GaugeMetricFamily(
         "peerd_root_missing", "1 while a cluster does not trust a root that is in use.", labels=["member"]
     )

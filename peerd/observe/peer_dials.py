@@ -177,6 +177,7 @@ def _result(host: str, port: int, ip: str, error: DialError | None) -> dict[str,
         "address": join_address(ip, port),
         "host": host,
         "failed": "" if error is None else error.step.value,
+        "cause": "" if error is None else error.cause.value,
         "reason": "" if error is None else str(error),
     }
 

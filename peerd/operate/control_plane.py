@@ -92,7 +92,9 @@ async def read_from_pod(
         try:
             return await forward.request("GET", path, params=query)
         except RequestError as error:
-            raise PageError(f"Pod/{namespace}/{pod} {path}: {error}") from error
+            is_old = error.status == 404 and path.startswith("/debug/")
+            why = "this peerd is too old for that page; upgrade it" if is_old else error
+            raise PageError(f"Pod/{namespace}/{pod} {path}: {why}") from error
 
 
 async def read_names(

@@ -166,7 +166,7 @@ async def _ask_peerd(cluster: Cluster, call: Call) -> View | str:
             )
             view = View(msgspec.convert(page, Served))
         except (PageError, msgspec.ValidationError, DecodeError) as error:
-            problem = "this peerd is too old" if ": 404 no such page" in str(error) else explain_error(error)
+            problem = explain_error(error)
         else:
             return "istiod serves the ztunnels" if not view.served.mode.serves_ztunnels else view
     return problem

@@ -5,8 +5,8 @@ from collections.abc import Callable, Sequence
 
 from peerd.kube.resources import GATEWAY
 from peerd.model.keys import ISSUER
+from peerd.model.older_versions import renewal_takes_hours
 from peerd.model.record import Record
-from peerd.model.trust_domains import CALLS_WORK_FROM
 from peerd.operate import manifests
 from peerd.operate.apply import apply_gateway
 from peerd.operate.card import Card
@@ -31,7 +31,6 @@ from peerd.publish.link_manifests import link_name
 
 _LOOK_SECONDS = 1.0
 _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
-_RENEWING = f"{DATA_PLANE} is False: {CALLS_WORK_FROM}"
 
 
 class Wanted(Record, frozen=True):
@@ -175,7 +174,7 @@ async def wait(links: Sequence[PlannedLink], patience: float, say: Callable[[str
             tree = await link.side.cluster.client.get(GATEWAY, metadata["namespace"], metadata["name"])
             direction = f'"{link.side.name}" to "{link.card.cluster}"'
             problem = problem_of(tree or {})
-            if problem.startswith(_RENEWING):  # that may take hours
+            if renewal_takes_hours(problem):
                 waiting.remove(link)
                 say(f"{direction}: connected and in sync; {problem.partition(': ')[2]}")
             elif problem:

@@ -41,7 +41,7 @@ def problem(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
     if not ordered:
         return ()
     reason = "NotServed" if ordered[0].severity is Level.ERROR else "NotAsMeant"
-    text = " | ".join(f"{each.field}: {each.message}; {each.fix}" for each in ordered)
+    text = " | ".join(f"{each.field}: {each.status_text}" for each in ordered)
     return (true(PROBLEM, reason, text),)
 
 

@@ -12,6 +12,7 @@ from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import GatewayRecord
 from peerd.model.gateway_record import write_record
 from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
+from peerd.model.problems.links import PeerProblem
 from peerd.model.record import Record
 from peerd.model.routing import WORKLOADS_UNREACHABLE, Affected
 from peerd.peering.core.session import PeerState
@@ -158,7 +159,7 @@ def _accepted(peer: PeerFacts | None, errors: Sequence[Diagnostic], *, peering: 
     if peer is None and not peering:
         return true(ACCEPTED, "PeeringOff", "peerd runs with --peering off and dials no peer")
     if peer is None and errors:
-        return false(ACCEPTED, "Invalid", f"{errors[0].field}: {errors[0].message}; {errors[0].fix}")
+        return false(ACCEPTED, "Invalid", f"{errors[0].field}: {errors[0].status_text}")
     if peer is None:
         return Condition(ACCEPTED, "Unknown", PENDING, "peerd has not read it yet")
     return true(ACCEPTED, "Accepted", "peerd dials the peer")
@@ -177,12 +178,18 @@ def _connected(peer: PeerFacts) -> Condition:
         return true(CONNECTED, reason, message + _draining(peer.draining))
     if peer.state is PeerState.CONNECTING and peer.error:
         reason = "Unreachable"
-    explanation = {
-        PeerState.CONNECTING: "dialling",
-        PeerState.STALE: f"silent for 45 seconds; {_IMPORTS_STAY}",
-        PeerState.EXPIRED: "silent for longer than the Gateway's expiry time",
-    }.get(peer.state, "")
-    return false(CONNECTED, reason, "; ".join(filter(None, (explanation, peer.error))))
+    fault = connection_problem(peer.state, peer.error)
+    return false(CONNECTED, reason, "dialling" if fault is None else fault.status_text)
+
+
+def connection_problem(state: PeerState, error: str) -> Diagnostic | None:
+    """Judge the connection to a peer, for its condition, the page and `check`."""
+    silent = {PeerState.STALE: PeerProblem.PeerStale, PeerState.EXPIRED: PeerProblem.PeerExpired}
+    if state in silent:
+        return silent[state]("", "", error and f"; {error}")
+    if state is PeerState.REFUSED:
+        return PeerProblem.PeerRefused("", "", error)
+    return PeerProblem.PeerUnreachable("", "", error) if state is PeerState.CONNECTING and error else None
 
 
 def _draining(percent: int) -> str:
@@ -209,7 +216,7 @@ def untrusted_status(gateway: Gateway, problem: Diagnostic, *, with_istiod: bool
 
     Beside istiod, peerd does not write a link's `Accepted`, so `PeerConnected` shows the reason (D33).
     """
-    text = f"{problem.message}; {problem.fix}"
+    text = problem.status_text
     if with_istiod and gateway.spec.gateway_class_name == REMOTE_CLASS:
         conditions = [false(CONNECTED, "NamespaceNotTrusted", text)]
     else:

@@ -5,8 +5,11 @@ The conditions contain no counts or Pod names, so they do not change while Pods 
 
 from collections.abc import Collection, Iterable, Sequence
 
+import msgspec
+
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.limits import STATUS_NAMES, hit
+from peerd.model import keys
 from peerd.model.bridge import OPEN, Bridge
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import FederatedName
@@ -16,12 +19,14 @@ from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.names import ConflictProblem, ServiceExportProblem
 from peerd.model.problems.waypoints import ClosedProblem
 from peerd.model.routing import REFUSALS, Effect, Reason
-from peerd.publish.conditions import Condition, false, problem, true
+from peerd.model.service_details import ServiceDetails
+from peerd.publish.conditions import PROBLEM, Condition, false, problem, true
 
 FEDERATED = "peering.peerd.io/Federated"
 REACHABLE = "peering.peerd.io/Reachable"
 ROUTED = "peering.peerd.io/Routed"
 TAKEOVER = "peering.peerd.io/Takeover"
+DETAILS = "peering.peerd.io/Details"
 CONFLICT = "Conflict"
 """This condition type and its reasons come from the Multi-Cluster Services API (decision D32)."""
 
@@ -31,10 +36,9 @@ NO_WAY = "NoWay"
 WAITING = "Waiting"
 CLOSED = "Closed"
 
-SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, CONFLICT)
+SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, DETAILS, CONFLICT)
 
 _ROUTED_REASONS = (NO_WAY, "NoEndpoints", "Moved", "AsUsual", CLOSED)  # the first that any name has is shown
-_TAKEOVER_FIELD = "metadata.labels[solo.io/service-takeover]"
 _MARKED = REFUSALS | {Reason.CLOSED, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
@@ -68,13 +72,13 @@ def service_conditions(
     """
     conditions: list[Condition] = []
     if names:
-        conditions.append(_federated(cluster, names, stale, external=external))
+        conditions += [_federated(cluster, names, stale, external=external), _details(cluster, names)]
     routed = _routed(names)
     if any(name.own for name in names):
         conditions += [_conflict(diagnostics), _closed(diagnostics) or _reachable(names, routed)]
     if routed is not None:
         conditions.append(routed)
-    if refused := [each for each in diagnostics if each.field == _TAKEOVER_FIELD]:
+    if refused := [each for each in diagnostics if condition_of(each) == TAKEOVER]:
         conditions.append(false(TAKEOVER, "Refused", _text(refused)))
     return (*(map(_waiting, conditions) if is_new else conditions), *_others(diagnostics))
 
@@ -129,12 +133,38 @@ def _served_by(hosts: str, name: FederatedName, cluster: str, stale: Collection[
     return text
 
 
+def condition_of(diagnostic: Diagnostic) -> str:
+    """Return the type of the condition that shows a problem of a Service."""
+    if ReachProblem.has(diagnostic):
+        return REACHABLE
+    if ConflictProblem.has(diagnostic):
+        return CONFLICT
+    return TAKEOVER if diagnostic.field == keys.TAKEOVER.field else PROBLEM
+
+
 def _others(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
-    """Show the problems that have no condition of their own."""
-    return problem(
-        each
-        for each in diagnostics
-        if not (ReachProblem.has(each) or ConflictProblem.has(each) or each.field == _TAKEOVER_FIELD)
+    return problem(each for each in diagnostics if condition_of(each) == PROBLEM)
+
+
+def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
+    name = _worst(names) or names[0]
+    details = ServiceDetails(
+        cluster=cluster,
+        hosts=tuple(sorted({each.host for each in names})),
+        exporters=max((each.clusters for each in names), key=len),
+        called=name.called,
+        called_here=name.here and bool(name.others),
+        steered=bool(name.steered_by),
+        bridged=any(each.bridge for each in names),
+    )
+    return true(DETAILS, "Json", msgspec.json.encode(details).decode())
+
+
+def _worst(names: Iterable[FederatedName]) -> FederatedName | None:
+    """Of the names that other clusters export too, return the one whose calls fare worst."""
+    shared = (name for name in names if name.others)
+    return min(
+        shared, key=lambda each: (_ROUTED_REASONS.index(_routed_reason(each)), each.host), default=None
     )
 
 
@@ -156,10 +186,9 @@ def _federated(
 
 def _routed(names: Sequence[FederatedName]) -> Condition | None:
     """Say where calls from this cluster go. If a Service has several names, the worst one is shown."""
-    shared = [name for name in names if name.others]
-    if not shared:
+    name = _worst(names)
+    if name is None:
         return None
-    name = min(shared, key=lambda name: (_ROUTED_REASONS.index(_routed_reason(name)), name.host))
     reason = _routed_reason(name)
     more = [f"{name.more_called} more"] if name.more_called else []
     called = ", ".join([*(["this cluster"] if name.here else []), *name.called, *more])
@@ -229,4 +258,4 @@ def _waiting(condition: Condition) -> Condition:
 
 
 def _text(problems: Sequence[Diagnostic]) -> str:
-    return " | ".join(f"{each.message}; {each.fix}" for each in problems)
+    return " | ".join(each.status_text for each in problems)

@@ -88,7 +88,7 @@ class StatusPublisher:
         self._objects: dict[str, dict[ObjectKey, KubeObject]] = {kind: {} for kind in STATUS_KINDS}
         self._names = SteadyNames()
         self._service_names: dict[str, dict[str, None]] = {}  # the keys of names, by service
-        self._diagnostics: dict[str, dict[str, Diagnostic]] = {}  # by object, and derivation's key
+        self._diagnostics: dict[str, dict[str, Diagnostic]] = {}  # by object
         self._stale: frozenset[str] = frozenset()
         # The published state.
         self._started: float | None = None
@@ -137,13 +137,13 @@ class StatusPublisher:
     def update_diagnostics(
         self, key: str, previous: Iterable[Diagnostic], current: Iterable[Diagnostic]
     ) -> None:
-        """Receive the diagnostics that derivation stores under *key*. They may concern any kind of object."""
+        """Receive the diagnostics of the place *key*. They may concern any kind of object."""
         for diagnostic in previous:
-            _remove(self._diagnostics, diagnostic.object, key)
+            _remove(self._diagnostics, diagnostic.object, f"{key} {diagnostic}")
             self._mark_name(diagnostic.object)
         for diagnostic in current:
             if diagnostic.object.partition("/")[0] in STATUS_KINDS:
-                self._diagnostics.setdefault(diagnostic.object, {})[key] = diagnostic
+                self._diagnostics.setdefault(diagnostic.object, {})[f"{key} {diagnostic}"] = diagnostic
                 self._mark_name(diagnostic.object)
 
     def update_peer(self, key: ObjectKey) -> None:

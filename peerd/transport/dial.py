@@ -11,12 +11,15 @@ from enum import StrEnum
 from peerd.transport.base import PeerCertificate
 from peerd.transport.relay import Relay
 from peerd.transport.tls import (
+    NO_TRUSTED_ROOT,
     TlsError,
     TlsMaterial,
-    explain,
+    has_spiffe_id,
     is_alert,
     peer_certificate,
+    refusal,
     shared_client_context,
+    untrusted_chain,
 )
 
 SECONDS = 5.0
@@ -38,12 +41,36 @@ class Step(StrEnum):
     ANSWER = "answer"  # the server accepts our certificate, and speaks HTTP/2
 
 
+class Cause(StrEnum):
+    """Why a step failed."""
+
+    OTHER = "other"
+    REFUSED = "refused"  # nothing listens on the port
+    TIMEOUT = "timeout"
+    WRONG_SERVER = "wrong-server"  # it is not from a mesh, or speaks another protocol
+    EXPIRED = "expired"  # its certificate has ended, or is not valid yet
+    UNKNOWN_ROOT = "unknown-root"
+    BAD_CERTIFICATE = "bad-certificate"
+    OUR_ROOT_UNKNOWN = "our-root-unknown"
+    OURS_EXPIRED = "ours-expired"
+    OURS_REVOKED = "ours-revoked"
+
+
+# OpenSSL's names of alerts, and its numbers of refused certificates.
+_ALERTS = {
+    "TLSV1_ALERT_UNKNOWN_CA": Cause.OUR_ROOT_UNKNOWN,
+    "SSLV3_ALERT_CERTIFICATE_EXPIRED": Cause.OURS_EXPIRED,
+    "SSLV3_ALERT_CERTIFICATE_REVOKED": Cause.OURS_REVOKED,
+}
+_VERIFY_CODES = {9: Cause.EXPIRED, 10: Cause.EXPIRED} | dict.fromkeys(NO_TRUSTED_ROOT, Cause.UNKNOWN_ROOT)
+
+
 class DialError(Exception):
     """The dial failed at `step`; the text says why."""
 
-    def __init__(self, step: Step, reason: str) -> None:
+    def __init__(self, step: Step, reason: str, cause: Cause = Cause.OTHER) -> None:
         super().__init__(reason)
-        self.step = step
+        self.step, self.cause = step, cause
 
 
 async def dial(
@@ -71,7 +98,7 @@ async def dial(
                 writer.write(_PREFACE)
                 head = await reader.readexactly(_FRAME_HEAD)
         if head[3] != _SETTINGS:
-            raise DialError(Step.ANSWER, "it does not speak HTTP/2")
+            raise DialError(Step.ANSWER, "it does not speak HTTP/2", Cause.WRONG_SERVER)
 
 
 @asynccontextmanager
@@ -112,8 +139,12 @@ async def _start_tls(writer: asyncio.StreamWriter, ip: str, port: int, material:
     except DialError as error:
         if not isinstance(error.__cause__, ssl.SSLCertVerificationError):
             raise
-        reason = await explain(error.__cause__, ip, port, material)
-        raise DialError(Step.TLS, f"its certificate is refused: {reason}") from error
+        chain = await untrusted_chain(error.__cause__, ip, port, material)
+        reason = refusal(error.__cause__, material, chain)
+        cause = _VERIFY_CODES.get(error.__cause__.verify_code, Cause.BAD_CERTIFICATE)
+        if chain and not has_spiffe_id(chain[0]):
+            cause = Cause.WRONG_SERVER
+        raise DialError(Step.TLS, f"its certificate is refused: {reason}", cause) from error
 
 
 @contextmanager
@@ -121,13 +152,16 @@ def _step(step: Step) -> Iterator[None]:
     try:
         yield
     except TimeoutError:
-        raise DialError(step, f"no answer within {SECONDS:.0f} s") from None
+        raise DialError(step, f"no answer within {SECONDS:.0f} s", Cause.TIMEOUT) from None
     except ssl.SSLError as error:
         reason = (error.reason or str(error)).lower().replace("_", " ")
         if step is not Step.ANSWER:
-            raise DialError(step, f"TLS handshake failed: {reason}") from error
+            cause = Cause.OTHER if isinstance(error, ssl.SSLEOFError) else Cause.WRONG_SERVER
+            raise DialError(step, f"TLS handshake failed: {reason}", cause) from error
         text = "it refuses our certificate" if is_alert(error) else "the TLS connection broke"
-        raise DialError(step, f"{text} ({reason})") from error
+        raise DialError(step, f"{text} ({reason})", _ALERTS.get(error.reason, Cause.OTHER)) from error
+    except ConnectionRefusedError as error:
+        raise DialError(step, _text(error), Cause.REFUSED) from error
     except (EOFError, ConnectionError) as error:
         if step is not Step.ANSWER:
             raise DialError(step, _text(error)) from error

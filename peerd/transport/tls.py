@@ -197,7 +197,7 @@ def refusal(
         reason = f"it was issued under another root of the same name, {issuer!r}"
     else:
         reason = f"it was issued under {issuer!r}, which this cluster does not trust"
-    if chain and not _has_spiffe_id(chain[0]):
+    if chain and not has_spiffe_id(chain[0]):
         return f"{reason}; trusted here: {ours}. It has no SPIFFE id, so it is not from a peer or a gateway"
     return (
         f"{reason}; trusted here: {ours}. Give both clusters CAs that are signed by the same root"
@@ -205,7 +205,7 @@ def refusal(
     )
 
 
-def _has_spiffe_id(certificate: x509.Certificate) -> bool:
+def has_spiffe_id(certificate: x509.Certificate) -> bool:
     try:
         names = extension(certificate, x509.SubjectAlternativeName)
     except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):  # it is not verified
@@ -329,12 +329,15 @@ def _check_anchor(uri: str, anchor: x509.Certificate, material: TlsMaterial) -> 
 
 async def explain(error: ssl.SSLCertVerificationError, host: str, port: int, material: TlsMaterial) -> str:
     """Return why a server's certificate is refused. May connect again to get the untrusted root's name."""
-    chain = await _chain_of(host, port, material) if error.verify_code in NO_TRUSTED_ROOT else ()
-    return refusal(error, material, chain)
+    return refusal(error, material, await untrusted_chain(error, host, port, material))
 
 
-async def _chain_of(host: str, port: int, material: TlsMaterial) -> tuple[x509.Certificate, ...]:
-    """Return the unverified chain of the server at `host:port`; empty if it cannot be fetched."""
+async def untrusted_chain(
+    error: ssl.SSLCertVerificationError, host: str, port: int, material: TlsMaterial
+) -> tuple[x509.Certificate, ...]:
+    """Return the chain of a server whose root is not trusted; empty if it cannot be fetched."""
+    if error.verify_code not in NO_TRUSTED_ROOT:
+        return ()
     try:
         context = client_context(material)
         context.verify_mode = ssl.CERT_NONE

@@ -1,8 +1,17 @@
-"""The marker `provokes`, which names the problems that a test's input causes."""
+"""The marker `provokes`, which names the problems that a test's input causes.
+
+The test fails unless it makes each of them, and status, the page and `check` show that record alike.
+"""
+
+import re
 
 import pytest
+from msgspec.structs import replace
 
+from peerd.model.federation import FederatedName
 from peerd.model.problems.base import Problem
+from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.links import PeerProblem
 
 
 def pytest_configure(config):
@@ -24,4 +33,30 @@ def pytest_runtest_call(item):
         patch.setattr(Problem, "__call__", record)
         result = yield
     assert codes <= set(made), "the test does not provoke these problems"
+    for problem in map(made.get, codes):
+        if not PeerProblem.has(problem):  # these come from the state of a link; their test compares them
+            _assert_shown(replace(problem, object=problem.object or "Service/shop/web"))
     return result
+
+
+def _assert_shown(problem):
+    # Most test runs need none of these modules.
+    from peerd.observe.page.frame import Facts
+    from peerd.observe.page.page import page
+    from peerd.observe.page.table import Choice
+    from peerd.publish import conditions, service_conditions
+    from tests.support.builders import checked_facts, page_facts
+
+    obstacles = (problem,) if ReachProblem.has(problem) else ()
+    name = FederatedName("shop/web", "web.shop.svc.clusterset.local", True, (), 0, obstacles=obstacles)
+    if problem.object.startswith("Service/"):
+        status = service_conditions.service_conditions("east", [name], [problem], ())
+    elif problem.object.startswith("ServiceExport/"):
+        status = service_conditions.export_conditions("east", [name], [problem], ())
+    else:
+        status = conditions.problem([problem])  # the condition of a link, and the Event of any other object
+    assert f"[{problem.severity.value} {problem.code}]" in str(status)
+    html = page(Facts(page_facts.snapshot(diagnostics=(problem,)), page_facts.NAMES), Choice({})).decode()
+    assert re.findall(rf'"badge (\w+)"><span[^>]*>.</span> {problem.code}<', html) == [problem.severity.value]
+    findings = [each for line in checked_facts.checked("", problem) for each in line.findings if each.code]
+    assert [(each.code, each.level) for each in findings] == [(problem.code, problem.severity)]

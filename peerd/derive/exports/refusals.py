@@ -14,7 +14,7 @@ from peerd.derive.policy.admission import Callers, reads_addresses, refusing
 from peerd.derive.problems import keyed
 from peerd.model.authorization import Action, Authorization, PolicyScope
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import RemotePeer
+from peerd.model.federation import RemotePeer, Trust
 from peerd.model.printable import some
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.policies import PolicyProblem
@@ -22,11 +22,16 @@ from peerd.model.record import Record
 
 
 class Refusal(Record, frozen=True):
-    """The policies of one service that are at fault. Without an `obstacle`, they only read addresses."""
+    """The policies of one service that are at fault.
+
+    With an `obstacle`, they refuse all peers. With a `domain`, they refuse that trust domain. Otherwise they
+    only read addresses.
+    """
 
     service: str  # `<kind>/<namespace>/<name>`
     policies: tuple[str, ...]
     obstacle: Diagnostic | None = None
+    domain: str = ""
 
 
 class Refusals:
@@ -41,8 +46,10 @@ class Refusals:
         endpoints: EndpointKinds,
         policies: Collection[str, Authorization],
         peers: Collection[str, RemotePeer],
+        trust: Collection[str, Trust],
     ) -> None:
         self._mesh = mesh
+        self._listed = engine.derive("listed trust domains", trust, _listed)
         self._endpoints = endpoints
         self._policies = policies
         self._unselective = engine.index("policies without a selector", policies, _scopes)
@@ -80,6 +87,12 @@ class Refusals:
                 policy_names(refusers),
                 _obstacle(where, refusers, domains, [port for _, port in targets]),
             )
+        # A cluster that is listed may call us without a link from our side.
+        others = {*domains, *(ctx.get(self._listed, ONLY) or ())} - {self._mesh.of(ctx).identity_domain}
+        for domain in sorted(others):
+            refusers = _refusers(targets, [domain], in_blocks=True)
+            if refusers and all(each.action is Action.ALLOW for each in refusers):
+                return Refusal(where, policy_names(refusers), domain=domain)
         # Do not report an ALLOW policy that also admits callers by their identity.
         denying = (each for policies, _ in targets for each in policies if each.action is Action.DENY)
         readers = [*filter(reads_addresses, (*denying, *_refusers(targets, domains, in_blocks=False)))]
@@ -117,23 +130,24 @@ def _obstacle(
 
 
 def _of_policy(_ctx: Context, policy: str, refusals: Sequence[Refusal]) -> dict[str, Diagnostic]:
-    where = f"AuthorizationPolicy/{policy}"
-    problems: dict[str, Diagnostic] = {}
-    if refused := [(each.service, each.obstacle) for each in refusals if each.obstacle is not None]:
-        problems |= keyed(
-            [
-                PolicyProblem.PolicyRefusesPeers(
-                    where, "spec.rules", some([service for service, _ in refused]), refused[0][1].fix
-                )
-            ]
-        )
-    if services := [each.service for each in refusals if each.obstacle is None]:
-        problems |= keyed([PolicyProblem.PolicyReadsAddresses(where, "spec.rules", some(services))])
-    return problems
+    place, problems = (f"AuthorizationPolicy/{policy}", "spec.rules"), []
+    if refused := [each.obstacle for each in refusals if each.obstacle is not None]:
+        services = some([each.object for each in refused])
+        problems.append(PolicyProblem.PolicyRefusesPeers(*place, services, refused[0].fix))
+    if domain := min((each.domain for each in refusals if each.domain), default=""):
+        services = some([each.service for each in refusals if each.domain == domain])
+        problems.append(PolicyProblem.PolicyRefusesTrustDomain(*place, domain, services))
+    if services := some([each.service for each in refusals if each.obstacle is None and not each.domain]):
+        problems.append(PolicyProblem.PolicyReadsAddresses(*place, services))
+    return keyed(problems)
+
+
+def _listed(_ctx: Context, _key: str, trust: Trust) -> tuple[str, ...]:
+    return tuple(each.name for each in trust.listed)
 
 
 def _of_service(_ctx: Context, _key: str, refusal: Refusal) -> dict[str, Diagnostic]:
-    if refusal.obstacle is not None:
+    if refusal.obstacle is not None or refusal.domain:
         return {}
     return keyed(
         [PolicyProblem.CallersJudgedByAddress(refusal.service, "spec.selector", some(refusal.policies))]

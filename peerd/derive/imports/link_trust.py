@@ -11,6 +11,7 @@ from peerd.model.federation import Trust
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube.gateway import Gateway
 from peerd.model.problems.links import LinkProblem
+from peerd.model.routing import Reason
 from peerd.model.trust_domains import Admission, Party, Refusal, find_admission, find_refusal
 
 _FIELD = TRUST_DOMAIN.field
@@ -56,9 +57,9 @@ class LinkTrust:
         cluster, admission = ends[1].cluster, self._admission(ctx, key, ends) or Admission()
         if refusal := find_refusal(*ends):
             but = "" if admission.ztunnel_to_waypoint else ", except at its waypoints"
-            problem = LinkProblem.PodsDistrustUs(
-                f"Gateway/{key}", _FIELD, cluster, but, refusal.message, refusal.fix
-            )
+            is_renewing = refusal.reason is Reason.RENEWING
+            kind = LinkProblem.TrustIsRenewing if is_renewing else LinkProblem.PodsDistrustUs
+            problem = kind(f"Gateway/{key}", _FIELD, cluster, but, refusal.message, refusal.fix)
         elif refusal := find_refusal(*ends, at_waypoint=True):
             problem = LinkProblem.WaypointsDistrustUs(f"Gateway/{key}", _FIELD, refusal.message, refusal.fix)
         elif admission.envoy_to_pod:

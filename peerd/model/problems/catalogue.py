@@ -15,3 +15,7 @@ AREAS: dict[type[Area], list[Problem[*tuple[Any, ...]]]] = {
     for area in sorted(Area.__subclasses__(), key=lambda area: area.__doc__ or "")
 }
 PROBLEMS = {problem.code: problem for declared in AREAS.values() for problem in declared}
+
+
+def manual_of(code: str) -> str:
+    return f"docs/problems.md#{code.lower()}"

@@ -8,7 +8,7 @@ class IstiodProblem(Area):
 
     guide = "beside-istiod.md"
 
-    IstiodFlagsWrong = Warn[str, str](
+    IstiodFlagsWrong = Error[str, str](
         "{cause}", "set {flags} on istiod; until then, global names have no endpoints of this cluster"
     )
     IstiodFlagUnsuitable = Warn[str, str]("{cause}, or {effect}", "set it in istiod's Helm values, under env")

@@ -28,14 +28,15 @@ class LinkProblem(Area):
     ClusterLinkedTwice = Warn[str, str](
         "{text}; only {used} is used", "keep one Gateway for each cluster, with all its addresses"
     )
-    PodsDistrustUs = Warn[str, str, str, str]("{cluster} gets no calls{exception}: {cause}", "{fix}")
+    TrustIsRenewing = Warn[str, str, str, str]("{cluster} gets no calls{exception}: {until}", "{fix}")
+    PodsDistrustUs = Error[str, str, str, str]("{cluster} gets no calls{exception}: {cause}", "{fix}")
     WaypointsDistrustUs = Warn[str, str]("services with a waypoint get no calls: {cause}", "{fix}")
     PodsDistrustEnvoys = Warn[str](
         "our waypoints, ingress gateways and sidecars do not call the Pods of {cluster}: istiod signs"
         " their certificates, which do not fit that cluster's trust domain or root",
         "call from ambient Pods, with no waypoint in this cluster; or use one trust domain and root",
     )
-    NamespaceNotTrusted = Error[str, str, str, str](
+    NamespaceNotTrusted = Warn[str, str, str, str](
         "Gateways of class {gateway_class} have an effect in {trusted} only",
         "move the Gateway there, or add {namespace} to {flag}",
     )
@@ -81,3 +82,22 @@ class LinkProblem(Area):
         "create a Gateway of class istio-eastwest (`peerd multicluster expose`) with label"
         " istio.io/expose-istiod",
     )
+
+
+class PeerProblem(Area):
+    """Connections to peers."""
+
+    guide = "status.md#states-of-a-peer"
+
+    PeerUnreachable = Error[str](
+        "{error}", "`peerd multicluster check` says which step of a connection fails"
+    )
+    PeerStale = Error[str](
+        "three heartbeats are missing; imported services stay{last_error}",
+        "`peerd multicluster check` says which step of a connection fails",
+    )
+    PeerExpired = Error[str](
+        "silent for longer than the Gateway's expiry time{last_error}",
+        "its services return when it connects; if it no longer exists, delete its Gateway",
+    )
+    PeerRefused = Error[str]("{error}", "correct what one side refuses")

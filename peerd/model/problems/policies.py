@@ -29,7 +29,7 @@ class PolicyProblem(Area):
         " address of our east-west gateway",
         "name callers by principals or namespaces, not by ipBlocks",
     )
-    ActionNeedsWaypoint = Error[str]("ztunnel knows no action {action}", _USE_A_WAYPOINT)
+    ActionNeedsWaypoint = Warn[str]("ztunnel knows no action {action}", _USE_A_WAYPOINT)
     SelectorEmpty = Warn[()](
         "has no matchLabels and selects no workload, so nothing enforces the policy",
         "write matchLabels, or remove the selector to cover the whole namespace",
@@ -79,4 +79,9 @@ class PolicyProblem(Area):
     )
     PolicyUnreadable = Error[str](
         "cannot be read in full: {effect}", "correct the fields reported for this policy"
+    )
+    PolicyRefusesTrustDomain = Warn[str, str](
+        "no caller of trust domain {domain} is admitted to {services}",
+        "add a principal such as {domain}/ns/NAMESPACE/sa/ACCOUNT, or say with a DENY rule that this is"
+        " meant",
     )

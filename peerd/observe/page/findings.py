@@ -6,11 +6,13 @@ import msgspec
 
 from peerd.identity.ca_checks import DAY, ends_soon, ends_very_soon
 from peerd.identity.rotation import Stage, Urgency, stages
-from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.diagnostic import Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.printable import some
+from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.names import ConflictProblem
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, AUTHORIZATION, SHORT_NAMES
 from peerd.model.routing import Affected, Effect, Reason
@@ -29,7 +31,7 @@ from peerd.observe.traffic import Traffic
 from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
-from peerd.publish.gateway_conditions import Path, PathFacts, with_affected
+from peerd.publish.gateway_conditions import Path, PathFacts, connection_problem, with_affected
 from peerd.xds.connections import TypeView
 
 _CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds
@@ -128,9 +130,6 @@ def rotation(roots: Sequence[Stage]) -> Finding | None:
 
 
 _STATES = {
-    PeerState.REFUSED: Finding(Level.ERROR, "refused", advice="peers-refused"),
-    PeerState.EXPIRED: Finding(Level.ERROR, "expired", "no answer for a long time", "peers-expired"),
-    PeerState.STALE: Finding(Level.ERROR, "stale", "no heartbeat arrives", "peers"),
     PeerState.CONNECTING: Finding(Level.UNKNOWN, "connecting", "its services are not known yet"),
     PeerState.SYNCING: Finding(Level.UNKNOWN, "syncing", "not all of its services are known yet"),
     PeerState.LIVE: Finding(Level.OK, "live"),
@@ -202,10 +201,10 @@ def _connection(snapshot: PeerSnapshot) -> Finding:
     if state is PeerState.LIVE and refused:
         text = f"{len(refused)} not imported, such as {refused[0][0]}: {refused[0][1]}"
         return Finding(Level.WARNING, "incomplete", text, "imports")
-    if state is PeerState.CONNECTING and error:
-        return Finding(Level.ERROR, "not connected", error, "peers")
-    usual = _STATES[state]
-    return msgspec.structs.replace(usual, reason=error) if error and usual.level is Level.ERROR else usual
+    if (fault := connection_problem(state, error)) is None:
+        return _STATES[state]
+    word = "not connected" if state is PeerState.CONNECTING else state.value
+    return Finding(fault.severity, word, fault.status_text)
 
 
 def member(cluster: MeshCluster) -> Finding:
@@ -218,8 +217,8 @@ def member(cluster: MeshCluster) -> Finding:
     if cluster.view is None:
         return Finding(Level.INFO, "not shown", "it does not share its view, or its peerd is too old")
     if cluster.trouble:
-        first, more = cluster.trouble[0], len(cluster.trouble) - 1
-        text = f"its link to {first.cluster}{f' and {more} more' if more else ''}: {first.state}"
+        first = cluster.trouble[0]
+        text = f"its link to {some([each.cluster for each in cluster.trouble], most=1)}: {first.state}"
         return Finding(Level.WARNING, "links broken", f"{text}, {first.reason}" if first.reason else text)
     return Finding(Level.OK, "linked")
 
@@ -282,7 +281,9 @@ _NO_FAULTS = frozenset(
 def served_name(name: ServedName) -> tuple[Finding, ...]:
     found = [_service(name.clusters, name.effect)]
     if name.conflict:
-        found.append(Finding(Level.WARNING, "conflict", name.conflict, "conflict"))
+        found.append(
+            Finding(ConflictProblem.DefinitionsDiffer.severity, "conflict", name.conflict, "conflict")
+        )
     if name.differences:
         text = f"it has {'; '.join(map(str, name.differences))}"
         found.append(Finding(Level.WARNING, "differs", text, "differences"))
@@ -308,7 +309,8 @@ def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Finding:
     if not called:
         if any(each.healthy is None for each in clusters):
             return Finding(Level.UNKNOWN, "unknown", "its endpoints are not counted yet")
-        return Finding(Level.ERROR, "not served", "no cluster has a healthy endpoint", "services")
+        level = ReachProblem.SelectorMatchesNothing.severity  # it may be scaled to zero
+        return Finding(level, "not served", "no cluster has a healthy endpoint", "services")
     if effect is Effect.MOVED:
         text = f"{some(faults)}; calls go to {some([each.cluster for each in called])}"
         return Finding(Level.WARNING, "moved", text, "services-unreachable")
@@ -368,10 +370,6 @@ def _subscription(view: TypeView, now: float) -> Finding:
 
 
 # -- objects ---------------------------------------------------------------------------------------------
-
-
-def problem(diagnostic: Diagnostic) -> Finding:
-    return Finding(diagnostic.severity, diagnostic.code, diagnostic.message)
 
 
 def cluster_findings(snapshot: Snapshot, clusters: Sequence[MeshCluster]) -> Iterator[tuple[str, Finding]]:

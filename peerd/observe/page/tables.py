@@ -28,7 +28,7 @@ def peers(snapshot: Snapshot, choice: Choice) -> Table:
         ("Cluster", "Since", "Last heartbeat", "Services", "Address"),
         [
             Row(
-                _judge_peer(snapshot, peer)[0].level,
+                findings.peer(peer, snapshot)[0].level,
                 f"{peer.cluster or peer.key.name} {peer.key.name} {peer.remote.network}",
                 peer,
             )
@@ -40,10 +40,6 @@ def peers(snapshot: Snapshot, choice: Choice) -> Table:
             "peerd connects to no other cluster. To add one, create a Gateway of class istio-remote.",
         ),
     )
-
-
-def _judge_peer(snapshot: Snapshot, peer: PeerSnapshot) -> tuple[Finding, ...]:
-    return findings.peer(peer, snapshot)
 
 
 def address_of(peer: PeerSnapshot) -> str:
@@ -61,7 +57,7 @@ def _peer(snapshot: Snapshot, choice: Choice, peer: PeerSnapshot) -> Shown:
         name(address_of(peer)),
     )
     href = choice.view(peer=str(peer.key))
-    return Shown(peer.cluster or peer.key.name, place, _judge_peer(snapshot, peer), cells, href=href)
+    return Shown(peer.cluster or peer.key.name, place, findings.peer(peer, snapshot), cells, href=href)
 
 
 def refused(peer: PeerSnapshot) -> Table:
@@ -204,14 +200,7 @@ def problems(snapshot: Snapshot, diagnostics: Sequence[Diagnostic]) -> Table:
         "Problems in objects",
         "object field",
         ("Object", "Field"),
-        [
-            Row(
-                diagnostic.severity,
-                f"{diagnostic.object} {diagnostic.field} {diagnostic.code} {diagnostic.message}",
-                diagnostic,
-            )
-            for diagnostic in diagnostics
-        ],
+        [Row(each.severity, f"{each.code} {each}", each) for each in diagnostics],
         _problem,
         _unless_unknown(snapshot, "peerd uses all objects as they are written."),
     )
@@ -219,9 +208,8 @@ def problems(snapshot: Snapshot, diagnostics: Sequence[Diagnostic]) -> Table:
 
 def _problem(diagnostic: Diagnostic) -> Shown:
     field = element("code", name(diagnostic.field))
-    return Shown(
-        diagnostic.object, diagnostic.where, (findings.problem(diagnostic),), (field,), diagnostic.fix
-    )
+    finding = Finding(diagnostic.severity, diagnostic.code, diagnostic.message)
+    return Shown(diagnostic.object, diagnostic.where, (finding,), (field,), diagnostic.fix)
 
 
 def _unless_unknown(snapshot: Snapshot, text: str) -> str:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from peerd.model.diagnostic import Level
+from peerd.model.printable import some
 from peerd.model.routing import REFUSALS, WORKLOADS_FIX, Effect, Reason
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, summary
@@ -42,9 +43,7 @@ def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 
 def _finding(effect: str, cluster: str, gateway: str, reason: str, names: Sequence[Tree]) -> Finding:
-    hosts = ", ".join(name["host"] for name in names[:_NAMED])
-    if len(names) > _NAMED:
-        hosts += f" and {len(names) - _NAMED} more"
+    hosts = some([name["host"] for name in names], most=_NAMED)
     fails = effect == Effect.FAILING
     others = ", ".join(sorted({each for name in names for each in _called(name)}))
     return Finding(

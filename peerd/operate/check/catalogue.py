@@ -2,6 +2,9 @@
 
 from collections.abc import Callable, Iterable
 
+from msgspec import ValidationError
+from msgspec.structs import replace
+
 from peerd.model.diagnostic import Level
 from peerd.model.record import Record
 from peerd.operate.check import (
@@ -10,21 +13,22 @@ from peerd.operate.check import (
     components,
     control_planes,
     differences,
-    inventories,
     links,
     networks,
     policies,
     services,
 )
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Line, only
+from peerd.operate.check.findings import Line, only, summary
+from peerd.operate.check.problems import not_shown, reported
 
 
 class Check(Record, frozen=True):
     """One check.
 
     `look` is the function that does the check. It takes a cluster and the Mesh, or only the Mesh if the check
-    compares clusters. If `linked` is true, --precheck skips the check.
+    compares clusters. If `linked` is true, --precheck skips the check. `run` adds the problems that peerd
+    reports and problems.py gives to this check.
     """
 
     id: str
@@ -33,14 +37,18 @@ class Check(Record, frozen=True):
     linked: bool = False
 
     def run(self, *facts: ClusterFacts | Mesh) -> tuple[Line, ...]:
-        lines = []
+        lines: list[Line] = []
+        clusters = facts[0].clusters if isinstance(facts[0], Mesh) else (facts[0],)
         try:
-            for line in self.look(*facts):
-                lines.append(line)  # noqa: PERF402 (the lines before an error stay)
-        except UnknownError as error:
-            lines.append(only(Level.UNKNOWN, f"not known: {error}"))
+            try:
+                lines.extend(self.look(*facts))  # the lines before an error stay
+            except UnknownError as error:
+                lines.append(only(Level.UNKNOWN, f"not known: {error}"))
+            if more := tuple(not_shown(self.id, clusters, lines)):
+                findings = lines[-1].findings + more
+                lines[-1] = replace(lines[-1], text=summary(findings, lines[-1].text), findings=findings)
         # The debug pages of a different peerd version may have a different format.
-        except (LookupError, TypeError, ValueError) as error:
+        except (LookupError, TypeError, ValueError, ValidationError) as error:
             text = f"this peerd does not understand the facts: {type(error).__name__} {error}"
             lines.append(only(Level.UNKNOWN, text, fix="use the same peerd version as the cluster"))
         return tuple(lines)
@@ -52,10 +60,12 @@ CHECKS = (
     Check("dns", "CNI DNS Capture Check", components.dns),
     Check("pods", "Pod Check", components.pods),
     Check("writer", "Writer Check", control_planes.writer),
-    Check("rights", "Rights Check", control_planes.rights),
+    Check("rights", "Rights Check", reported("peerd has all the rights that it has needed so far")),
     Check("ca", "Certificate Authority Check", certificates.ca),
-    Check("snapshot", "Snapshot Check", control_planes.snapshot, linked=True),
-    Check("inventories", "Inventory Check", inventories.inventories),
+    Check(
+        "snapshot", "Snapshot Check", reported("peerd reports no problem with saving imports"), linked=True
+    ),
+    Check("inventories", "Inventory Check", reported("peerd reports no problem with an inventory")),
     Check("gateway", "Gateway Check", links.gateway),
     Check("peers", "Peers Check", links.peers, linked=True),
     Check("control", "Control Plane Dial Check", links.control, linked=True),
@@ -68,6 +78,7 @@ CHECKS = (
     Check("policy", "Policy Check", policies.policy, linked=True),
     Check("versions", "Version Check", components.versions),
     Check("stale", "Stale Workloads Check", control_planes.stale),
+    Check("problems", "Other Problems Check", reported("peerd reports no other problem"), linked=True),
 )
 
 MESH_CHECKS = (

@@ -9,7 +9,7 @@ from peerd.identity.pem import PemError, read_certificates
 from peerd.identity.rotation import Stage, Urgency
 from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
-from peerd.model.diagnostic import EXTERNAL_CA_FIELDS, Level
+from peerd.model.diagnostic import Level
 from peerd.model.mode import RunMode
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, summary
@@ -20,21 +20,10 @@ from peerd.transport.tls import public_key_sha256
 
 
 def ca(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Check that every replica of peerd gets what it needs from an external CA."""
+    """Say who signs. What is wrong with an external CA, peerd reports itself."""
     here.page("diagnostics")
-    problems = {
-        each["message"]: each
-        for replica in here.replicas
-        for each in replica.pages.get("diagnostics", ())
-        if each["field"] in EXTERNAL_CA_FIELDS
-    }
-    findings = [
-        Finding(Level.ERROR if each["severity"] == "error" else Level.WARNING, message, fix=each["fix"])
-        for message, each in problems.items()
-    ]
     address = _external_ca(here)
-    fine = f"peerd has its certificate from {address}" if address else "peerd signs the certificates"
-    yield Line(summary(findings, fine), tuple(findings))
+    yield Line(f"peerd has its certificate from {address}" if address else "peerd signs the certificates")
 
 
 def _external_ca(here: ClusterFacts) -> str:

@@ -5,8 +5,9 @@ from collections.abc import Iterable, Iterator
 
 from peerd.model import keys
 from peerd.model.diagnostic import Level
+from peerd.model.printable import some
 from peerd.model.resource import AUTHORIZATION
-from peerd.model.ztunnel_features import ZTUNNELS, lacking, release_of
+from peerd.model.ztunnel_features import lacking, release_of
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
 from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.times import age, seconds_of
@@ -92,21 +93,9 @@ def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         )
     else:
         yield only(Level.OK, text or "no version is known")
-    if findings := (*_losses(here), *_lacks(here)):
+    if findings := tuple(_lacks(here)):
         fine = "some ztunnels lack features, but peerd withholds nothing from them"
         yield Line(summary(findings, fine), findings, "(ztunnel features)", listed=True)
-
-
-def _losses(here: ClusterFacts) -> Iterator[Finding]:
-    problems = {
-        (each["field"], each["fix"]): each
-        for replica in here.replicas
-        for each in replica.pages.get("diagnostics", ())
-        if each["object"] == ZTUNNELS
-    }
-    for (feature, fix), each in problems.items():
-        text = f"resources need {feature}, which some ztunnels lack"
-        yield Finding(Level.WARNING, text, reason=each["message"], fix=fix)
 
 
 def _lacks(here: ClusterFacts) -> Iterator[Finding]:
@@ -118,7 +107,7 @@ def _lacks(here: ClusterFacts) -> Iterator[Finding]:
                 proxies.setdefault(version, []).append(row["proxy"])
     for version, names in sorted(proxies.items()):
         if features := lacking(version):
-            who = min(names) + (f" and {len(names) - 1} more" if len(names) > 1 else "")
+            who = some(sorted(names), most=1)
             what = f"ztunnel {version} lacks" if version else "a ztunnel without a version may lack"
             yield Finding(
                 Level.INFO,

@@ -1,14 +1,17 @@
-"""Checks of control planes: istiod's flags, the lease holder, leftover objects and peerd's permissions."""
+"""Checks of control planes: istiod's flags, the lease holder and leftover objects."""
 
 from collections.abc import Iterator
 
 import msgspec
 
 from peerd.derive.generated.istiod_flags import istiod_flags, needed_flags
-from peerd.model.diagnostic import SNAPSHOT_FIELD, Level
+from peerd.model.diagnostic import Level
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode
+from peerd.model.problems.istiod import IstiodProblem
+from peerd.model.problems.links import LinkProblem
+from peerd.model.problems.process import ProcessProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, containers
 from peerd.operate.check.findings import Finding, Line, only, summary
 from peerd.operate.times import seconds_of
@@ -54,7 +57,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         "set", "env", f"deployment/{name}", f"{flags.flag}={value}", "--namespace", namespace
     )
     yield only(
-        Level.ERROR,
+        IstiodProblem.IstiodFlagsWrong.severity,
         flags.problem,
         flags.where,
         f"spec.template.spec.containers[discovery].env[{flags.flag}]" if flags.flag else "",
@@ -62,6 +65,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         fix=f"{set_flag}, and set the same flag in istiod's Helm values"
         if flags.flag
         else "wait for the rollout, or set --istiod-flags of peerd",
+        code=IstiodProblem.IstiodFlagsWrong.code,
     )
 
 
@@ -78,7 +82,8 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         return
     if not asked and not renewed:
         here.page("overview")
-    refused = next((each for each in _refused_rights(here) if "leases" in each["field"]), None)
+    missing = (each for each in here.diagnostics if each.code == ProcessProblem.RightMissing.code)
+    refused = next((each for each in missing if "leases" in each.field), None)
     is_changing = is_renewed and refused is None
     logs = "logs", "--selector", "app.kubernetes.io/name=peerd", "--namespace", here.system_namespaces[0]
     yield only(
@@ -86,56 +91,11 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         "another replica takes over" if is_changing else "no peerd writes into this cluster",
         f"Lease/{here.system_namespaces[0]}/peerd",
         "spec.holderIdentity",
-        reason="" if refused is None else refused["message"],
+        reason="" if refused is None else refused.message,
         since=renewed,
         works="ztunnels and peers are served; status, Events and new global names are delayed",
-        fix=here.kubectl(*logs) if refused is None else refused["fix"],
+        fix=here.kubectl(*logs) if refused is None else refused.fix,
     )
-
-
-def rights(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    here.page("diagnostics")
-    findings = [
-        Finding(
-            Level.WARNING,
-            f"peerd lacks the right to {each['field'].removeprefix('rules (').removesuffix(')')}",
-            each["object"],
-            each["field"],
-            reason=each["message"],
-            fix=each["fix"],
-        )
-        for each in _refused_rights(here)
-    ]
-    yield Line(summary(findings, "peerd has all the rights that it has needed so far"), tuple(findings))
-
-
-def snapshot(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Check that the imports would outlive the Pods of peerd. Only the replica that writes knows."""
-    here.page("diagnostics")
-    findings = [
-        Finding(
-            Level.WARNING,
-            "imports are not saved for new Pods of peerd",
-            each["object"],
-            reason=each["message"],
-            works="all calls, as long as the present Pods of peerd run or the peer's control plane answers",
-            fix=each["fix"],
-        )
-        for replica in here.replicas
-        for each in replica.pages.get("diagnostics", ())
-        if each["field"] == SNAPSHOT_FIELD
-    ]
-    yield Line(summary(findings, "peerd reports no problem with saving its imports"), tuple(findings))
-
-
-def _refused_rights(here: ClusterFacts) -> list[Tree]:
-    by_field = {
-        each["field"]: each
-        for replica in here.replicas
-        for each in replica.pages.get("diagnostics", ())
-        if each["field"].startswith("rules (")
-    }
-    return list(by_field.values())
 
 
 def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -150,12 +110,13 @@ def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 def _misplaced(here: ClusterFacts) -> Iterator[Finding]:
     for tree in here.ignored.get("gateways", ()):
         yield Finding(
-            Level.WARNING,
+            LinkProblem.NamespaceNotTrusted.severity,
             f"Gateway {key_of(tree)} has no effect in its namespace",
             f"Gateway/{key_of(tree)}",
             "metadata.namespace",
             fix="delete it, move it to the system namespace, or add its namespace to the chart's value"
             " gateways.trustedNamespaces (--trusted-gateway-namespaces)",
+            code=LinkProblem.NamespaceNotTrusted.code,
         )
 
 

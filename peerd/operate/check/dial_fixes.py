@@ -1,19 +1,33 @@
 """Chooses the fix for a failed dial. A cause is named only if the evidence points to it.
 
-Otherwise the fix says where to look. The evidence is the step that failed, its reason, the other dials to the
-peer, and the peer's own state if its context is given. transport/dial.py writes the reasons, perhaps in an
-earlier version.
+Otherwise the fix says where to look. The evidence is the step that failed, its cause, the other dials to the
+peer, and the peer's own state if its context is given.
 """
 
 import shlex
 from contextlib import suppress
 
+from peerd.model.older_versions import dial_cause
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.links import Link
 from peerd.operate.trees import Tree, conditions
-from peerd.transport.dial import Step
+from peerd.peering.core.session import PeerState
+from peerd.transport.dial import Cause, Step
 
 CONTROL_PLANE, DATA_PLANE = "controlPlane", "dataPlane"
+
+_FIXES: dict[str, str] = {
+    Cause.WRONG_SERVER: "another program seems to answer at {address}; check that no proxy ends TLS there,"
+    " or correct the link: {relink}",
+    Cause.EXPIRED: "check the clocks of both clusters, and the end of {peer}'s CA (`peerd certs show`);"
+    " `peerd certs rotate` replaces a CA",
+    Cause.UNKNOWN_ROOT: "give both clusters CAs that are signed by the same root;"
+    " `peerd certs verify DIR DIR` says what differs",
+    Cause.BAD_CERTIFICATE: "check the files of {peer}'s CA with `peerd certs verify DIR`",
+    Cause.OUR_ROOT_UNKNOWN: "let {peer} trust the root of this cluster (`peerd certs rotate --add-root`)",
+    Cause.OURS_EXPIRED: "check the clocks, and the end of this cluster's CA (`peerd certs show`)",
+    Cause.OURS_REVOKED: "replace the revoked CA of this cluster (`peerd certs rotate`)",
+}
 
 
 def link_command(here: ClusterFacts, peer: ClusterFacts) -> str:
@@ -29,15 +43,15 @@ def relink(here: ClusterFacts, mesh: Mesh, link: Link) -> str:
     )
 
 
-def fix_of_link(here: ClusterFacts, mesh: Mesh, link: Link, reason: str) -> str:
-    """Return the fix for a link that is not connected. *reason* is its last error."""
+def fix_of_link(here: ClusterFacts, mesh: Mesh, link: Link) -> str:
+    """Return the fix for a link that is not connected."""
     for replica in here.replicas:
         dials = (replica.probes.get(link.key) or {}).get(CONTROL_PLANE) or ()
         if dials and all(each["failed"] for each in dials):  # a link needs only one address
             return fix_of_dial(here, mesh, link, dials[0], CONTROL_PLANE)
-    # A new link corrects only what a card contains.
-    is_about_link = "the Gateway's label" in reason or "the Gateway's annotations" in reason
-    return relink(here, mesh, link) if is_about_link else here.describe(link.tree)
+    if any(row["state"] == PeerState.REFUSED for row in link.rows.values()):
+        return f"correct what the reason names; if that is the link: {relink(here, mesh, link)}"
+    return here.describe(link.tree)
 
 
 def fix_of_dial(here: ClusterFacts, mesh: Mesh, link: Link, dial: Tree, plane: str) -> str:
@@ -50,14 +64,17 @@ class _FailedDial:
         self._link = link
         self._dial = dial
         self._plane = plane
-        self._reason = str(dial["reason"]).lower()
+        self._cause = dial.get("cause") or dial_cause(dial["failed"], dial["reason"])
         self._name = link.peer
         self._peer = mesh.find(link.cluster)
         self._relink = relink(here, mesh, link)
 
     def fix(self) -> str:
-        if self._is_outdated():
+        if self._is_outdated() or self._dial["failed"] == Step.IDENTITY:
             return self._relink
+        is_known_root = self._cause == Cause.UNKNOWN_ROOT and _trusts(self._here, self._peer)
+        if fix := _FIXES.get(Cause.WRONG_SERVER if is_known_root else self._cause):
+            return fix.format(peer=self._name, address=self._dial["address"], relink=self._relink)
         match self._dial["failed"]:
             case Step.NAME:
                 return (
@@ -67,14 +84,12 @@ class _FailedDial:
                 return self._no_connection()
             case Step.TLS:
                 return self._no_handshake()
-            case Step.IDENTITY:
-                return self._relink
             case _:
                 return self._no_answer()
 
     def _no_connection(self) -> str:
         place = f"{self._name}'s gateway at {self._dial['address']}"
-        if "refused" in self._reason:
+        if self._cause == Cause.REFUSED:
             advice = f"check that {place} has ready Pods and this port, and that no firewall rejects it"
         else:
             advice = (
@@ -83,10 +98,6 @@ class _FailedDial:
         return f"{advice}{self._see_gateway()}"
 
     def _no_handshake(self) -> str:
-        if "certificate is refused" in self._reason:
-            return self._refused_certificate()
-        if "alert" in self._reason or "wrong version number" in self._reason or "record" in self._reason:
-            return self._wrong_server()
         # No certificate was shown, so this says nothing about roots.
         if self._plane == CONTROL_PLANE:
             running = self._peerd_runs()
@@ -107,52 +118,26 @@ class _FailedDial:
             f" {behind} ready Pods{self._see_gateway()}"
         )
 
-    def _refused_certificate(self) -> str:
-        if "has expired" in self._reason or "not yet valid" in self._reason:
-            return (
-                f"check the clocks of both clusters, and the end of {self._name}'s CA (`peerd certs show`);"
-                " `peerd certs rotate` replaces a CA"
-            )
-        if "trusted here" not in self._reason:
-            return f"check the files of {self._name}'s CA with `peerd certs verify DIR`"
-        if "no spiffe id" in self._reason or _trusts(self._here, self._peer):
-            return self._wrong_server()
-        return (
-            "give both clusters CAs that are signed by the same root; `peerd certs verify DIR DIR` says what"
-            " differs"
-        )
-
     def _no_answer(self) -> str:
-        if "http/2" in self._reason:
-            return self._wrong_server()
         program = "peerd" if self._plane == CONTROL_PLANE else "gateway"
-        if "no answer" in self._reason:
+        if self._cause == Cause.TIMEOUT:
             return (
                 f"{self._name}'s {program} is overloaded or frozen, or packets are lost; see its CPU and log"
             )
-        if "unknown ca" in self._reason or _trusts(self._peer, self._here) is False:
-            return f"let {self._name} trust the root of this cluster (`peerd certs rotate --add-root`)"
-        if "expired" in self._reason:
-            return "check the clocks of both clusters, and the end of this cluster's CA (`peerd certs show`)"
-        if "revoked" in self._reason:
-            return "replace the revoked CA of this cluster (`peerd certs rotate`)"
+        if _trusts(self._peer, self._here) is False:
+            return _FIXES[Cause.OUR_ROOT_UNKNOWN].format(peer=self._name)
         return f"see the log of {self._name}'s {program} for the reason why it ends the connection"
-
-    def _wrong_server(self) -> str:
-        return (
-            f"another program seems to answer at {self._dial['address']}; check that no proxy ends TLS there,"
-            f" or correct the link: {self._relink}"
-        )
 
     # -- evidence ----------------------------------------------------------------------------------------
 
     def _is_outdated(self) -> bool:
         """Whether the link is outdated in this very address. A link may have several."""
-        host, address = self._dial["host"], self._dial["address"]
+        host, port = self._dial["host"], self._dial["address"].rpartition(":")[2]
+        field = "toldControlAddresses" if self._plane == CONTROL_PLANE else "toldAddresses"
         for row in self._link.rows.values():
-            told = {each.rpartition(":")[0].strip("[]") for each in row.get("toldAddresses") or ()}
-            old = str(row.get("drift") or "").partition(" but at ")[0].partition(" does not answer")[0]
-            if old and (host not in told or address in old):
+            told = (each.rpartition(":") for each in row.get(field) or row.get("toldAddresses") or ())
+            ports = {number for name, _, number in told if name.strip("[]") == host}
+            if row.get("drift") and (not ports or (field in row and ports.isdisjoint({port, "0"}))):
                 return True
         return False
 

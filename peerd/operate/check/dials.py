@@ -87,8 +87,6 @@ def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
         )
     problems = [each.problems["probe"] for each in here.replicas if "probe" in each.problems]
     why = problems[0] if problems else here.unknown.get("peerd", "peerd could not be reached")
-    if "no such page" in why:
-        why = "peerd is too old for this check; upgrade it"
     status_note = f"; its status says {condition['reason']}" if condition else ""
     return Finding(Level.UNKNOWN, f"{link.peer} was not dialled{status_note}", link.object, reason=why)
 

@@ -4,7 +4,11 @@ import shlex
 from collections.abc import Iterator
 from typing import Any
 
+import msgspec
+
+from peerd.model.diagnostic import UNLISTED, Diagnostic
 from peerd.model.kube.gateway import EAST_WEST_CLASSES
+from peerd.model.older_versions import with_code
 from peerd.model.record import Record
 from peerd.operate.links import Link, find_links
 from peerd.operate.namespaces import OPTION
@@ -74,6 +78,14 @@ class ClusterFacts(Record, frozen=True):
         if name in page:
             return page[name]
         raise UnknownError(f"this cluster's peerd is too old to report its {name}; upgrade it")
+
+    @property
+    def diagnostics(self) -> list[Diagnostic]:
+        """The problems that any replica reports. An older peerd's status says more about Services."""
+        pages = [replica.pages.get("diagnostics", []) for replica in self.replicas]
+        every = {each for page in msgspec.convert(pages, list[list[Diagnostic]]) for each in page}
+        kept = (each for each in every if each.code != UNLISTED or not each.object.startswith("Service/"))
+        return sorted(map(with_code, kept))
 
     @property
     def listed(self) -> list[Tree]:

@@ -23,6 +23,7 @@ class Finding(Record, frozen=True):
     works: str = ""
     fix: str = ""
     details: tuple[str, ...] = ()
+    code: str = ""  # if it is a problem of the catalogue
 
 
 class Line(Record, frozen=True):

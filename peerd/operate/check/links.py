@@ -9,17 +9,21 @@ import msgspec
 from peerd.model.diagnostic import Level
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPIRE_AFTER, SERVICE_TYPE
+from peerd.model.printable import some
+from peerd.model.problems.links import LinkProblem
 from peerd.operate.check.dial_fixes import fix_of_link, link_command, relink
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, only, summary
+from peerd.operate.check.problems import finding_of
 from peerd.operate.check.services import exported
 from peerd.operate.links import Link
 from peerd.operate.times import moment, seconds_of
 from peerd.operate.trees import Tree, annotation, conditions, key_of
+from peerd.peering.core.session import PeerState
 from peerd.publish.conditions import ACCEPTED, CONNECTED, PROGRAMMED, SUCCEEDED
+from peerd.publish.gateway_conditions import connection_problem
 
-_NAMED = 5  # the maximum number of services that one message lists
 _CONNECT_SECONDS = 120.0  # time for a peerd to reconnect; it tries again after a minute at the latest
 
 
@@ -99,10 +103,11 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
         reason = row["reason"] if len(lost) == len(rows) else f"Pod {name}: {row['reason']}"
         works = _kept(here, link, row) if len(lost) == len(rows) else "the other replicas are connected"
         finding = _disconnected(here, mesh, link, reason, row["since"], works=works)
+        if (fault := connection_problem(PeerState(row["state"]), row["reason"])) is not None:
+            finding = msgspec.structs.replace(finding, level=fault.severity, code=fault.code)
         if all(_connects_again(here, link, name, each) for name, each in lost.items()):
-            finding = msgspec.structs.replace(
-                finding, level=Level.WARNING, text=f"Connecting to {link.peer} (address: {link.address})"
-            )
+            text = f"Connecting to {link.peer} (address: {link.address})"
+            finding = msgspec.structs.replace(finding, level=Level.WARNING, text=text, code="")
         yield finding
         return
     row = next(iter(rows.values()))
@@ -111,7 +116,7 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
         return
     syncing = any(each["state"] == "syncing" for each in rows.values())
     yield Finding(
-        Level.WARNING if syncing else Level.OK,
+        Level.UNKNOWN if syncing else Level.OK,
         f"Connected to {link.peer} via {link.address}",
         link.object,
         reason="its services are still being read" if syncing else "",
@@ -183,7 +188,7 @@ def _disconnected(
         reason=reason,
         since=since,
         works=works,
-        fix=fix_of_link(here, mesh, link, reason),
+        fix=fix_of_link(here, mesh, link),
     )
 
 
@@ -208,36 +213,25 @@ def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
         except UnknownError:
             continue
         if back and names:
-            more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
             yield Finding(
                 Level.WARNING,
                 f"{other.name} is linked to {here.name}, but {here.name} is not linked to {other.name}",
                 back[0].object,
-                reason=f"{here.name} cannot call what {other.name} shares: {', '.join(names[:_NAMED])}{more}",
+                reason=f"{here.name} cannot call what {other.name} shares: {some(names)}",
                 works=f"calls from {other.name} to {here.name}",
                 fix=link_command(here, other),
             )
 
 
 def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    here.page("peers")
-    findings = []
-    for link in here.links:
-        rows = link.rows.values()
-        if rows and all("drift" not in row for row in rows):
-            raise UnknownError("peerd is too old to compare addresses; upgrade it")
-        reason = next((row["drift"] for row in rows if row.get("drift")), "")
-        if reason:
-            findings.append(
-                Finding(
-                    Level.WARNING,
-                    f"the link to {link.peer} is out of date",
-                    link.object,
-                    "spec.addresses",
-                    reason=reason,
-                    fix=relink(here, mesh, link),
-                )
-            )
+    if any("drift" not in row for row in here.page("peers")):
+        raise UnknownError("peerd is too old to compare addresses; upgrade it")
+    outdated = {each.object: each for each in here.diagnostics if each.code == LinkProblem.LinkOutdated.code}
+    findings = [
+        msgspec.structs.replace(finding_of(outdated[link.object]), fix=relink(here, mesh, link))
+        for link in here.links
+        if link.object in outdated
+    ]
     yield Line(summary(findings, "links use the current addresses of the gateways"), tuple(findings))
 
 

@@ -5,28 +5,17 @@ from collections.abc import Iterator
 from peerd.model import keys
 from peerd.model.diagnostic import Level
 from peerd.model.keys import TRUST_DOMAIN
+from peerd.model.problems.links import LinkProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, variable
 from peerd.operate.check.findings import Finding, Line, summary
 from peerd.operate.links import Link
-from peerd.operate.trees import Tree, annotation, conditions, key_of, label
-from peerd.publish.conditions import DATA_PLANE
-from peerd.publish.gateway_conditions import Path
+from peerd.operate.trees import Tree, annotation, key_of, label
 
 
 def trust(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     findings = [finding for link in here.links for finding in _trust_domain(here, mesh, link)]
-    findings += [finding for link in here.links for finding in _refusal(link)]
     yield Line(summary(findings, "all links have the right trust domain"), tuple(findings))
-
-
-def _refusal(link: Link) -> Iterator[Finding]:
-    condition = conditions(link.tree).get(DATA_PLANE) or {}
-    levels = {Path.UNTRUSTED.value[0]: Level.ERROR, Path.RENEWING.value[0]: Level.WARNING}
-    if (level := levels.get(condition.get("reason", ""))) is not None:
-        reason, _, rest = condition["message"].partition("; ")
-        fix = rest.partition("; ")[0]
-        text = f"the Pods of {link.peer} get no calls, because they would refuse our certificates"
-        yield Finding(level, text, link.object, reason=reason, since=condition["lastTransitionTime"], fix=fix)
+    here.page("diagnostics")  # only peerd knows whether the peer's Pods accept our certificates
 
 
 def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
@@ -134,11 +123,12 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
         written = label(tree, keys.NETWORK)
         if written and name and written != name:
             yield Finding(
-                Level.ERROR,
+                LinkProblem.GatewayNetworkDiffers.severity,
                 f"the gateway of {here.name} names network {written}, but the cluster is on {name}",
                 f"Gateway/{key_of(tree)}",
                 f"metadata.labels[{keys.NETWORK}]",
                 fix=_set(here, tree, "label", f"{keys.NETWORK}={name}"),
+                code=LinkProblem.GatewayNetworkDiffers.code,
             )
     yield from _ztunnels(here, name)
 

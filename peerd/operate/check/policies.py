@@ -4,61 +4,27 @@ from collections.abc import Iterator
 
 import msgspec
 
-from peerd.derive.policy.admission import Callers, refusing
-from peerd.derive.policy.authorization import convert_policy
-from peerd.derive.policy.several_uris import find_misread_rules
-from peerd.model.authorization import Action
 from peerd.model.diagnostic import Level
-from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube.istio import AuthorizationPolicy, PolicyRule, PolicySource
-from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Line, only, summary
-from peerd.operate.check.services import exported
-from peerd.operate.trees import Tree, annotation, key_of
+from peerd.operate.check.facts import ClusterFacts, Mesh
+from peerd.operate.check.findings import Finding, Line, summary
 from peerd.sources.validation import without_nulls
 
 
-def policy(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    """Check that policies of global services admit callers of the linked clusters, and no more."""
+def policy(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
+    """Name the rules that listed trust domains widen. All other problems of policies, peerd reports."""
+    here.page("diagnostics")
     own = here.overview("trustDomain")
-    others, listed = _trust_domains(here, mesh) - {own}, {each["name"] for each in here.listed} - {own}
-    if not others and not listed:
-        yield only(Level.OK, f"all linked clusters have the trust domain {own}")
-        return
-    root = here.overview("systemNamespace")
-    written = [
-        (msgspec.convert(without_nulls(tree), AuthorizationPolicy), tree) for tree in here.items("policies")
-    ]
-    policies = [
-        (record, tree)
-        for each, tree in written
-        if (record := convert_policy(each, root)[0]) and record.action is Action.ALLOW and not record.dry_run
-    ]
-    findings = [
-        Finding(
-            Level.WARNING,
-            f"{key_of(service)} admits no caller of trust domain {domain}",
-            f"AuthorizationPolicy/{key_of(about[0][1])}",
-            "spec.rules[].from[].source.principals",
-            works=f"callers of trust domain {own}",
-            fix=f"add a principal such as {domain}/ns/NAMESPACE/sa/ACCOUNT",
-        )
-        for service in exported(here)
-        if (about := [(record, tree) for record, tree in policies if _is_about(tree, service, root)])
-        for domain in sorted(others)
-        if refusing((record for record, _ in about), Callers(domain))
-    ]
-    if listed:
-        findings += [finding for each, _ in written for finding in _changed(each, own, listed)]
-    yield Line(summary(findings, "policies admit callers of all linked clusters"), tuple(findings))
+    listed = {each["name"] for each in here.listed} - {own}
+    trees = here.items("policies") if listed else ()
+    written = (msgspec.convert(without_nulls(tree), AuthorizationPolicy) for tree in trees)
+    findings = [finding for each in written for finding in _changed(each, own, listed)]
+    yield Line(summary(findings, "peerd reports no problem with a policy"), tuple(findings))
 
 
 def _changed(policy: AuthorizationPolicy, own: str, listed: set[str]) -> Iterator[Finding]:
     """Yield how the *listed* trust domains change what a policy means."""
     where, spec = f"AuthorizationPolicy/{policy.key}", policy.spec
-    if spec.target_refs or spec.target_ref:
-        for each in find_misread_rules(policy, {own, *listed}):
-            yield Finding(Level.ERROR, f"{policy.key}: {each.message}", where, each.field, fix=each.fix)
     if spec.action not in {"ALLOW", "DENY"}:
         return
     for number, rule in enumerate(spec.rules):
@@ -94,24 +60,3 @@ def _ignores_domain(rule: PolicyRule, *, allows: bool) -> bool:
 
 def _is_suffix(principal: str) -> bool:
     return principal.startswith("*")
-
-
-def _trust_domains(here: ClusterFacts, mesh: Mesh) -> set[str]:
-    """Return the known trust domains of clusters that call this one."""
-    domains = {annotation(link.tree, TRUST_DOMAIN.name) for link in here.links}
-    for other in mesh.clusters:
-        try:
-            if other is not here and any(link.cluster == here.name for link in other.links):
-                domains.add(other.overview("trustDomain"))
-        except UnknownError:
-            continue
-    return domains - {""}
-
-
-def _is_about(policy: Tree, service: Tree, root: str) -> bool:
-    """Whether a policy may concern the Pods of a Service."""
-    if policy["metadata"]["namespace"] not in {root, service["metadata"]["namespace"]}:
-        return False
-    wanted = (policy["spec"].get("selector") or {}).get("matchLabels") or {}
-    selector = service["spec"].get("selector") or {}
-    return all(selector.get(name, value) == value for name, value in wanted.items())

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from peerd.model.diagnostic import Level
+from peerd.model.problems.catalogue import manual_of
 from peerd.model.record import Record
 from peerd.observe.advice import PAGE
 from peerd.operate.check.catalogue import CHECKS, MESH_CHECKS, Check
@@ -140,7 +141,9 @@ def _explain(finding: Finding, now: float, *, verbose: bool) -> Iterator[str]:
     if bad:
         if finding.works:
             yield f"still works: {finding.works}"
-        if finding.object:
+        if finding.code:
+            yield f"code: {finding.code} ({manual_of(finding.code)})"
+        if not finding.text.startswith(finding.object):
             yield f"in {finding.object}" + (f", {finding.field}" if finding.field else "")
     if finding.fix and finding.level is not Level.OK:
         yield f"fix: {finding.fix}"
@@ -190,6 +193,7 @@ def _checks(section: Section) -> Iterator[dict[str, str]]:
             entry["error" if bad else "message"] = f"{finding.text}{reason}"
             more = {
                 "hint": f"{PAGE}#{result.check.id}" if bad else "",
+                "code": finding.code,
                 "object": finding.object,
                 "field": finding.field,
                 "since": finding.since,

@@ -1,7 +1,11 @@
 """Facts of healthy clusters for `peerd multicluster check`. Each test changes one fact."""
 
+import msgspec
+
 from peerd.identity import ca_create, pem
 from peerd.model.diagnostic import Level
+from peerd.operate.check import report
+from peerd.operate.check.catalogue import IDS
 from peerd.operate.check.facts import ClusterFacts, Mesh, ReplicaFacts
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders import kube_objects
@@ -95,8 +99,8 @@ def peer_row(gateway, cluster, state="live", **more):
     }
 
 
-def dial(address, failed="", reason=""):
-    return {"address": address, "host": address.rpartition(":")[0], "failed": failed, "reason": reason}
+def dial(address, failed="", reason="", **more):
+    return {"address": address, "host": address.rpartition(":")[0], "failed": failed, "reason": reason} | more
 
 
 def probe(control=None, data=None):
@@ -190,3 +194,11 @@ def one(lines):
     problems = [(line, each) for line in lines for each in line.findings if each.level > Level.OK]
     assert len(problems) == 1, problems
     return problems[0]
+
+
+def checked(check, *diagnostics, **more):
+    """Return the lines of a check of a healthy cluster whose second replica reports *diagnostics*."""
+    second = replica("east", "west", name="peerd-1", diagnostics=msgspec.to_builtins(diagnostics))
+    here = cluster("east", "west", replicas=(replica("east", "west"), second, second), **more)
+    sections = report.run(mesh(here, cluster("west", "east")), [check] if check else IDS).sections
+    return [result.line for each in sections if each.name != "west" for result in each.results]

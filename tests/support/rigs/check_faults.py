@@ -291,7 +291,7 @@ TOGETHER = (
     Fault(no_dns_capture, "dns", f"ConfigMap/{SYSTEM}/istio-cni-config", "ambient.dnsCapture=true"),
     Fault(unready_ztunnel, "pods", f"Pod/{SYSTEM}/ztunnel-1", "logs ztunnel-1"),
     Fault(pod_outside_the_mesh, "services", "Service/shop/both", "istio.io/dataplane-mode=ambient"),
-    Fault(other_ports, "services", "Service/shop/both", "edit service both"),
+    Fault(other_ports, "services", "Service/shop/both", "the same value in all clusters"),
     Fault(ending_ca, "certs", f"Secret/{SYSTEM}/cacerts", "peerd certs rotate"),
 )
 """These faults can be combined: each is in a different object, and both clusters stay connected."""

@@ -234,7 +234,7 @@ async def test_a_problem_of_an_object_without_our_status_is_an_event():
                 each.publishing.problem("derive/a", *change)
             await asyncio.sleep(5)
         (event,) = [event for event in rig.events if event["reason"] == "NotAsMeant"]
-        assert (event["count"], event["message"]) == (1, "spec.rules: is odd; mend it")
+        assert (event["count"], event["message"]) == (1, "spec.rules: is odd; mend it [warning Unlisted]")
         assert event["involvedObject"]["kind"] == "AuthorizationPolicy"
 
 

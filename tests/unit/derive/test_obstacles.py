@@ -2,6 +2,8 @@
 
 import pytest
 
+from peerd.model.changes import TrustChange
+from peerd.model.federation import ListedDomain, Trust
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
@@ -230,6 +232,19 @@ def test_a_policy_that_admits_no_other_cluster_is_told_on_both_objects(specs):
 def test_a_policy_that_admits_some_caller_is_left_alone(specs):
     cluster = guarded(*specs)
     assert cluster.problems(SERVICE) == cluster.problems(POLICY) == []
+
+
+@pytest.mark.provokes("PolicyRefusesTrustDomain")
+def test_a_policy_in_the_root_namespace_that_leaves_out_one_trust_domain_is_told():
+    cluster = guarded(allow(rule(principals=[OURS, THEIRS])), place="root")
+    cluster.apply([TrustChange(Trust(listed=(ListedDomain("north.example"),)))])
+    assert cluster.diagnostics == {}
+    mesh = kube_objects.kube_object("ConfigMap", "istio", "istio-system") | {
+        "data": {"mesh": "rootNamespace: root"}
+    }
+    cluster.apply([put("ConfigMap", mesh)])
+    (problem,) = cluster.diagnostics.values()
+    assert (problem.object, "north.example/ns/" in problem.fix) == ("AuthorizationPolicy/root/p0", True)
 
 
 def test_a_policy_of_the_whole_mesh_counts_and_a_dry_run_does_not():

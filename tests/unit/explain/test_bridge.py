@@ -31,8 +31,8 @@ def mesh(callers, *objects):
     [
         ("shop/client", [GATEWAY], "unknown policy west", "the Pods see the gateway's identity"),
         ("shop/other", [GATEWAY], "failed gateway west", "refuses shop/client"),
-        ("shop/client", [], "failed pods west", "because it has a sidecar"),
-        ("", [GATEWAY], "failed pods west", f"open its bridge ({BRIDGE})"),
+        ("shop/client", [], "failed pods west", "have a sidecar"),
+        ("", [GATEWAY], "failed pods west", "annotation peering.peerd.io/bridge"),
     ],
 )
 def test_explain_follows_a_call_over_the_bridge(callers, objects, expected, text, developer):

@@ -96,14 +96,10 @@ IN_WEST = {
         "failed name east",
         "perhaps you mean review.shop.mesh.internal",
     ),
-    "selector": ([REVIEWS, pod("x", "review", "10.1.0.1")], "failed pods west", "selector app=reviews of"),
+    "selector": ([REVIEWS, pod("x", "review", "10.1.0.1")], "failed pods west", "selector app=reviews"),
     "not ready": ([REVIEWS, server(ready=False)], "failed pods west", "reviews-0 fails its readiness check"),
     "crashing": ([REVIEWS, CRASHING], "failed pods west", "CrashLoopBackOff"),
-    "outside": (
-        [REVIEWS, server(ambient=False)],
-        "failed pods west",
-        "label namespace shop istio.io/dataplane-mode",
-    ),
+    "outside": ([REVIEWS, server(ambient=False)], "failed pods west", "dataplane-mode=ambient"),
     "host network": (
         [REVIEWS, changed(server(ambient=False), "spec", hostNetwork=True)],
         "failed pods west",

@@ -4,7 +4,6 @@ import asyncio
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
 
-import msgspec
 import pytest
 
 from peerd.inventories import keeper
@@ -20,7 +19,6 @@ from peerd.model.changes import ObjectChange
 from peerd.model.diagnostic import Level
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.observe.problems import Problems
-from peerd.operate.check.inventories import inventories as check
 from peerd.sources.decode import decode_tree
 from peerd.sources.feed import FeedSource
 from tests.simulation.loop import run
@@ -94,9 +92,7 @@ class Cluster:
         return [str(each) for each in self.problems.present() if each.severity is Level.ERROR]
 
     def checked(self):
-        pages = msgspec.to_builtins(self.problems.present())
-        replica = checked_facts.replica("east", diagnostics=pages)
-        (line,) = check(checked_facts.cluster("east", replicas=(replica,)), None)
+        (line,) = checked_facts.checked("inventories", *self.problems.present())
         return line
 
     @asynccontextmanager

@@ -45,7 +45,7 @@ def judge(view, path):
 def test_connection_to_a_peer(view, level, word):
     (judged,) = judge(view, Path.REACHED)
     assert (judged.level, judged.word) == (level, word)
-    assert level < Level.WARNING or (judged.reason and judged.advice in ADVICE)
+    assert level < Level.WARNING or judged.reason
 
 
 def test_every_state_of_a_peer_is_judged():
@@ -93,13 +93,13 @@ def test_an_outdated_address_is_reported():
     ("clusters", "conflict", "level", "word"),
     [
         ([("east", 1, False), ("west", 0, False)], "", Level.OK, "served"),
-        ([("east", 0, False), ("west", 0, False)], "", Level.ERROR, "not served"),
+        ([("east", 0, False), ("west", 0, False)], "", Level.WARNING, "not served"),
         ([("east", 0, False), ("west", None, False)], "", Level.UNKNOWN, "unknown"),
-        ([], "", Level.ERROR, "not served"),
+        ([], "", Level.WARNING, "not served"),
         ([("east", 0, False), ("west", 3, True, 100, Reason.STALE)], "", Level.ERROR, "stale"),
         ([("east", 0, False), ("west", 3, True)], "", Level.WARNING, "partly stale"),
         ([("east", 1, False), ("west", 3, True)], "", Level.WARNING, "partly stale"),
-        ([("east", 1, False), ("west", 3, False)], "other ports", Level.WARNING, "conflict"),
+        ([("east", 1, False), ("west", 3, False)], "other ports", Level.ERROR, "conflict"),
     ],
 )
 def test_global_name(clusters, conflict, level, word):

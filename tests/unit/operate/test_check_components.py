@@ -135,8 +135,3 @@ def test_the_features_that_connected_ztunnels_lack_are_named():
         "a ztunnel without a version may lack visibility, canonical, dry_run, service_accounts (vm)",
         "ztunnel 1.30.3 lacks visibility, weighted_waypoints (a and 1 more)",
     ]
-    loss = {"object": "(ztunnels)", "field": "visibility", "message": "lab/pay is not sent", "fix": "upgrade"}
-    _, line = lines(
-        components.versions, cluster("east", replicas=(replica("east", syncz=rows, diagnostics=[loss]),))
-    )
-    assert (line.level, line.findings[0].reason) == (Level.WARNING, "lab/pay is not sent")

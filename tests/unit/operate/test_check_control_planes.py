@@ -3,9 +3,17 @@
 import pytest
 
 from peerd.model.diagnostic import Level
-from peerd.operate.check import certificates, control_planes
-from peerd.operate.check.facts import UnknownError
-from tests.support.builders.checked_facts import cluster, mesh, metadata, one, overview, problems, replica
+from peerd.operate.check import control_planes
+from tests.support.builders.checked_facts import (
+    checked,
+    cluster,
+    mesh,
+    metadata,
+    one,
+    overview,
+    problems,
+    replica,
+)
 
 REFUSED = {
     "object": "Namespace/istio-system",
@@ -93,28 +101,6 @@ def test_a_change_of_the_writer_is_no_error():
     assert one(lines(control_planes.writer, here))[1].level is Level.ERROR
 
 
-def test_each_refused_right_is_named_once():
-    replicas = tuple(replica("east", name=name, diagnostics=[REFUSED]) for name in ("peerd-0", "peerd-1"))
-    _, problem = one(lines(control_planes.rights, cluster("east", replicas=replicas)))
-    assert problem.text == "peerd lacks the right to update leases.coordination.k8s.io"
-    with pytest.raises(UnknownError):
-        lines(control_planes.rights, cluster("east", replicas=(replica("east"),)).__class__("east", 0.0))
-
-
-def test_imports_that_are_not_saved_are_a_warning_with_the_fix():
-    unsaved = REFUSED | {
-        "object": "Gateway/istio-system/west",
-        "field": "(snapshot of imports)",
-        "fix": "a volume",
-    }
-    replicas = (
-        replica("east", diagnostics=[REFUSED]),
-        replica("east", name="peerd-1", diagnostics=[unsaved]),
-    )
-    _, problem = one(lines(control_planes.snapshot, cluster("east", replicas=replicas)))
-    assert (problem.level, problem.object, problem.fix) == (Level.WARNING, unsaved["object"], "a volume")
-
-
 def test_leftovers_are_warnings_with_the_command_that_deletes_them():
     writer = {"holder": "a", "here": True, "pending": 0, "leftoverSecrets": ["istio-remote-secret-west"]}
     here = cluster("east", replicas=(replica("east", overview=overview("east", writer=writer)),))
@@ -133,10 +119,17 @@ def test_leftovers_are_warnings_with_the_command_that_deletes_them():
     assert problem.reason == "there is no Gateway istio-system/west"
 
 
-def test_one_replica_without_a_certificate_from_the_external_ca_fails_the_check():
-    page = overview("east", caAddress="ca:443")
-    refused = {"field": "(certificate)", "message": "no certificate", "fix": "see", "severity": "error"}
-    good, bad = (replica("east", overview=page, diagnostics=each) for each in ([REFUSED], [refused]))
-    assert problems(lines(certificates.ca, cluster("east", replicas=(good,)))) == []
-    _, problem = one(lines(certificates.ca, cluster("east", replicas=(good, bad))))
-    assert (problem.level, problem.text) == (Level.ERROR, "no certificate")
+@pytest.mark.parametrize(
+    ("check", "fields", "code"),
+    [
+        ("rights", {}, "RightMissing"),
+        ("snapshot", {"field": "(snapshot of imports)"}, "SnapshotNotSaved"),
+        ("ca", {"field": "(certificate)"}, "CaDoesNotSign"),
+        ("versions", {"field": "dry_run", "fix": "--assume-ztunnel-features=dry_run"}, "ZtunnelLacksFeature"),
+        ("trust", {"field": "f", "message": "west gets no calls: calls work from noon"}, "TrustIsRenewing"),
+        ("problems", {"field": "f"}, "Unlisted"),
+    ],
+)
+def test_a_problem_of_an_older_peerd_is_shown_once_by_its_check(check, fields, code):
+    _, problem = one(checked(check, REFUSED | fields))
+    assert (problem.code, problem.fix) == (code, (REFUSED | fields)["fix"])

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from peerd.model.diagnostic import Level
+from peerd.model.problems.links import LinkProblem
 from peerd.operate.check import links
 from peerd.operate.check.catalogue import CHECKS
 from peerd.operate.check.facts import UnknownError
@@ -11,6 +12,7 @@ from peerd.publish.service_conditions import FEDERATED
 from tests.support.builders.checked_facts import (
     HOURS_AGO,
     SECONDS_AGO,
+    checked,
     cluster,
     condition,
     dial,
@@ -153,21 +155,19 @@ def test_a_cluster_without_a_gateway_is_fine_unless_it_is_to_be_linked():
 
 
 def test_a_link_with_an_old_address_is_a_warning_with_the_command_that_corrects_it():
-    rows = [peer_row("istio-system/west", "west", drift="the gateway of cluster west is at 203.0.113.9")]
-    here = cluster("east", "west", replicas=(replica("east", "west", peers=rows),))
-    _, problem = one(lines(links.drift, here, cluster("west")))
+    outdated = LinkProblem.LinkOutdated("Gateway/istio-system/west", "spec.addresses", "moved", "fix")
+    _, problem = one(checked("drift", outdated))
     assert (problem.level, problem.field) == (Level.WARNING, "spec.addresses")
     assert problem.fix == "peerd multicluster link --from east --to west"
-    del rows[0]["drift"]
     with pytest.raises(UnknownError, match="too old"):
-        lines(links.drift, here)
+        lines(links.drift, cluster("east", replicas=(replica("east", peers=[{}]),)))
 
 
-def test_a_peer_whose_services_are_still_being_read_is_a_warning():
+def test_a_peer_whose_services_are_still_being_read_is_not_known_yet():
     rows = [peer_row("istio-system/west", "west", "syncing")]
     here = cluster("east", "west", replicas=(replica("east", "west", peers=rows),))
     _, problem = one(lines(links.peers, here))
-    assert (problem.level, problem.reason) == (Level.WARNING, "its services are still being read")
+    assert (problem.level, problem.reason) == (Level.UNKNOWN, "its services are still being read")
 
 
 def test_refused_resources_of_a_connected_peer_are_a_warning():

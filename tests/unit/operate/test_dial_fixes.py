@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 import msgspec
 import pytest
 
+from peerd.model.older_versions import dial_cause
 from peerd.operate.check import links
 from peerd.transport import dial as dialling
 from peerd.transport.http2 import Http2Server
@@ -65,11 +66,13 @@ async def failed(server, address=CONTROL):
     async with server as port:
         with pytest.raises(dialling.DialError) as caught:
             await dialling.dial("127.0.0.1", port, ROOT.leaf(), lambda _certificate: "")
-    return dial(address, caught.value.step, str(caught.value))
+    error = caught.value
+    assert (dial_cause(error.step, str(error)) or "other") == error.cause, "an older peerd gets the same fix"
+    return dial(address, error.step, str(error), cause=error.cause)
 
 
-def east_with(control=None, data=None, **row):
-    peerd = replica("east", peers=[peer_row("istio-system/west", "west", "stale", **row)])
+def east_with(control=None, data=None, state="stale", **row):
+    peerd = replica("east", peers=[peer_row("istio-system/west", "west", state, **row)])
     peerd.probes["istio-system/west"] = probe(control, data)
     return cluster("east", "west", replicas=(peerd,))
 
@@ -161,18 +164,11 @@ def test_an_outdated_link_is_the_cause_only_for_the_outdated_address():
     assert fix(east_with([dial("203.0.113.6:15012", "tcp", "Connection refused")], **row), west) == RELINK
     away = dial(CONTROL, "tls", "Connection reset by peer")
     assert fix(east_with([away], **row), west).startswith("start west's peerd")
+    assert fix(east_with([away], **row, toldControlAddresses=["203.0.113.7:31012"]), west) == RELINK
 
 
-@pytest.mark.parametrize(
-    ("reason", "relinks"),
-    [
-        ("the peer is cluster 'north', but the Gateway's label topology.istio.io/cluster says 'west'", True),
-        ("the peer's cluster id is 'east', the same as ours; cluster ids must be unique", False),
-        ("they have no version in common, so upgrade the older peerd", False),
-    ],
-)
-def test_a_refusal_leads_to_a_new_link_only_if_the_link_is_wrong(reason, relinks):
+@pytest.mark.parametrize(("state", "expected"), [("refused", RELINK), ("stale", "describe gateway")])
+def test_a_new_link_may_help_only_after_a_refusal(state, expected):
     dead_spare = dial("203.0.113.8:15012", "tcp", "Connection refused")
-    east = east_with([dead_spare, dial(CONTROL)], reason=reason)
-    expected = RELINK if relinks else "kubectl --context east describe gateway"
-    assert fix(east, cluster("west", "east"), check=links.peers).startswith(expected)
+    east = east_with([dead_spare, dial(CONTROL)], state=state)
+    assert expected in fix(east, cluster("west", "east"), check=links.peers)

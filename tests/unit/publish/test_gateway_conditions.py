@@ -99,11 +99,12 @@ def test_an_invalid_gateway_says_why():
     odd = Diagnostic("Gateway/a/west", "spec.listeners", "is odd", "mend it", Level.WARNING)
     status = conditions(None, diagnostics=(odd, wrong), of=gateway())
     assert short(status[gw.ACCEPTED]) == "False, Invalid"
-    assert status[gw.ACCEPTED].message == "spec.addresses: has no address; add one"
+    assert status[gw.ACCEPTED].message == "spec.addresses: has no address; add one [error Unlisted]"
     assert short(status[gw.PROGRAMMED]) == "False, AddressNotAssigned"
     assert short(status[PROBLEM]) == "True, NotServed"
     assert (
-        status[PROBLEM].message == "spec.addresses: has no address; add one | spec.listeners: is odd; mend it"
+        status[PROBLEM].message
+        == "spec.addresses: has no address; add one [error Unlisted] | spec.listeners: " + odd.status_text
     )
     assert short(conditions(None, peering=False)[gw.ACCEPTED]) == "True, PeeringOff"
 

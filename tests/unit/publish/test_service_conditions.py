@@ -4,16 +4,19 @@ It also reports conflicts and unreachable endpoints.
 """
 
 import pytest
+from msgspec.json import encode
 
 from peerd.limits import STATUS_NAMES, hits
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
+from peerd.model.older_versions import service_details
 from peerd.model.problems.catalogue import AREAS, PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.publish.conditions import PROBLEM
 from peerd.publish.events import TRANSITION_REASONS
 from peerd.publish.service_conditions import (
     CONFLICT,
+    DETAILS,
     FEDERATED,
     REACHABLE,
     ROUTED,
@@ -56,13 +59,20 @@ def test_clusters_are_named_with_ours_first_and_stale_ones_marked():
 def test_a_service_that_only_others_export_says_how_to_join():
     """This cluster does not export the service, so there are no conditions for conflicts or reachability."""
     by_type = conditions(name("west", own=False))
-    assert set(by_type) == {FEDERATED, ROUTED}
+    assert set(by_type) == {FEDERATED, DETAILS, ROUTED}
     state, message = by_type[FEDERATED]
     assert state == "False, NotExported"
     assert "solo.io/service-scope=global" in message
     state, message = conditions(name("west", own=False), external=True)[FEDERATED]
     assert state == "False, NotExported"
     assert message.endswith("is served by clusters west; an ExternalName Service has no endpoints to share")
+
+
+def test_the_details_say_what_an_older_peerd_said_in_sentences():
+    served = name("north", "west", called=("west",), here=True, steered_by="west")
+    federated = f"{HOST} is served by clusters east (this cluster), north (stale); no usable endpoint in west"
+    routed = f"calls to {HOST} go to this cluster, west, 3 more; the annotations in cluster west decide"
+    assert conditions(served)[DETAILS][1].encode() == encode(service_details(federated, routed, ""))
 
 
 def test_of_thousands_of_clusters_a_few_are_named():
@@ -86,7 +96,7 @@ def test_conflicts_have_the_reasons_of_the_multi_cluster_services_api():
     ports = made("DefinitionsDiffer", "spec.ports", "Conflict: ports")
     scope = made("DefinitionsDiffer", "metadata.labels[solo.io/service-scope]", "scope")
     by_type = conditions(name("west"), diagnostics=ports + scope)
-    assert by_type[CONFLICT] == ("True, LabelsConflict", "scope; mend it | Conflict: ports; mend it")
+    assert by_type[CONFLICT] == ("True, LabelsConflict", f"{scope[0].status_text} | {ports[0].status_text}")
     assert PROBLEM not in by_type
     assert conditions(name("west"), diagnostics=ports)[CONFLICT][0] == "True, PortConflict"
 
@@ -111,7 +121,7 @@ def test_only_clusters_with_endpoints_are_said_to_serve(idle, rest):
 def test_the_worst_obstacle_gives_the_reason_and_all_are_described_once():
     obstacles = made("HostNetwork", "f", "outside") + made("PeersDenied", "f", "no")
     by_type = conditions(name(obstacles=obstacles), diagnostics=obstacles)
-    assert by_type[REACHABLE] == ("False, OutsideMesh", "outside; mend it | no; mend it")
+    assert by_type[REACHABLE] == ("False, OutsideMesh", " | ".join(each.status_text for each in obstacles))
     assert PROBLEM not in by_type
 
 
@@ -127,7 +137,7 @@ def test_a_service_that_only_other_clusters_serve_is_reachable():
 def test_a_refused_takeover_has_its_own_condition():
     problem = made("TakeoverHeadless", "metadata.labels[solo.io/service-takeover]", "why")
     by_type = conditions(name("west"), diagnostics=problem)
-    assert by_type[TAKEOVER] == ("False, Refused", "why; mend it")
+    assert by_type[TAKEOVER] == ("False, Refused", "why; mend it [error TakeoverHeadless]")
     assert PROBLEM not in by_type
 
 

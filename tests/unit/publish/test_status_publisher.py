@@ -196,7 +196,7 @@ async def test_a_lost_peer_is_reported_at_once_and_a_changing_error_once_a_minut
             assert rig.west[CONNECTED] == "False, Unreachable"
     assert len(rig.api.writes) <= 4
     await rig.work(61)
-    assert "dialling; attempt 119" in rig.messages().values()
+    assert "attempt 119;" in str(rig.messages().values())
 
 
 async def test_gateways_that_are_deleted_or_have_another_class_are_not_written(rig):

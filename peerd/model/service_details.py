@@ -1,0 +1,15 @@
+"""What the conditions of a global Service say, as data for programs that cannot ask peerd."""
+
+from peerd.model.record import Record
+
+
+class ServiceDetails(Record, frozen=True, rename="camel", omit_defaults=True):
+    """As JSON, this is the message of the condition `peering.peerd.io/Details`."""
+
+    cluster: str = ""
+    hosts: tuple[str, ...] = ()
+    exporters: tuple[str, ...] = ()  # other clusters that have the name
+    called: tuple[str, ...] = ()  # other clusters that may get calls
+    called_here: bool = False
+    steered: bool = False  # annotations share the calls, so no cluster in `called` only stands by
+    bridged: bool = False
