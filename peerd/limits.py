@@ -63,6 +63,9 @@ COMPARED_LABELS = Limit("compared_labels", 16, "labels",
 LISTED_CLUSTERS = Limit("listed_clusters", 4_000, "clusters",
     "The annotation counts as a mistake, and no cluster gets the services. A problem names the object.",
     "Counts the entries of export-to or importers. Kubernetes allows 256 KiB of annotations.")
+BRIDGE_COMPARISONS = Limit("bridge_comparisons", 50_000, "comparisons",
+    "The bridge stays closed, as if it would let a caller past the policy.",
+    "The callers of a bridge, times the callers that one AuthorizationPolicy names.")
 BRIDGE_CALLERS = Limit("bridge_callers", 500, "entries",
     "The bridge of the Service stays closed. A problem names the Service.",
     "Counts the entries of the annotation peering.peerd.io/bridge. One entry can admit a whole namespace.")

@@ -248,7 +248,6 @@ class World:
             own=self.own_addresses,
             rights=rights,
             claims=self._claims,
-            waypoints=self._waypoints,
             gateways=self._info.gateways,
             entries=entries.written,
             slices=slices.written,
@@ -427,7 +426,6 @@ class World:
             self._named,
             groups=groups,
             scoped=names.scoped,
-            waypoints=self._waypoints,
             summaries=self._exports,
         )
         offers = self._calls.drained.offers

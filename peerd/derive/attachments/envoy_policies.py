@@ -86,7 +86,7 @@ class EnvoyPolicies:
         if not info.service.has_waypoint:
             return [], []
         own = self.at(ctx, Place(info.source, info.object.namespace, info.object.name))
-        return self.of_waypoints(ctx, self._waypoints.of(ctx, info.service)), own
+        return self.of_waypoints(ctx, info.waypoints), own
 
     def of_sidecars(self, ctx: Context, info: ServiceInfo, *, over_hbone: bool = False) -> list[EnvoyPolicy]:
         """Return the policies of a service's sidecars that depend on the name or on the caller."""
@@ -111,7 +111,7 @@ class EnvoyPolicies:
             self._waypoints.for_workload(ctx, info.object.namespace, each)
             for each in (dict(info.selector), *self._workload_labels(ctx, info))
         )
-        own = self._waypoints.of(ctx, info.service)
+        own = info.waypoints
         others = (each.waypoint for each in bindings if each.waypoint and each.waypoint not in own)
         return [each for each in others if self.of_waypoints(ctx, [each])]
 

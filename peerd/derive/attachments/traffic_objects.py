@@ -8,7 +8,6 @@ from peerd.derive.attachments.targets import entry_reference, host_targets
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo
-from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -22,12 +21,9 @@ from peerd.model.problems.waypoints import WaypointProblem
 class TrafficObjects:
     """Looks in the namespaces in which a service's waypoint looks."""
 
-    def __init__(
-        self, engine: Engine, given: Given, *, waypoints: Waypoints, scoped: Collection[str, ScopedService]
-    ) -> None:
+    def __init__(self, engine: Engine, given: Given, *, scoped: Collection[str, ScopedService]) -> None:
         self._domain = given.settings.domain
         self._mesh = given.mesh
-        self._waypoints = waypoints
         objects = engine.derive("traffic objects", given.inputs.attached, self._read)
         self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
         self.diagnostics = engine.derive_many("routes that global names lack", scoped, self._check)
@@ -38,7 +34,7 @@ class TrafficObjects:
         own = Place(info.source, namespace, name)
         if host != info.service.hostname:
             own = Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
-        of_waypoints = (each.namespace for each in self._waypoints.of(ctx, info.service))
+        of_waypoints = (each.namespace for each in info.waypoints)
         namespaces = dict.fromkeys((namespace, *of_waypoints, self._mesh.of(ctx).config.root_namespace))
         targets = (own, *(target for each in namespaces for target in host_targets(host, each)))
         return list(dict.fromkeys(each for target in targets for each in ctx.find(self._by_target, target)))

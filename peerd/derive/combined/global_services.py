@@ -88,7 +88,7 @@ class GlobalServices:
         self.scoped = engine.union("scoped services and narrow names", scoped.table, self.narrow.scoped)
         self.protections = protections
         self.closed = ClosedNames(engine, protections, scoped.table, self.narrow.table)
-        self.traffic = TrafficObjects(engine, given, waypoints=waypoints, scoped=scoped.table)
+        self.traffic = TrafficObjects(engine, given, scoped=scoped.table)
         # Finds the Service of a waypoint that is given by its IP address. ServiceEntries are left out,
         # because their authors can claim any address. A Service's address is allocated by Kubernetes.
         self.by_address = engine.index(

@@ -16,7 +16,6 @@ from peerd.derive.differences.groups import Group, Groups, Rules
 from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
-from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -62,7 +61,6 @@ class Digests:
         *,
         groups: Groups,
         scoped: Collection[str, ScopedService],
-        waypoints: Waypoints,
         summaries: Summaries,
     ) -> None:
         self._mesh = given.mesh
@@ -70,7 +68,6 @@ class Digests:
         self._groups = groups
         self._hostnames = given.hostnames
         self._summaries = summaries
-        self._waypoints = waypoints.by_address
         joined = (given.inputs.services, given.inputs.service_entries)
         self.table = engine.derive("digests of policies", scoped, self._own, joined=joined)
 
@@ -117,7 +114,7 @@ class Digests:
             services = self._summaries.waypoint_services(ctx, address)
             infos = filter(None, (ctx.get(self._hostnames.table, service) for service in services))
             selector = {key: value for each in infos for key, value in each.selector}
-            for waypoint in ctx.find(self._waypoints, address):
+            for waypoint in (each for each in info.waypoints if each.address == address):
                 common += self._groups.at(ctx, Place("Gateway", waypoint.namespace, waypoint.name))
                 of_pods = labels.freeze({**selector, keys.GATEWAY_NAME: waypoint.name})
                 known = Place(PODS, namespace), Place(PODS, root)  # they count as those of the service's Pods

@@ -41,12 +41,12 @@ class BridgePolicies:
 
     def _may_apply(self, ctx: Context, policy: AuthorizationPolicy, scoped: ScopedService) -> bool:
         spec, info = policy.spec, scoped.info
-        if targets := [*spec.target_refs, *filter(None, [spec.target_ref])]:
-            # A target of another kind, or any Gateway during a canary rollout, may stand for the Service.
-            names = {"Service": str(info.object)}
-            names |= {} if info.service.weighted_waypoints else {"Gateway": scoped.waypoint}
-            return info.service.has_waypoint and any(
-                names.get(each.kind) in {None, f"{policy.metadata.namespace}/{each.name}"} for each in targets
+        if spec.references:
+            # A target of another kind, such as a generated ServiceEntry, may stand for the Service.
+            names = {"Service": [str(info.object)], "Gateway": [*map(str, info.waypoints)]}
+            return bool(info.waypoints) and any(
+                each.kind not in names or f"{policy.metadata.namespace}/{each.name}" in names[each.kind]
+                for each in spec.references
             )
         if spec.selector is None or not spec.selector.match_labels or spec.action == "CUSTOM":
             return True  # workloads do not list these policies

@@ -11,7 +11,6 @@ from peerd.derive.gateways.gateway_endpoints import Member, places
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.model.address import NamespacedHostname
 from peerd.model.bridge import Bridge, Way
 from peerd.model.federation import FederatedService
 from peerd.model.gateway_config import GatewayBridge, GatewayCluster, GatewayEndpoints, bridge_name
@@ -82,7 +81,4 @@ class BridgeRoutes:
 
 def answering_namespaces(scoped: ScopedService) -> list[str]:
     """Return the namespaces of a service's waypoints, or else the service's own."""
-    service = scoped.info.service
-    destinations = (each.destination.destination for each in service.weighted_waypoints)
-    others = (each.namespace for each in destinations if isinstance(each, NamespacedHostname))
-    return sorted({scoped.waypoint.partition("/")[0] or service.namespace, *others})
+    return sorted({each.namespace for each in scoped.info.waypoints} or {scoped.info.object.namespace})

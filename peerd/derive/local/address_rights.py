@@ -48,11 +48,9 @@ class AddressRights:
             return Right.OWN
         address = unmapped(address)
         pods = ctx.find(self._own.pods, address)
-        if (
-            any(pod.shape.namespace != namespace or pod.host_network for pod in pods)
-            or ctx.get(self._own.nodes, address)
-            or ctx.get(self._own.services, address)  # even its own Service can lead anywhere
-        ):
+        nodes, services = ctx.find(self._own.nodes, address), ctx.find(self._own.services, address)
+        # Even its own Service can lead anywhere.
+        if nodes or services or any(pod.shape.namespace != namespace or pod.host_network for pod in pods):
             return Right.FOREIGN
         # A Pod that hangs in Terminating may have lost its address.
         if any(not pod.terminating for pod in pods) or self._is_listed(namespace, address):

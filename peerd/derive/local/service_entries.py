@@ -19,7 +19,7 @@ from peerd.derive.local.services import (
     distribution,
     valid_port,
 )
-from peerd.derive.local.waypoints import Waypoints, binding_diagnostics
+from peerd.derive.local.waypoints import Waypoints, binding_diagnostics, bound
 from peerd.derive.problems import keyed, name_of
 from peerd.limits import ENTRY_PORTS
 from peerd.model import keys
@@ -302,6 +302,7 @@ class ServiceEntries:
                 created=meta.creation_timestamp,
                 selector=() if selector is None else labels.freeze(selector.labels),
                 port_names=tuple(names[port.number] for port in ports),
+                waypoints=bound(binding, canary),
                 diagnostics=binding_diagnostics(name_of("ServiceEntry", entry), binding, canary),
             )
         return infos

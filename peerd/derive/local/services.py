@@ -7,7 +7,7 @@ from peerd.derive.addresses import parse_address
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.istio_export_to import check_annotation
 from peerd.derive.local.mesh import Mesh, NamespaceFacts
-from peerd.derive.local.waypoints import Waypoints, binding_diagnostics
+from peerd.derive.local.waypoints import Waypoint, Waypoints, binding_diagnostics, bound
 from peerd.derive.problems import name_of
 from peerd.model.address import (
     AppProtocol,
@@ -111,6 +111,8 @@ class ServiceInfo(Record, frozen=True):
     port_names: tuple[tuple[str, str], ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
     contested: bool = False
+    # Its waypoint and canary. Their addresses do not identify them: any Gateway can show the same address.
+    waypoints: tuple[Waypoint, ...] = ()
 
     @property
     def where(self) -> str:
@@ -249,6 +251,7 @@ class Services:
             created=meta.creation_timestamp,
             selector=labels.freeze(spec.selector),
             port_names=tuple(port_names),
+            waypoints=bound(binding, canary),
             diagnostics=(
                 *broken,
                 *diagnostics,

@@ -16,7 +16,6 @@ from peerd.model.address import (
     GatewayAddress,
     NamespacedHostname,
     NetworkAddress,
-    Service,
     WeightedWaypoint,
     parse_number,
 )
@@ -140,16 +139,6 @@ class Waypoints:
         self._classes = classes
         self.table = engine.derive("waypoints", gateways, self._waypoint)
         self.diagnostics = engine.derive_many("waypoint diagnostics", gateways, self._diagnostics)
-        self.by_address = engine.index(
-            "waypoints by address", self.table, lambda _key, each: filter(None, (each.address,))
-        )
-
-    def of(self, ctx: Context, service: Service) -> list[Waypoint]:
-        """Return the waypoint of *service*, and its canary."""
-        addresses = dict.fromkeys(
-            (service.waypoint, *(each.destination for each in service.weighted_waypoints))
-        )
-        return [each for address in filter(None, addresses) for each in ctx.find(self.by_address, address)]
 
     def _waypoint(self, ctx: Context, _key: str, gateway: Gateway) -> Waypoint | None:
         """Every Gateway with status addresses can be a waypoint."""
@@ -185,7 +174,7 @@ class Waypoints:
             diagnostics.append(ServiceProblem.WaypointBindingInvalid(where, field, binding))
         return keyed(diagnostics)
 
-    def allows(self, ctx: Context, waypoint: Waypoint, namespace: str) -> bool:
+    def _allows(self, ctx: Context, waypoint: Waypoint, namespace: str) -> bool:
         if waypoint.attach_from == "All":
             return True
         if waypoint.attach_from == "Selector":
@@ -213,7 +202,7 @@ class Waypoints:
         waypoint = ctx.get(self.table, name)
         if waypoint is None:
             return Binding(None, f"waypoint {name} does not exist or has no address yet")
-        if not self.allows(ctx, waypoint, namespace):
+        if not self._allows(ctx, waypoint, namespace):
             return Binding(None, f"waypoint {name} does not allow namespace {namespace} (allowedRoutes)")
         return Binding(waypoint)
 
@@ -286,7 +275,7 @@ class Waypoints:
         return (
             WeightedWaypoint(primary.address, 100 - share),
             WeightedWaypoint(canary.waypoint.address, share),
-        ), _UNBOUND
+        ), canary
 
     def _canary(self, ctx: Context, namespace: str, name: str, primary: Waypoint) -> Binding:
         if name == str(primary):
@@ -304,6 +293,10 @@ def _if_serves(binding: Binding, traffic: set[str], clients: str) -> Binding:
 def _weight(text: str) -> int | None:
     """Parse a canary weight as istiod does (Go's Atoi). Return 0 if it is absent, None if it is invalid."""
     return parse_number(text.removeprefix("+"), 100) if text else 0
+
+
+def bound(*bindings: Binding) -> tuple[Waypoint, ...]:
+    return tuple(each.waypoint for each in bindings if each.waypoint and each.waypoint.address)
 
 
 def binding_diagnostics(where: str, primary: Binding, canary: Binding) -> tuple[Diagnostic, ...]:

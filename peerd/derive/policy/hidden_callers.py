@@ -3,48 +3,48 @@
 Only the conditions on the caller's identity are read. All others, such as ports and paths, may hold.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 
+from peerd.derive.policy.conditions import ACCOUNT, NAMESPACE, PRINCIPAL, TRUST_DOMAIN, Condition, rules_of
+from peerd.limits import BRIDGE_COMPARISONS, hit
 from peerd.model.bridge import ANY, Callers
-from peerd.model.kube.istio import AuthorizationPolicy, PolicySource
-from peerd.model.record import Record
+from peerd.model.kube.istio import AuthorizationPolicy
 
-_PRINCIPAL, _NAMESPACE, _ACCOUNT, _DOMAIN = "{domain}/ns/{ns}/sa/{sa}", "{ns}", "{ns}/{sa}", "{domain}"
-_KEYS = {"source.principal": _PRINCIPAL, "source.namespace": _NAMESPACE, "source.serviceAccount": _ACCOUNT}
-
-
-class _Condition(Record, frozen=True):
-    form: str  # how the values name a caller
-    values: tuple[str, ...]
-    not_values: tuple[str, ...]
+_FORMS = {
+    PRINCIPAL: "{domain}/ns/{ns}/sa/{sa}",
+    NAMESPACE: "{ns}",
+    ACCOUNT: "{ns}/{sa}",
+    TRUST_DOMAIN: "{domain}",
+}
 
 
 def is_bypassed(
-    policy: AuthorizationPolicy, domain: str, callers: Iterable[Callers], gateways: Iterable[Callers]
+    policy: AuthorizationPolicy, domain: str, callers: Sequence[Callers], gateways: Iterable[Callers]
 ) -> bool:
     """*callers* and *gateways* are of the trust domain *domain*.
 
     An ALLOW rule that admits the gateway admits the bridge. It is bypassed only if it excludes a caller.
     """
 
-    def lists(values: Iterable[str], form: str, who: Callers) -> set[bool | None]:
-        if form == _ACCOUNT:
+    def lists(condition: Condition, who: Callers) -> set[bool | None]:
+        values: Iterable[str] = condition.values
+        if condition.attribute == ACCOUNT:
             values = (each if "/" in each else f"{policy.metadata.namespace}/{each}" for each in values)
-        text = form.format(domain=domain, ns=who.namespace, sa=who.account)
+        text = _FORMS[condition.attribute].format(domain=domain, ns=who.namespace, sa=who.account)
         return {_matches(value, text) for value in values} - {False}
 
-    def may_match(conditions: Iterable[_Condition], who: Callers) -> bool:
-        return all(
-            (not each.values or lists(each.values, each.form, who))
-            and True not in lists(each.not_values, each.form, who)
-            for each in conditions
-        )
+    def may_match(rule: Iterable[Condition], who: Callers) -> bool:
+        return all(True not in lists(each, who) if each.negated else lists(each, who) for each in rule)
 
-    cases = product(_alternatives(policy), callers, gateways)
+    rules = list(filter(None, _alternatives(policy)))
+    if len(callers) * sum(len(each.values) for rule in rules for each in rule) > BRIDGE_COMPARISONS.value:
+        hit(BRIDGE_COMPARISONS)
+        return True
+    cases = product(rules, callers, gateways)
     if policy.spec.action in {"", "ALLOW"}:
         return any(
-            may_match(rule, gateway) and any(lists(each.not_values, each.form, caller) for each in rule)
+            may_match(rule, gateway) and any(lists(each, caller) for each in rule if each.negated)
             for rule, caller, gateway in cases
         )
     return policy.spec.action != "AUDIT" and any(
@@ -52,18 +52,12 @@ def is_bypassed(
     )
 
 
-def _alternatives(policy: AuthorizationPolicy) -> Iterator[list[_Condition]]:
+def _alternatives(policy: AuthorizationPolicy) -> Iterator[list[Condition]]:
     """Yield the conditions of each rule, once for each entry of its `from`."""
-    for rule in policy.spec.rules:
-        when = [_Condition(_KEYS[c.key], c.values, c.not_values) for c in rule.when if c.key in _KEYS]
-        for source in [each.source for each in rule.from_] or [PolicySource()]:
-            yield [
-                _Condition(_PRINCIPAL, source.principals, source.not_principals),
-                _Condition(_NAMESPACE, source.namespaces, source.not_namespaces),
-                _Condition(_ACCOUNT, source.service_accounts, source.not_service_accounts),
-                _Condition(_DOMAIN, source.trust_domains, source.not_trust_domains),
-                *when,
-            ]
+    for rule in rules_of(policy):
+        clauses = ({tuple(c for c in entry if c.attribute in _FORMS) for entry in clause} for clause in rule)
+        for entries in product(*clauses):
+            yield [condition for entry in entries for condition in entry]
 
 
 def _matches(pattern: str, callers: str) -> bool | None:

@@ -12,7 +12,7 @@ from peerd.derive.local.claims import Claims
 from peerd.derive.local.mesh import ONLY, Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.local.services import ServiceInfo
-from peerd.derive.local.waypoints import Waypoint, Waypoints
+from peerd.derive.local.waypoints import Waypoint
 from peerd.derive.workloads.endpoints import takes_names
 from peerd.derive.workloads.workload_entries import Written
 from peerd.model.address import NetworkAddress, NetworkMode, Withheld, Workload
@@ -34,7 +34,6 @@ class Ownership:
         own: OwnAddresses,
         rights: AddressRights,
         claims: Claims,
-        waypoints: Waypoints,
         gateways: Collection[str, tuple[Gateway, ...]],
         entries: tuple[Collection[str, Written], ...],
         slices: Collection[str, Workload],
@@ -43,8 +42,6 @@ class Ownership:
         self._services = own.services
         self._rights = rights
         self._claims = claims
-        self._waypoints = waypoints
-        self._waypoints_at = engine.index("waypoints by IP address", waypoints.table, _ip_address)
         self._has_gateway = engine.derive("whether peerd configures a gateway", gateways, _has_own)
         by_place = engine.index("entries by address", entries, lambda _uid, written: written.places)
         self.first = engine.derive("first entries by address", by_place, self._first)
@@ -55,22 +52,15 @@ class Ownership:
 
     def has_foreign_waypoint(self, ctx: Context, info: ServiceInfo) -> bool:
         """Whether a waypoint of a service has an IP address to which our gateways must not lead."""
-        service = info.service
-        addresses = (service.waypoint, *(each.destination for each in service.weighted_waypoints))
-        return any(
-            not self._is_waypoint_of(ctx, service.namespace, each.destination)
-            for each in addresses
-            if each is not None and isinstance(each.destination, NetworkAddress)
-        )
+        return any(self._is_foreign(ctx, each) for each in info.waypoints)
 
-    def _is_waypoint_of(self, ctx: Context, namespace: str, place: NetworkAddress) -> bool:
+    def _is_foreign(self, ctx: Context, waypoint: Waypoint) -> bool:
+        place = None if waypoint.address is None else waypoint.address.destination
+        if not isinstance(place, NetworkAddress):
+            return False  # a host name is looked up in the waypoint's own namespace
         # A gateway does not connect to the address of a Service, but to its endpoints.
         with_service = {info.service.namespace for info in ctx.find(self._services, place.address)}
-        return any(
-            self._waypoints.allows(ctx, waypoint, namespace)
-            and (waypoint.namespace in with_service or not self._withheld(ctx, waypoint.namespace, place))
-            for waypoint in ctx.find(self._waypoints_at, place)
-        )
+        return waypoint.namespace not in with_service and bool(self._withheld(ctx, waypoint.namespace, place))
 
     def _right(self, ctx: Context, namespace: str, place: NetworkAddress) -> Right:
         right = self._rights.of(ctx, namespace, place.address)
@@ -126,8 +116,3 @@ class Ownership:
 
 def _has_own(_ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> bool:
     return any(each.spec.gateway_class_name == EAST_WEST_CLASS for each in gateways)
-
-
-def _ip_address(_key: str, waypoint: Waypoint) -> tuple[NetworkAddress, ...]:
-    destination = None if waypoint.address is None else waypoint.address.destination
-    return (destination,) if isinstance(destination, NetworkAddress) else ()

@@ -2,6 +2,9 @@
 
 from hypothesis import strategies as st
 
+from peerd.model import keys
+from peerd.model.key import ANNOTATIONS, KEYS, LABELS
+from peerd.model.kube.attached import ATTACHED_KINDS
 from tests.support.builders import kube_objects
 from tests.support.rigs.clusters import put
 from tests.support.rigs.tenants import ADDRESSES, GLOBAL, HOSTS, TENANT
@@ -13,44 +16,27 @@ AMBIENT, SIDECAR = {"ambient.istio.io/redirection": "enabled"}, {"security.istio
 PORTS = ({"port": 80, "name": "http"}, {"port": 15008, "name": "mesh"})
 ELSEWHERE = ("10.2.0.1", "10.0.0.9", "::ffff:a00:1", "127.0.0.1", "192.0.2.77")
 
-names = st.sampled_from(["reviews", "ledger", "gate", "autogen.shop.reviews", "default"])
+names = st.sampled_from(["reviews", "ledger", "gate", "eastwest", "autogen.shop.reviews", "default"])
 hosts = st.sampled_from(
     [*HOSTS, "*.svc.cluster.local", "*.bank.svc.cluster.local", "*.local", "*.mesh.acme", "*", "own.example"]
 )
 addresses = st.sampled_from([*ADDRESSES, *ELSEWHERE])
 blocks = st.sampled_from(["0.0.0.0/0", "10.0.0.0/8", "10.0.0.0/29", "10.0.0.3/32", "172.18.0.0/16", "::/0"])
-labels = st.dictionaries(
-    st.sampled_from(
-        [
-            "app",
-            "istio.io/use-waypoint",
-            "istio.io/use-waypoint-namespace",
-            "gateway.networking.k8s.io/gateway-name",
-            "solo.io/service-scope",
-            "solo.io/service-takeover",
-            "topology.istio.io/network",
-            "topology.istio.io/cluster",
-            "admin.solo.io/segment",
-            "peerd.io/generated",
-            "networking.istio.io/tunnel",
-            "kubernetes.io/service-name",
-        ]
-    ),
-    st.sampled_from(["reviews", "ledger", "gate", "shop", "bank", "global", "true", "east", "far", "http"]),
-    max_size=4,
+words = st.sampled_from(
+    ["reviews", "ledger", "gate", "eastwest", "shop", "bank", "global", "true", "east", "far", "http"]
 )
-annotations = st.dictionaries(
-    st.sampled_from(
-        [
-            "ambient.istio.io/redirection",
-            "gateway.istio.io/service-account",
-            "peering.peerd.io/allow-takeover",
-            "peering.peerd.io/service-account",
-        ]
-    ),
-    st.sampled_from(["enabled", "reviews", "ledger", "true"]),
-    max_size=2,
-)
+
+
+def _metadata(place, *more):
+    """Every key that peerd declares is tried, so a new one needs no change here."""
+    declared = [key for key in KEYS.values() if key.place == place and key is not keys.MACHINES]
+    valid = st.sampled_from([(key.name, key.example) for key in declared if key.example])
+    arbitrary = st.tuples(st.sampled_from([*(key.name for key in declared), *more]), words)
+    return st.lists(st.one_of(valid, arbitrary), max_size=4).map(dict)
+
+
+labels = _metadata(LABELS, *["app"] * 5)
+annotations = _metadata(ANNOTATIONS)
 ports = st.just([{"number": 80, "name": "http", "protocol": "HTTP"}])
 placed = st.lists(st.builds(lambda value: {"type": "IPAddress", "value": value}, addresses), max_size=2)
 selectors = st.sampled_from([{}, {"app": "reviews"}, {"app": "ledger"}])
@@ -62,7 +48,33 @@ endpoints = st.fixed_dictionaries(
     optional={"network": st.sampled_from(["east", "far"]), "labels": labels, "serviceAccount": names},
 )
 
+GATEWAY_API = "gateway.networking.k8s.io"
+targets = st.lists(
+    st.sampled_from(
+        [
+            {"group": "", "kind": "Service", "namespace": "shop", "name": "reviews"},
+            {"group": "", "kind": "Service", "name": "door"},
+            {"group": "networking.istio.io", "kind": "ServiceEntry", "name": "autogen.shop.reviews"},
+            {"group": GATEWAY_API, "kind": "Gateway", "namespace": "shop", "name": "gate"},
+            {"group": GATEWAY_API, "kind": "GatewayClass", "name": "istio-waypoint"},
+        ]
+    ),
+    min_size=1,
+    max_size=3,
+)
+# Where these rules apply, they close global names and bridges.
+RULES = [{"to": [{"operation": {"hosts": [HOSTS[0]]}}]}, {"from": [{"source": {"namespaces": ["shop"]}}]}]
+
 SPECS = {
+    **{
+        kind: st.fixed_dictionaries({"parentRefs" if kind.endswith("Route") else "targetRefs": targets})
+        for kind in ATTACHED_KINDS
+    },
+    "VirtualService": st.fixed_dictionaries({"hosts": st.lists(hosts, min_size=1, max_size=2)}),
+    "DestinationRule": st.fixed_dictionaries(
+        {"host": hosts, "trafficPolicy": st.just({"outlierDetection": {}})}
+    ),
+    "ServiceExport": st.just({}),
     "ServiceEntry": st.fixed_dictionaries(
         {"hosts": st.lists(hosts, min_size=1, max_size=2, unique=True), "ports": ports},
         optional={
@@ -87,8 +99,11 @@ SPECS = {
         }
     ),
     "AuthorizationPolicy": st.fixed_dictionaries(
-        {"action": st.sampled_from(["DENY", "ALLOW"]), "rules": st.just([{}])},
-        optional={"selector": st.builds(lambda selector: {"matchLabels": selector}, selectors)},
+        {"action": st.sampled_from(["DENY", "ALLOW"]), "rules": st.sampled_from([[{}], RULES])},
+        optional={
+            "targetRefs": targets,
+            "selector": st.builds(lambda selector: {"matchLabels": selector}, selectors),
+        },
     ),
     "PeerAuthentication": st.just({"mtls": {"mode": "STRICT"}}),
     "Segment": st.just({"domain": "mesh.acme", "aliases": [{"pattern": "{service}.shop.svc.cluster.local"}]}),
@@ -97,13 +112,14 @@ SPECS = {
 
 def written(kind, name, own_labels, notes, spec, *, created=NEW):
     """Return an object with a status of the tenant's choice."""
-    metadata = {"labels": own_labels, "annotations": notes, "created": created}
+    metadata = {"name": name, "namespace": TENANT, "creationTimestamp": created}
+    metadata |= {"labels": own_labels, "annotations": notes or {}}
     status = {"addresses": spec["addresses"]} if kind == "Gateway" else {}
-    return put(kind, kube_objects.kube_object(kind, name, TENANT, spec=spec, status=status, **metadata))
+    return put(kind, {"metadata": metadata, "spec": spec, "status": status})
 
 
 def own_pod(name, own_labels, notes):
-    tree = kube_objects.pod(name, name, OWN_POD, namespace=TENANT, node="n1")
+    tree = kube_objects.pod(name, name, OWN_POD, namespace=TENANT, node="n1", ports={"hop": 15007})
     tree["metadata"] |= {"labels": own_labels, "annotations": notes}
     return put("Pod", tree)
 
@@ -121,6 +137,8 @@ def endpoint_slice(name, address, pod=""):
 
 def exported(way, address, *, name="door", created=NEW, network="", notes=None):
     """Return a global service that leads to *address* in one of the `WAYS`."""
+    if address == "203.0.113.9":
+        created = NEW  # a ServiceEntry has it, and outside the cluster the older entry wins (SECURITY.md)
     app, endpoint = {"app": name}, {"address": address, "network": network}
     spec = {"clusterIP": "10.96.9.2", "selector": app, "ports": PORTS if way == "slice" else PORTS[:1]}
     scope = GLOBAL | ({"istio.io/use-waypoint": name} if way == "waypoint" else {})
@@ -142,7 +160,10 @@ def exported(way, address, *, name="door", created=NEW, network="", notes=None):
         case "waypoint":
             spec = {"gatewayClassName": "istio-waypoint", "listeners": listeners}
             spec["addresses"] = [{"type": "IPAddress", "value": address}]
-            return [own, written("Gateway", name, {}, {}, spec), own_pod(name, app, AMBIENT)]
+            target = {"group": GATEWAY_API, "kind": "Gateway", "name": name}
+            deny = {"action": "DENY", "rules": RULES, "targetRefs": [target]}
+            policy = written("AuthorizationPolicy", name, {}, {}, deny)
+            return [own, written("Gateway", name, {}, {}, spec), policy, own_pod(name, app, AMBIENT)]
 
 
 WAYS = ("entry", "sidecar", "inline", "slice", "reference", "waypoint")

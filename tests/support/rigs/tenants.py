@@ -3,9 +3,11 @@
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.world import World
 from peerd.model.address import Service, Workload, ip_text
-from peerd.model.changes import AllocationChange, IstiodChange
+from peerd.model.changes import AllocationChange, IstiodChange, TrustChange
+from peerd.model.federation import Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.mesh import Settings
+from tests.support.builders import kube_objects
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.clusters import Cluster, namespace, node, pod, put, remote_gateway, service, system
@@ -85,18 +87,31 @@ def honest():
     return Neighbours().east.inputs
 
 
-def _of_east():
-    vm = {"address": "10.9.0.1", "labels": {"app": "mainframe"}, "serviceAccount": "mainframe"}
-    ambient = {"ambient.istio.io/redirection": "enabled"}
+def gateway_with_hop():
     listeners = [
         {"name": "mesh", "port": 15008, "protocol": "HBONE"},
         {"name": "tls", "port": 15443, "protocol": "TLS", "tls": {"mode": "Passthrough"}},
     ]
-    gateway = {"gatewayClassName": "istio-eastwest", "listeners": listeners}
+    spec, notes = (
+        {"gatewayClassName": "istio-eastwest", "listeners": listeners},
+        {"peering.peerd.io/local-hop": "true"},
+    )
+    yield put("Gateway", kube_object("Gateway", "eastwest", "istio-system", annotations=notes, spec=spec))
+    replica = kube_objects.pod(
+        "hop", "eastwest", "10.0.0.8", namespace="istio-system", ambient=False, ports={"hop": 15007}
+    )
+    replica["metadata"]["labels"]["gateway.networking.k8s.io/gateway-name"] = "eastwest"
+    yield put("Pod", replica)
+    yield TrustChange(Trust(signs=True), "a" * 64)
+
+
+def _of_east():
+    vm = {"address": "10.9.0.1", "labels": {"app": "mainframe"}, "serviceAccount": "mainframe"}
+    ambient = {"ambient.istio.io/redirection": "enabled"}
     return [
         *SEGMENT,
         IstiodChange(IstiodFlags(True)),
-        put("Gateway", kube_object("Gateway", "eastwest", "istio-system", spec=gateway)),
+        *gateway_with_hop(),
         namespace("shop"),
         namespace("bank", {"peerd.io/machines": "true"}),
         node("n1", "eu", "eu-1"),
@@ -113,16 +128,12 @@ def _of_east():
         service("reviews", GLOBAL | {"istio.io/use-waypoint": "gate"}),
         pod("reviews-1", "reviews", "10.0.0.1", node="n1"),
         *waypoint("10.96.0.200"),
-        service("ledger", GLOBAL, namespace="bank"),
+        service("ledger", GLOBAL, namespace="bank", annotations={"peering.peerd.io/bridge": "*"}),
         pod("ledger-1", "ledger", "10.0.0.2", namespace="bank"),
         service("db", namespace="bank", clusterIP="None"),
         pod("db-0", "db", "10.0.0.3", namespace="bank", ambient=False),
         entry("partner", "api.partner.example", "shop", resolution="DNS"),
         entry("cards", "cards.example", "bank", resolution="STATIC", addresses=["203.0.113.9"]),
-        put(
-            "PeerAuthentication",
-            kube_object("PeerAuthentication", "strict", "bank", spec={"mtls": {"mode": "STRICT"}}),
-        ),
         service("mainframe", GLOBAL, namespace="bank"),
         put(
             "WorkloadEntry",
@@ -159,6 +170,7 @@ ADDRESSES = (
     "10.96.0.200",  # the waypoint's Service
     "10.0.0.1",  # Pods
     "10.0.0.3",
+    "10.0.0.8",  # the local hop
     "10.9.0.1",  # a VM
     "172.18.0.2",  # a Node
     "203.0.113.9",  # a ServiceEntry

@@ -6,10 +6,19 @@ derivation. Then ztunnels, peers and our gateways must receive the same as befor
 
 import msgspec
 import pytest
-from hypothesis import given, settings
+from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from peerd.model.address import Locality, Port, Service, ServicePorts, TunnelProtocol, Workload
+from peerd.model.address import (
+    Locality,
+    NetworkMode,
+    Port,
+    Service,
+    ServicePorts,
+    TunnelProtocol,
+    Workload,
+    WorkloadStatus,
+)
 from peerd.model.changes import ImportChange, ImportedWorkloadChange, PeerChange
 from peerd.model.federation import (
     Capacity,
@@ -22,6 +31,7 @@ from peerd.model.federation import (
 )
 from peerd.model.identity import PeerRefusedError
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.protection import Protection
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, PEER_INFO
 from peerd.peering.core.importer import Importer
 from peerd.peering.core.resources import PEER_INFO_NAME, encode_federated_service, encode_peer_info
@@ -30,6 +40,7 @@ from peerd.peering.core.validation import LocalCluster, PeerIsSelfError
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.messages import parse_delta_response
 from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
+from tests.support.rigs.tenants import gateway_with_hop
 from tests.unit.derive.builders import GLOBAL, MEMBER, manifest, segment
 
 FLAT, WEST = "flat", "west-net"
@@ -57,12 +68,13 @@ def _east():
         {"type": "ExternalIP", "address": "192.0.2.9"},
     ]
     node = {"metadata": {"name": "n1"}, "status": {"addresses": addresses}}
-    outside = [{"address": "10.8.0.1", "network": WEST, "ports": {"tls": 443}}]
+    outside = [{"address": "10.8.0.1", "ports": {"tls": 443}}]
     cluster = Cluster(
         "east",
         [
             system(FLAT, MEMBER),
             SEGMENT,
+            *gateway_with_hop(),
             put("Node", node),
             service("web", OWN, created=YOUNG),
             pod("web-1", "web", "10.1.0.1"),
@@ -145,6 +157,13 @@ def _service(draw, info):
         capacity=tuple(Capacity(place, Locality(), 5) for place in sorted(places)),
         distribution=draw(st.sampled_from(["", "Any", "PreferClose"])),
         created=draw(CREATED),
+        waypoint=draw(st.sampled_from(["", "", "shop/gate"])),
+        protection=Protection(
+            closed=draw(
+                st.sampled_from([(), (), (f"{own}.{info.segment_domain}",), ("web.shop.mesh.acme",)])
+            ),
+            needs_caller=draw(st.booleans()),
+        ),
     )
 
 
@@ -152,8 +171,10 @@ def _service(draw, info):
 def _workload(draw, info, services):
     served = draw(st.sampled_from(services))
     name = draw(st.sampled_from(["p-1", "p-2", "web-1"]))
+    kind = draw(st.sampled_from(["/Pod", "networking.istio.io/WorkloadEntry"]))
     return Workload(
-        uid=f"{info.cluster}//Pod/{served.namespace}/{name}",
+        status=draw(st.sampled_from(WorkloadStatus)),
+        uid=f"{info.cluster}/{kind}/{served.namespace}/{name}",
         name=name,
         namespace=served.namespace,
         addresses=(bytes(map(int, draw(st.sampled_from(IPS)).split("."))),),
@@ -234,6 +255,8 @@ def _places(cluster, names):
     """Map each address of the resources in *names* to all resources that have this address."""
     owners = {}
     for name, record in cluster.addresses.items():
+        if isinstance(record, Workload) and record.network_mode is NetworkMode.HOST_NETWORK:
+            continue  # ztunnel does not find it by address
         addresses = (
             [(record.network, each) for each in record.addresses]
             if isinstance(record, Workload)
@@ -260,7 +283,16 @@ class Sent:
                 "gateway_listeners",
                 "gateway_clusters",
                 "gateway_endpoints",
+                "hop_callers",
+                "hop_replicas",
             )
+        }
+        hosts = {name.partition("/")[2] for name in before - shared}
+        self.rest["hop_routes"] = {
+            key: each for key, each in cluster.hop_routes.items() if key.partition(":")[0] in hosts
+        }
+        self.rest["hop_targets"] = {
+            key: each for key, each in cluster.hop_targets.items() if key != str(EVIL)
         }
 
 
@@ -269,7 +301,7 @@ def east():
     return _east()
 
 
-@settings(max_examples=40)
+@settings(phases=[Phase.generate])
 @given(message=messages())
 def test_a_peer_changes_nothing_but_the_names_that_it_owns(east, message):
     names = set(east.addresses)

@@ -13,7 +13,7 @@ from peerd.model.address import NetworkMode, Workload, ip_text
 from peerd.model.changes import ObjectChange
 from peerd.model.mode import RunMode
 from tests.support.builders import random_tenants
-from tests.support.rigs.tenants import TENANT, Neighbours, seen_by_clients
+from tests.support.rigs.tenants import ADDRESSES, TENANT, Neighbours, seen_by_clients
 
 REPORTS = {"diagnostics", "affected", "probed_links", "wanted_hosts"}  # no proxy or peer gets these
 
@@ -31,12 +31,18 @@ def served(mesh):
     for name, cluster in mesh.clusters.items():
         for part in cluster.parts.keys() - REPORTS:
             records |= {(name, part, key): exceptions(each) for key, each in cluster.parts[part].items()}
-    return records
+    # The first PeerAuthentication adds this policy. It applies only to the workloads that list it.
+    return {
+        key: each for key, each in records.items() if key[2] != "istio-system/istio_converted_static_strict"
+    }
 
 
 @cache
 def untouched(mode):
     mesh = Neighbours(mode=mode)
+    assert all(
+        mesh.east.parts[part] for part in ("hop_routes", "hop_replicas", "gateway_bridges", "generated")
+    )
     return mesh, served(mesh), seen_by_clients(mesh.east)
 
 
@@ -46,6 +52,17 @@ def untouched(mode):
 @settings(max_examples=settings().max_examples // 2, phases=[Phase.generate])  # shrinking takes minutes
 @given(objects=random_tenants.objects)
 def test_nothing_that_a_tenant_writes_changes_what_others_have(mode, home, objects):
+    check(mode, home, objects)
+
+
+@pytest.mark.parametrize("way", random_tenants.WAYS)
+def test_no_way_to_export_an_address_of_others_changes_what_they_have(way):
+    """Random examples would miss some of these pairs."""
+    for address in (*ADDRESSES, "10.2.0.1"):
+        check(RunMode.SPLIT, "east", random_tenants.exported(way, address, created=random_tenants.OLD))
+
+
+def check(mode, home, objects):
     mesh, before, calls = untouched(mode)
     try:
         mesh.apply(home, objects)
