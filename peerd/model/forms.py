@@ -107,7 +107,7 @@ IMAGE = Form(
     "is not an image",
     "write it as in a Pod, like registry/name:tag",
     512,
-    extra="^(https?|oci|docker)://|/+$",
+    extra="^(https?|oci|docker)://",
 )
 WORD = Form(r"[!-+\--~]+", "is not one word", "write it without spaces and commas", 2048)
 URL = Form(

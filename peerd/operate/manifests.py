@@ -99,3 +99,7 @@ def correct(manifest: Tree, present: Tree, right: Mapping[str, str]) -> None:
         if written := annotation(present, name):
             is_same = name == PREFERRED_SERVICE_TYPE.name and written.lower() != "nodeport"
             manifest["metadata"]["annotations"].setdefault(name, written if is_same else value)
+    # Under another name, our listener would be a second one, and only the first counts.
+    names = [each["name"] for each in present["spec"].get("listeners") or () if each["protocol"] == "HBONE"]
+    if names:
+        manifest["spec"]["listeners"][0]["name"] = names[0]

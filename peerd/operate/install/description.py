@@ -97,7 +97,7 @@ _REGISTRY = Form(
     "is not a registry",
     "write it without an image's name and tag, such as registry.example.com/istio",
     512,
-    forms.IMAGE.extra,
+    f"{forms.IMAGE.extra}|/+$",
 )
 _TEXTS = {  # For each text field: its attribute in Description (empty if it has none), and its format.
     "cluster": (
@@ -355,6 +355,11 @@ class _Reader:
             yield "repository.secrets: has no meaning for peerd; use `helm registry login`"
         if given.get("trafficCaptureMode") == "InitContainer":
             yield "trafficCaptureMode InitContainer: has no meaning for peerd; istio-cni captures the traffic"
+        if wanted.hub.endswith(("/ztunnel", "/pilot", "/install-cni", "/proxyv2")):
+            yield f"image.repository {wanted.hub}: the charts add each image's name; remove the last part"
+        for name in ("repository.url", "peerd.charts"):
+            if re.match(r"[\w-]+(\.[\w-]+)*\.[a-z]+[:/]", given.get(name, "")):
+                yield f"{name} {given[name]}: is read as a directory; for a server, add oci:// or https://"
         if not wanted.image:
             yield "peerd.image: is not set; name the image that you built, like registry.example.com/peerd"
 

@@ -104,9 +104,10 @@ class Preflight:
                 )
             elif not wanted.certificates:
                 self.warnings.append(NO_CA)
-            elif not Path(wanted.certificates).is_dir():
+            elif not any(Path(wanted.certificates, name).is_file() for name in ("ca-cert.pem", "tls.crt")):
+                # The folder above it is an easy mistake, and would put the root's key into the Secret.
                 fix = "make it with `peerd certs cluster`"
-                yield f"peerd.certificates {wanted.certificates}: is not a folder; {fix}"
+                yield f"peerd.certificates {wanted.certificates}: is not a folder with a cluster's CA; {fix}"
         if _error_of(f"{kubectl} get crd {GATEWAYS}"):
             source = shlex.quote(wanted.gateway_api)
             if error := _error_of(f"{kubectl} create --dry-run=client --filename {source}"):

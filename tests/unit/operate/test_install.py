@@ -74,6 +74,12 @@ def test_a_service_mesh_controller_is_read_as_it_is(text):
     assert [each.partition(":")[0] for each in warnings] == ["version 1.27.8", "trustDomain", "peerd.image"]
 
 
+@pytest.mark.parametrize("field", ["image.repository", "repository.url", "peerd.charts"])
+def test_a_place_that_is_probably_not_meant_gets_a_warning(field):
+    _, (warning,) = read_description(yaml.safe_dump(EAST | {field: "example.com/ztunnel"}).encode())
+    assert warning.startswith(field)
+
+
 def test_ignored_fields_are_reported():
     more = """
   image: {repository: us-docker.pkg.dev/gloo-mesh/istio-0123456789ab, secrets: [{name: pull}]}
@@ -120,6 +126,7 @@ metadata: {name: gloo-extensions-config}
         ({"colour": "red"}, "colour: is unknown; the fields are cluster, network, version,"),
         ({"version": 1.3}, "version: is not text; write all three numbers, without a suffix"),
         ({"platform": "eks"}, "platform eks: is not a platform that needs settings; leave the field out"),
+        ({"peerd": {"image": "example.com/"}}, "peerd.image example.com/: is not an image"),
         ({"Mode": "split"}, "Mode: is unknown; write mode"),
         ({"peerd.image": "other"}, "peerd.image: is written twice"),
         ({"image": {"repository": "a.io/ztunnel:1"}}, "image.repository a.io/ztunnel:1: is not a registry"),

@@ -56,6 +56,7 @@ def install(tmp_path, monkeypatch):
         ({"FAIL": "helm template ztunnel*"}, "chart ztunnel: cannot be used; check repository.url"),
         ({"FAIL": "helm template peering*"}, "chart peering: cannot be used; check peerd.charts"),
         ({"FAIL": "kubectl get secret*"}, "peerd.certificates certs: is not a folder"),
+        ({"FAIL": "kubectl get secret*", "ca": "peerd: {certificates: .}"}, "with a cluster's CA"),
         ({"FAIL": "kubectl get secret*", "ca": "caAddress: ca:443"}, "needs the secret istiod-tls in"),
         (
             {"FAIL": "kubectl get secret*", "ca": "", "ARGUMENTS": "--mode=standalone --ca-addr=ca:443"},

@@ -72,8 +72,10 @@ def test_link_says_only_what_differs_here():
 )
 async def test_link_corrects_what_others_wrote(key, written, right):
     tree = {"metadata": {"namespace": "istio-eastwest", "name": "west", "annotations": {key: written}}}
+    tree["spec"] = {"listeners": [{"name": "mesh", "protocol": "HBONE", "port": 31008}]}
     planned = await plan(Side(None, overview(), (Link(tree, "west"),)), card(), Wanted())
     assert planned.gateway["metadata"]["annotations"] == {key: right}
+    assert planned.gateway["spec"]["listeners"][0].items() >= {"name": "mesh", "port": 15008}.items()
 
 
 def test_each_cluster_id_gives_a_name_that_kubernetes_accepts():
