@@ -98,13 +98,16 @@ class AddressOwners:
             is_first = self.claimants(ctx, address)[0].gateway == claimant.gateway
             if self.is_ours(ctx, address, claimant) or not (is_first or claimant.proof is Proof.WRITTEN):
                 return None
-            if not is_first or self.is_in_entry(ctx, address, claimant):
+            # Networks may overlap, so a Pod can have the IP address of another network's gateway.
+            hides_gateway = claimant.proof is Proof.WRITTEN and ctx.find(self._gateways, ip)
+            if not is_first or hides_gateway or self._is_in_entry(ctx, address, claimant):
                 workload = replace(workload, network_mode=NetworkMode.HOST_NETWORK)
         return workload
 
     def is_ours(self, ctx: Context, address: NetworkAddress, claimant: Claimant) -> bool:
         """Return whether a Pod, node, Service or gateway of this cluster has the address."""
-        if ctx.get(self._services, address) or ctx.get(self._gateways, address):
+        networks = {each.network for each in ctx.find(self._gateways, address.address)}
+        if address.network in networks or ctx.find(self._services, address):
             return True
         if address.network != self._mesh.of(ctx).network:
             return False
@@ -113,20 +116,23 @@ class AddressOwners:
         has_pod = any(pod.healthy or pod.host_network or claimant.proof is not Proof.IN_USE for pod in pods)
         return has_pod or bool(ctx.find(self._own.nodes, address.address))
 
-    def is_in_entry(self, ctx: Context, address: NetworkAddress, claimant: Claimant) -> bool:
-        """Return whether a global name, or an entry older than *claimant*, has an address of our network."""
+    def _is_in_entry(self, ctx: Context, address: NetworkAddress, claimant: Claimant) -> bool:
+        """Return whether a global name, or an entry that comes before *claimant*, has the address."""
         if address.network != self._mesh.of(ctx).network:
             return False
         entries = (ctx.get(first, address) for first in self._entries)
-        is_older = any(entry is not None and entry[0] < claimant.created for entry in entries)
-        return is_older or ctx.get(self._allocated, address.address) is not None
+        is_written = claimant.proof is Proof.WRITTEN
+        is_before = any(
+            entry is not None and (is_written or entry[0] < claimant.created) for entry in entries
+        )
+        return is_before or ctx.get(self._allocated, address.address) is not None
 
     def is_closed_to(self, ctx: Context, address: NetworkAddress, gateway: NetworkGateway) -> bool:
         """Return whether something of ours has the address. ztunnel must find a gateway by its address."""
         claimant = claimant_of(gateway)
         has_pod = address.network == self._mesh.of(ctx).network and ctx.find(self._own.pods, address.address)
         return (
-            bool(has_pod) or self.is_ours(ctx, address, claimant) or self.is_in_entry(ctx, address, claimant)
+            bool(has_pod) or self.is_ours(ctx, address, claimant) or self._is_in_entry(ctx, address, claimant)
         )
 
     def claimants(self, ctx: Context, address: NetworkAddress) -> tuple[Claimant, ...]:
@@ -134,10 +140,12 @@ class AddressOwners:
         return ctx.get(self._claimants, address) or ()
 
 
-def _configured(_key: tuple[str, str, int], gateway: NetworkGateway) -> tuple[NetworkAddress, ...]:
+def _configured(_key: tuple[str, str, int], gateway: NetworkGateway) -> tuple[bytes, ...]:
     """Return a gateway's IP address if it comes from our Gateway object, not from the peer."""
     destination = gateway.address.destination
-    return (destination,) if isinstance(destination, NetworkAddress) and not gateway.address_from_peer else ()
+    if gateway.address_from_peer or not isinstance(destination, NetworkAddress):
+        return ()
+    return (destination.address,)
 
 
 def _claims(_key: object, source: Candidate | NetworkGateway) -> Iterable[tuple[_Claim, int]]:

@@ -61,6 +61,12 @@ def _honest(name, network, *objects):
     return Cluster(name, [system(network, MEMBER), SEGMENT, *objects])
 
 
+class _Importing(Cluster):
+    def violations(self):
+        """If the peer's gateway address is refused, its own endpoints have no gateway."""
+        return [each for each in super().violations() if "no Workload for its network gateway" not in each]
+
+
 def _east():
     """Return our own cluster, with two honest peers, and with names and addresses worth stealing."""
     addresses = [
@@ -69,7 +75,7 @@ def _east():
     ]
     node = {"metadata": {"name": "n1"}, "status": {"addresses": addresses}}
     outside = [{"address": "10.8.0.1", "ports": {"tls": 443}}]
-    cluster = Cluster(
+    cluster = _Importing(
         "east",
         [
             system(FLAT, MEMBER),

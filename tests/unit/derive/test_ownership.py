@@ -153,6 +153,15 @@ def test_only_a_ready_pod_keeps_its_address_against_a_peers_ready_pod(home, stat
     assert len(mesh.east.workloads_of(RATES)) == (state != "ready")
 
 
+@pytest.mark.parametrize("address", [OUTSIDE, "198.51.100.20"], ids=["our newer machine", "a gateway"])
+def test_an_entry_in_a_peers_cluster_takes_no_calls_to_an_address_that_we_know(address):
+    mesh = Neighbours()
+    mesh.apply("east", exported("entry", OUTSIDE))
+    mesh.apply("elder", exported("inline", address))
+    (imported,) = mesh.east.workloads_of(f"{TENANT}/inline.{TENANT}.mesh.internal")
+    assert imported.network_mode is NetworkMode.HOST_NETWORK
+
+
 def test_an_old_entry_does_not_take_the_gateway_that_a_peer_announces():
     link, address = ObjectKey("istio-system", "south"), DataPlaneAddress("IPAddress", OUTSIDE, 15008)
     view = PeerView(
