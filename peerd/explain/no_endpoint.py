@@ -114,7 +114,11 @@ def _causes(service: Service, port: int, view: View, *, from_afar: bool) -> Iter
         )
     objects = ["/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry")]
     for problem in view.served.problems_of(*objects) if with_port and from_afar else ():
-        if ReachProblem.has(problem) and PROBLEMS[problem.code].reason in {"OutsideMesh", "Sidecars"}:
+        if ReachProblem.has(problem) and PROBLEMS[problem.code].reason in {
+            "OutsideMesh",
+            "Sidecars",
+            "Waypoint",
+        }:
             yield _of_problem(what, problem)
     if with_port and (service.load_balancing or LoadBalancing()).mode is Mode.STRICT:
         text = f"{what} has internalTrafficPolicy Local, and no ready Pod on the caller's node"
