@@ -12,10 +12,10 @@ from peerd.app.parts import Parts
 from peerd.app.peerd import Peerd
 from peerd.model.resource import AUTHORIZATION
 from peerd.sources.directory import DirectorySource
+from tests.support.builders.malformed import MALFORMED, POLICY
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import until
-from tests.unit.sources.test_malformed import MALFORMED, POLICY
 
 MESH = """\
 apiVersion: v1

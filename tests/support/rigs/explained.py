@@ -30,6 +30,7 @@ from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.store import ResourceStore
 from tests.support.builders import kube_objects
+from tests.support.builders.kube_objects import pod
 from tests.support.rigs.clusters import Cluster, put, remote_gateway, system
 
 
@@ -157,3 +158,26 @@ class Mesh:
                         ]
                     },
                 }
+
+
+SCOPE = "solo.io/service-scope"
+GLOBAL = {SCOPE: "global"}
+NAME = "reviews.shop.mesh.internal"
+CLIENT = pod("client", "client", "10.0.0.1")
+
+
+def server(name="reviews-0", ip="10.1.0.1", **options):
+    return pod(name, "reviews", ip, **{"ports": {"http": 8080}} | options)
+
+
+def changed(tree, part, **fields):
+    return tree | {part: tree[part] | fields}
+
+
+def in_west(*objects, east=()):
+    return Mesh(east=[CLIENT, *east], west=objects)
+
+
+def outcome(explanation):
+    hop = explanation.decisive
+    return "works" if hop is None else f"{hop.result} {hop.step} {hop.cluster}"

@@ -6,12 +6,21 @@ import uuid
 from collections.abc import Awaitable, Callable, Sequence
 
 import msgspec
+from msgspec.structs import replace
 
 from peerd.app.parts import SystemClock
 from peerd.model.address import Locality, Port, ServicePorts, TunnelProtocol, Workload
 from peerd.model.changes import Change, ImportChange, ImportedWorkloadChange, PeerChange
 from peerd.model.clock import Clock
-from peerd.model.federation import Capacity, FederatedPort, FederatedService, PeerInfo, RemotePeer
+from peerd.model.federation import (
+    Capacity,
+    DataPlaneAddress,
+    FederatedPort,
+    FederatedService,
+    Member,
+    PeerInfo,
+    RemotePeer,
+)
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.access import PeerAuthorizer, PeerLocations
@@ -231,3 +240,17 @@ class PeeringCluster:
 
 def renamed(info: PeerInfo, **fields: object) -> PeerInfo:
     return msgspec.structs.replace(info, **fields)  # type: ignore[arg-type]
+
+
+def member(cluster, address="", *, issuer="", **fields):
+    """A cluster with a CA and an address of its own."""
+    default = Member(
+        cluster,
+        f"{cluster}-net",
+        "cluster.local",
+        "istio-system",
+        "peerd",
+        issuer or cluster.encode().hex().ljust(64, "0"),
+        (DataPlaneAddress("IPAddress", address or f"192.0.2.{len(cluster)}", 15008, 15012),),
+    )
+    return replace(default, **fields)

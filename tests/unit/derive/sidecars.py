@@ -2,10 +2,11 @@
 
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import IstiodFlags
+from peerd.model.keys import BRIDGE
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import manifests
-from tests.support.rigs.clusters import Cluster, remote_gateway, system
-from tests.unit.derive.builders import HBONE, gateway
+from tests.support.rigs.clusters import Cluster, pod, remote_gateway, service, sidecar, system
+from tests.unit.derive.builders import GLOBAL, HBONE, gateway
 
 PASSTHROUGH = {"name": "tls-passthrough", "port": 15443, "protocol": "TLS"}
 USES_WAYPOINT = {"istio.io/use-waypoint": "wp"}
@@ -33,3 +34,12 @@ def endpoints(cluster):
         for key, tree in manifests(cluster.generated).items()
         if key.startswith("WorkloadEntry")
     ]
+
+
+SIDECAR, AMBIENT = sidecar("old-1", "old", "10.9.0.1"), pod("old-2", "old", "10.9.0.2")
+
+
+def west(*objects, callers="web/front", labels=GLOBAL, notes=(), network="west-net", **options):
+    annotations = dict(notes) | ({} if callers is None else {BRIDGE.name: callers})
+    own = (system(network), GATEWAY, service("old", labels, annotations=annotations))
+    return Cluster("west", [*own, *objects], mode=RunMode.SPLIT, **options)

@@ -9,26 +9,28 @@ from peerd import limits
 from peerd.model.changes import TrustChange
 from peerd.model.config import ServeConfig
 from peerd.model.federation import Trust
-from peerd.model.keys import BRIDGE, EXPORT_TO, IMPORTERS
+from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
+from tests.support.builders.policies import allow, deny, make, rule
 from tests.support.oracles.beside import manifests
-from tests.support.rigs.clusters import Cluster, gone, pod, put, remote_gateway, service, sidecar, system
+from tests.support.rigs.clusters import gone, pod, put, remote_gateway, service
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
-from tests.unit.derive.sidecars import GATEWAY, PASSTHROUGH, USES_WAYPOINT, east, endpoints, own_gateway
-from tests.unit.derive.test_obstacles import allow, deny, make, rule
+from tests.unit.derive.sidecars import (
+    AMBIENT,
+    PASSTHROUGH,
+    SIDECAR,
+    USES_WAYPOINT,
+    east,
+    endpoints,
+    own_gateway,
+    west,
+)
 
 HOST = "old.shop.mesh.internal"
 KEY, SNI = f"shop/{HOST}", f"outbound_.80_._.{HOST}"
 OF_GATEWAY = "spiffe://cluster.local/ns/istio-system/sa/eastwest"
-SIDECAR, AMBIENT = sidecar("old-1", "old", "10.9.0.1"), pod("old-2", "old", "10.9.0.2")
 WAYPOINT = (waypoint(), service("wp", ports=({"port": 15008},)), pod("wp-1", "wp", "10.9.0.3"))
-
-
-def west(*objects, callers="web/front", labels=GLOBAL, notes=(), network="west-net", **options):
-    annotations = dict(notes) | ({} if callers is None else {BRIDGE.name: callers})
-    own = (system(network), GATEWAY, service("old", labels, annotations=annotations))
-    return Cluster("west", [*own, *objects], mode=RunMode.SPLIT, **options)
 
 
 def leads_to(cluster, name):

@@ -7,6 +7,7 @@ from peerd.model.federation import ListedDomain, Trust
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
+from tests.support.builders.policies import allow, deny, make, rule
 from tests.support.rigs.clusters import (
     Cluster,
     gone,
@@ -36,10 +37,6 @@ def obstacles(cluster):
 
 def causes(cluster):
     return [each.code for each in obstacles(cluster)]
-
-
-def make(kind, name, spec, place="shop", **metadata):
-    return put(kind, kube_objects.kube_object(kind, name, place, spec=spec, **metadata))
 
 
 def changed_pod(*, metadata=None, spec=None, name="a", **options):
@@ -160,20 +157,6 @@ def test_a_machine_in_another_network_is_said_not_to_be_offered():
 
 
 # -- policies --------------------------------------------------------------------------------------------
-
-
-def rule(ports=(), **source):
-    return ({"from": [{"source": source}]} if source else {}) | (
-        {"to": [{"operation": {"ports": list(ports)}}]} if ports else {}
-    )
-
-
-def allow(*rules, **spec):
-    return {"rules": list(rules), **spec}
-
-
-def deny(*rules):
-    return allow(*rules, action="DENY")
 
 
 def guarded(*specs, place="shop", **metadata):

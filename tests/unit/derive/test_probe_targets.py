@@ -18,7 +18,7 @@ from tests.support.rigs.routing import (
     pods,
     reviews,
 )
-from tests.unit.derive import test_bridges
+from tests.unit.derive import sidecars
 from tests.unit.derive.builders import GLOBAL
 
 WEST = "istio-system/west"
@@ -81,8 +81,8 @@ def test_pods_that_cannot_answer_are_not_probed(flat, table, change):
 
 
 def test_a_service_with_a_bridge_is_probed_unless_ztunnels_cross_it():
-    for endpoint, count in ((test_bridges.AMBIENT, 1), (test_bridges.SIDECAR, 0)):
-        importer = test_bridges.east(test_bridges.west(endpoint))
+    for endpoint, count in ((sidecars.AMBIENT, 1), (sidecars.SIDECAR, 0)):
+        importer = sidecars.east(sidecars.west(endpoint))
         assert len(importer.probed_services) == count
 
 

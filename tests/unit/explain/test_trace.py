@@ -13,23 +13,11 @@ from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Health, Probed, ProbedAddress
 from tests.support.builders.kube_objects import kube_object, namespace, pod, service
-from tests.support.rigs.explained import Mesh
+from tests.support.rigs.explained import CLIENT, GLOBAL, NAME, SCOPE, Mesh, changed, in_west, outcome, server
 
-SCOPE = "solo.io/service-scope"
-GLOBAL = {SCOPE: "global"}
-NAME = "reviews.shop.mesh.internal"
-CLIENT = pod("client", "client", "10.0.0.1")
 PRINCIPAL = "cluster.local/ns/shop/sa/client"
 REVIEWS = service("reviews", GLOBAL)
 GUARDED = service("reviews", GLOBAL | {"istio.io/use-waypoint": "gate"})
-
-
-def server(name="reviews-0", ip="10.1.0.1", **options):
-    return pod(name, "reviews", ip, **{"ports": {"http": 8080}} | options)
-
-
-def changed(tree, part, **fields):
-    return tree | {part: tree[part] | fields}
 
 
 def policy(*rules, action="ALLOW", where="shop", **spec):
@@ -58,15 +46,6 @@ def waypoint(*, ready=True):
 def network_policy(*ports):
     spec = {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{"ports": list(ports)}]}
     return {"kind": "NetworkPolicy", "metadata": {"name": "wall", "namespace": "shop"}, "spec": spec}
-
-
-def in_west(*objects, east=()):
-    return Mesh(east=[CLIENT, *east], west=objects)
-
-
-def outcome(explanation):
-    hop = explanation.decisive
-    return "works" if hop is None else f"{hop.result} {hop.step} {hop.cluster}"
 
 
 NAMED_PORT = service("reviews", GLOBAL, ports=({"port": 80, "targetPort": "web"},))

@@ -23,21 +23,12 @@ from peerd.sources.decode import decode_tree
 from peerd.sources.feed import FeedSource
 from tests.simulation.loop import run
 from tests.support.builders import checked_facts
+from tests.support.builders.inventory_entries import machine, named
 from tests.support.builders.kube_objects import kube_object, namespace, service
 from tests.support.rigs.virtual import virtual
 from tests.support.waiting import cancel
 
 POD_ADDRESS = "10.244.0.1"
-
-
-def machine(name="vm", place="shop", labels=None, annotations=None, **spec):
-    spec = {"address": "10.0.0.1", "serviceAccount": "legacy"} | spec
-    return kube_object("WorkloadEntry", name, place, labels=labels, annotations=annotations, spec=spec)
-
-
-def named(host="legacy.example.com", name="legacy", place="shop", **spec):
-    spec = {"hosts": [host], "resolution": "STATIC", "workloadSelector": {"labels": {"app": "legacy"}}} | spec
-    return kube_object("ServiceEntry", name, place, spec=spec)
 
 
 class Cluster:

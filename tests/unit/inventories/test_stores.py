@@ -10,8 +10,8 @@ from peerd.kube.lease import AlwaysAllowed
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.sources.decode import decode_tree
 from peerd.state.keyed_log import Table
+from tests.support.builders.inventory_entries import machine, named
 from tests.support.fakes.recorded_sink import running
-from tests.unit.inventories.test_keeper import machine, named
 
 
 def stored(tree, inventory="vms"):

@@ -19,9 +19,9 @@ from peerd.model.kube.meta import ObjectKey, ObjectMeta
 from peerd.publish.link_manifests import automatic_link
 from peerd.sources.decode import decode_tree
 from peerd.state.keyed_log import Table
+from tests.support.rigs.publishing import GATEWAY, running
 from tests.support.rigs.virtual import virtual
 from tests.support.waiting import until
-from tests.unit.app.test_publishing import GATEWAY, running
 
 ADDRESS = DataPlaneAddress("IPAddress", "192.0.2.7", 15008, 15012)
 NORTH = Member("north", "north-net", "cluster.local", "istio-system", "peerd", "a" * 64, (ADDRESS,))

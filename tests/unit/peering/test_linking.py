@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.limits import MEMBER_BYTES, MEMBERS
-from peerd.model.federation import DataPlaneAddress, Member, RemotePeer
+from peerd.model.federation import DataPlaneAddress, RemotePeer
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.linking import (
     FIRST_ANSWER,
@@ -16,23 +16,10 @@ from peerd.peering.core.linking import (
     choose_links,
 )
 from peerd.peering.core.members import decode_introduction, encode_introduction, member_error
+from tests.support.rigs.peering import member
 
 ANY = (Allowed(trust_domain="cluster.local"),)
 DAY = 86_400
-
-
-def member(cluster, address="", *, issuer="", **fields):
-    """A cluster with a CA and an address of its own."""
-    default = Member(
-        cluster,
-        f"{cluster}-net",
-        "cluster.local",
-        "istio-system",
-        "peerd",
-        issuer or cluster.encode().hex().ljust(64, "0"),
-        (DataPlaneAddress("IPAddress", address or f"192.0.2.{len(cluster)}", 15008, 15012),),
-    )
-    return replace(default, **fields)
 
 
 def link(cluster, *, automatic=True, connected=True, **fields):

@@ -7,8 +7,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.peering import discovery_peers as choice
 from peerd.peering.core.members import CAPABILITY
 from peerd.peering.discovery_peers import DiscoveryPeers
-from tests.support.rigs.peering import renamed
-from tests.unit.peering.test_linking import member
+from tests.support.rigs.peering import member, renamed
 
 
 async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch, new_peer):

@@ -1,6 +1,5 @@
 """A feed that fails, ends or becomes empty removes no objects. Of two sources, the first one wins."""
 
-import asyncio
 import copy
 from typing import Any
 
@@ -10,35 +9,14 @@ from peerd.sources import feed
 from peerd.sources.feed import FeedSource
 from peerd.sources.joined import JoinedSource
 from tests.support.fakes.fake_apiserver.kinds import service_entry
-from tests.support.fakes.recorded_sink import running
+from tests.unit.sources.feeds import ONE, TWO, reading, run
 
 Script = list[list[Any] | Exception]
-ONE, TWO = service_entry("ext", "one.example"), service_entry("ext", "two.example")
-
-
-def reading(script):
-    """Return a feed that yields each step of *script*, or raises it. A restart continues at the next step."""
-
-    async def read():
-        while script:
-            step = script.pop(0)
-            if isinstance(step, Exception):
-                raise step
-            yield step
-        await asyncio.Future()
-
-    return read
 
 
 def host(sink):
     entry = sink.get("ServiceEntry", "shop", "ext")
     return entry.spec.hosts[0] if entry else ""
-
-
-async def run(source, until):
-    async with running(source, 0) as sink:
-        await sink.until(lambda: until(sink))
-        return sink
 
 
 @pytest.mark.parametrize(

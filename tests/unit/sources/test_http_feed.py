@@ -10,7 +10,7 @@ from peerd.sources.choose import choose
 from peerd.sources.http_feed import read_http
 from tests.support.fakes.fake_apiserver.kinds import service_entry
 from tests.support.fakes.http_server import serving
-from tests.unit.sources.test_feed import run
+from tests.unit.sources.feeds import run
 
 ONE = service_entry("ext", "one.example")
 

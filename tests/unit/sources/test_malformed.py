@@ -1,62 +1,18 @@
 """Input that may hide a policy deletes nothing, and blocks a start (decision D7)."""
 
-import json
 import os
 
 import pytest
 import yaml
 
 from peerd.sources.feed import FeedSource
-from tests.unit.sources.test_directory import Directory, directory, namespaces, running
-from tests.unit.sources.test_feed import ONE, reading, run
+from tests.support.builders.malformed import MALFORMED, POLICY
+from tests.unit.sources.directories import Directory, directory, namespaces, running
+from tests.unit.sources.feeds import ONE, reading, run
 
 __all__ = ["directory"]
 
-POLICY = """\
-apiVersion: security.istio.io/v1
-kind: AuthorizationPolicy
-metadata:
-  name: only-front
-  namespace: shop
-spec:
-  rules: [{from: [{source: {namespaces: [front]}}]}]
-"""
 KEY = "AuthorizationPolicy/shop/only-front"
-MALFORMED = {
-    "a tab": POLICY + "\tstray: tab\n",
-    "UTF-16 without a mark": POLICY.encode("utf-16-le").decode(),
-    "empty": "\n",
-    "zeros": "\0" * 100,
-    "cut in the first word": POLICY[:6],
-    "cut in apiVersion": POLICY[:20],
-    "apiversion": POLICY.replace("apiVersion", "apiversion"),
-    "no version": POLICY.replace("/v1", ""),
-    "another version": POLICY.replace("/v1", "/v2"),
-    "another group": POLICY.replace("security.", "networking."),
-    "Kind": POLICY.replace("kind", "Kind"),
-    "kind misspelt": POLICY.replace("Authoriz", "Authoris"),
-    "kind in lower case": POLICY.replace("AuthorizationPolicy", "authorizationpolicy"),
-    "kind shortened": POLICY.replace("AuthorizationPolicy", "AuthPolicy"),
-    "kind is a list": POLICY.replace("AuthorizationPolicy", "[AuthorizationPolicy]"),
-    "no head": POLICY.split("\n", 2)[2],
-    "metdata": POLICY.replace("metadata", "metdata"),
-    "metadata not indented": POLICY.replace("  name", "name"),
-    "namespace in the name": POLICY.replace("only-front", "shop/only-front"),
-    "nmae": POLICY.replace("name:", "nmae:"),
-    "namespace not indented": POLICY.replace("  namespace", "namespace"),
-    "namespace under labels": POLICY.replace("  namespace", "  labels:\n    namespace"),
-    "namespce": POLICY.replace("namespace:", "namespce:"),
-    "namespace empty": POLICY.replace(" shop", ""),
-    "namespace is a list": POLICY.replace("shop", "[shop]"),
-    "namespace with a capital": POLICY.replace("shop", "Shop"),
-    "namespace with a full stop": POLICY.replace("shop", "shop."),
-    "JSON cut in the first item": '{"apiVersion": "v1", "kind": "List", "items": [{"apiV',
-    "namespace twice": POLICY.replace("spec:", "  namespace: lab\nspec:"),
-    "no separator": POLICY + "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web}\n",
-    "in a bare list": json.dumps([yaml.safe_load(POLICY)]),
-    "itmes": json.dumps({"apiVersion": "v1", "kind": "List", "itmes": [yaml.safe_load(POLICY)]}),
-    "an API server's error": '{"apiVersion": "v1", "kind": "Status", "status": "Failure", "code": 403}',
-}
 
 
 def blocks(sink):

@@ -9,7 +9,7 @@ from peerd.model.forms import ConfigError
 from peerd.model.urls import shown_url
 from peerd.sources import choose as choosing
 from peerd.sources.choose import choose
-from tests.unit.sources.test_feed import reading, run
+from tests.unit.sources.feeds import reading, run
 
 URL = "https://secret-1:secret%2F2@inventory.example/all?key=secret-3"
 
