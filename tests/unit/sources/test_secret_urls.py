@@ -74,7 +74,7 @@ async def test_the_error_of_a_plug_in_is_reported_without_the_secrets_of_its_url
         f"source: {URL.replace('https://', '')}",
         f"source: {URL.replace('%2F', '/')}",
         f"source: {URL.replace('.example', ':port')}",
-        f"source: dir:/, {URL}",
+        f"source: dir:/; {URL}",
         f"source: kube:config,{URL}",
         f"source: plugin:{URL}",
         f"source: ['{URL}']",
