@@ -20,6 +20,7 @@ from peerd.probes.services import Group, Target
 SECONDS = 4.5
 """A check fails if no attempt has succeeded after this time."""
 
+_SLOW_GATEWAY = 1.5  # seconds. A tunnel that begins later may lack the time to succeed
 _ALWAYS = 3  # so many attempts are made even if the budget is used up, or the gateway is silent
 
 
@@ -85,7 +86,8 @@ class WorkloadCheck:
     async def _ask_endpoint(self, target: Target, endpoint: Workload) -> str:
         ip, account = ip_text(endpoint.addresses[0]), endpoint.service_account or "default"
         identity = SpiffeId(endpoint.trust_domain or "cluster.local", endpoint.namespace, account)
-        self._arrive(target, is_extra=self._made > 1)
+        self._arrived += 1
+        self._begin(target, is_extra=self._made > 1)
         try:
             await self._dialling.resolve_announced(ip)
         except OSError as error:
@@ -100,22 +102,22 @@ class WorkloadCheck:
             return "no address of the gateway answers"
         # Ports take turns too, because a named target port may have no Pod.
         authority = f"{service.host}:{service.ports[position % len(service.ports)]}"
-        connection = None
+        gateway, began = gateways[position % len(gateways)], self._dialling.clock.monotonic()
+        has_arrived = False
         try:
             # A retry needs a new connection, which may lead to another replica of the gateway.
-            connection = await self._dialling.probe.enter(
-                *gateways[position % len(gateways)], new=self._made > 1
-            )
-            self._arrive(target, is_extra=connection.is_new)
+            connection = await self._dialling.probe.enter(*gateway, new=self._made > 1)
+            self._begin(target, is_extra=connection.is_new)
+            has_arrived = self._dialling.clock.monotonic() - began < _SLOW_GATEWAY
+            self._arrived += has_arrived
             return identity_problem(await connection.handshake(authority), service.identities)
         except ProbeError as error:
             return str(error)
         except Exception as error:  # noqa: BLE001 (whatever a far end sends, it must not stop peerd)
-            self._arrived -= connection is not None
+            self._arrived -= has_arrived
             return str(error) or type(error).__name__
 
-    def _arrive(self, target: Target, *, is_extra: bool) -> None:
-        self._arrived += 1
+    def _begin(self, target: Target, *, is_extra: bool) -> None:
         self._group.note_attempt(target)
         if is_extra and self._made > self._dialling.free and self._has_budget():
             self._dialling.budget.take(self._dialling.clock.monotonic())

@@ -116,6 +116,10 @@ def client_context(material: TlsMaterial) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_REQUIRED
+    # With OpenSSL 3.0, X25519 made a handshake three times as costly as P-256, which all servers of TLS 1.3
+    # have. From 3.5 on, OpenSSL's own choice includes post-quantum groups, which a ztunnel may require.
+    if ssl.OPENSSL_VERSION_INFO < (3, 5):
+        context.set_ecdh_curve("prime256v1")
     _load(context, material)
     return context
 

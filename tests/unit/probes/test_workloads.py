@@ -147,6 +147,14 @@ async def test_delay_and_loss_drop_nothing(rig):
 
 
 @with_rig
+async def test_an_overloaded_gateway_or_peerd_does_not_count_against_workloads(rig):
+    await with_services(rig, 5)
+    rig.delay = lambda: 2.4
+    await asyncio.sleep(60)
+    assert rig.ever_faulty == set()
+
+
+@with_rig
 async def test_the_cost_of_many_peers_with_broken_services_has_a_limit(rig):
     limits = PROBED_PEERS, PROBED_SERVICES, PROBE_CONNECTIONS
     before = list(map(hits, limits))
