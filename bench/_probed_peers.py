@@ -3,7 +3,6 @@
 import asyncio
 import logging
 import time
-from functools import cache
 from pathlib import Path
 
 import structlog
@@ -23,6 +22,7 @@ class ProbedPeers(Peers):
         super().__init__()
         self._proxies: list[FaultProxy] = []
         self._probes: list[bytes] = []
+        self._workloads: dict[str, Workload] = {}
         self._dead: set[int] = set()
 
     async def handle(self, command: Command) -> Command:
@@ -45,14 +45,14 @@ class ProbedPeers(Peers):
             own = identity_certificate(bundle, identity, now)
             return TlsMaterial(own.certificate_chain, own.private_key, bundle.roots_pem)
 
-        @cache
-        def workload(authority: str) -> Workload:
-            name = authority.partition(".")[0]
-            return ztunnel_with(material(f"spiffe://cluster.local/ns/bench/sa/{name}"), self._probes)
+        for name in set(self.names[peer]) - self._workloads.keys():
+            shown = material(f"spiffe://cluster.local/ns/bench/sa/{name}")
+            self._workloads[name] = ztunnel_with(shown, self._probes)
 
-        ends = TunnelEnds(
-            material(IDENTITY), lambda authority: None if peer in self._dead else workload(authority)
-        )
+        def find(authority: str) -> Workload | None:
+            return None if peer in self._dead else self._workloads[authority.partition(".")[0]]
+
+        ends = TunnelEnds(material(IDENTITY), find)
         server = await asyncio.start_server(ends.serve, "127.0.0.1", 0)
         proxy = FaultProxy(f"127.0.0.1:{server.sockets[0].getsockname()[1]}")
         await proxy.start(address(peer))

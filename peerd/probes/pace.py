@@ -12,6 +12,7 @@ from peerd.probes.checks import Checks
 
 _AFTER_FAILURE = 0.2
 _WHOLE_RATE = PROBES.value / 2  # handshakes a second; partial ones get the other half of the CPU time
+_PROVEN_SECONDS = 9.0  # the shortest time between two whole handshakes, if those between them are partial
 
 Attempt = Callable[[], Coroutine[Any, Any, str]]
 """Returns why the attempt failed, or the empty string."""
@@ -83,12 +84,18 @@ class DirectChecks:
         self._paths: Counter[float] = Counter()  # how many are checked, by the seconds between two checks
 
     async def repeat(
-        self, ask: DirectCheck, checks: Checks, note: Callable[[str, float], None], seconds: float
+        self,
+        ask: DirectCheck,
+        checks: Checks,
+        note: Callable[[str, float], None],
+        seconds: float,
+        *,
+        few: float,
     ) -> None:
         """Check one path every *seconds*. *note* receives why a check failed, and when it began.
 
-        With many paths, whole TLS handshakes cost too much, so most are partial. That does not check the
-        identity. So a new or failed path counts as good only after a whole handshake.
+        With more than *few* paths, whole TLS handshakes cost too much, so most are partial. That does not
+        check the identity. So a new or failed path counts as good only after a whole handshake.
         """
         self._paths[seconds] += 1
         proven_at = 0.0
@@ -96,10 +103,12 @@ class DirectChecks:
             while True:
                 began = await self._rate.turn()
                 paths = self._paths[seconds]
-                in_part = paths > PROBES.value * seconds
+                in_part = paths > few
                 failure = await ask(in_part=in_part)
                 # Routine handshakes take half of their rate. The rest is for paths that come back.
-                is_due = not checks.answers or began - proven_at > 2 * paths / _WHOLE_RATE
+                is_due = not checks.answers or began - proven_at > max(
+                    _PROVEN_SECONDS, 2 * paths / _WHOLE_RATE
+                )
                 if in_part and not failure and is_due and self._may_shake_hands():
                     in_part, proven_at = False, began
                     failure = await ask(in_part=False)

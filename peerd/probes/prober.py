@@ -30,6 +30,7 @@ log = structlog.get_logger("peerd.probe")
 
 GATEWAY_SECONDS = 1.0
 LOOKUP_SECONDS = 5.0
+_FEW = 4  # addresses. Unlike a ztunnel, a gateway does not log partial handshakes
 _WAITS = (1.0, 1.0, 1.5)  # of the three attempts of a check
 
 _T = TypeVar("_T")
@@ -154,7 +155,7 @@ class Prober:
             if (checks.health, checks.failure, address.replaced) != before:
                 self._report(key, host_port_text((ip, port)), checks, before[0])
 
-        await self._direct.repeat(ask, checks, note, GATEWAY_SECONDS)
+        await self._direct.repeat(ask, checks, note, GATEWAY_SECONDS, few=_FEW)
 
     def _report(self, key: ObjectKey, address: str, checks: Checks, before: Health | None) -> None:
         if checks.health is not None and checks.health is not before:

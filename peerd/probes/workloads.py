@@ -13,7 +13,7 @@ from itertools import repeat
 import structlog
 
 from peerd.derive.imports.imported_services import import_key
-from peerd.limits import PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, hit
+from peerd.limits import PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, PROBES, hit
 from peerd.model.address import Workload
 from peerd.model.clock import Clock
 from peerd.model.kube.meta import ObjectKey
@@ -33,6 +33,7 @@ SERVICE_SECONDS = 4.0
 POD_SECONDS = 3.0  # for a whole peer on our own network, where no gateway's check notices its loss
 _ATTEMPTS = 10  # a gateway chooses the Pod. With one bad Pod of two, one check in a thousand meets only that
 _GROUP_ATTEMPTS = 30
+_AT_ONCE = 6  # checks of services in their first second. A peerd that lacks CPU time must not start more
 _BURST = 500  # of PROBE_CONNECTIONS
 _GATEWAY_FIRST = 0.5  # seconds to wait while no address of a gateway has answered
 _FORGET_AFTER = 3  # checks in a row that the gateway did not let in
@@ -61,6 +62,7 @@ class WorkloadProber:
         # Services with a fault have their own queue, so that their calls return soon among thousands.
         self._good, self._faulty = FairQueue(), FairQueue()
         self._queued = asyncio.Event()
+        self._running: dict[WorkloadCheck, float] = {}  # the checks of services, and when they began
 
     def start(self, probe: Probe, resolve_announced: Resolve) -> None:
         def dialling(free: int) -> Dialling:
@@ -155,7 +157,11 @@ class WorkloadProber:
             return await check.run(_attempts(group))
 
         await self._direct.repeat(
-            ask, group.checks, lambda failure, _: self._note(group, failure), POD_SECONDS
+            ask,
+            group.checks,
+            lambda failure, _: self._note(group, failure),
+            POD_SECONDS,
+            few=PROBES.value * POD_SECONDS,
         )
 
     async def _follow_through_gateway(self, group: Group) -> None:
@@ -205,10 +211,12 @@ class WorkloadProber:
             busy_since = self._clock.monotonic()
             while any(queues):
                 await asyncio.sleep(self._for_services.budget.wait(self._clock.monotonic(), 2 * _ATTEMPTS))
-                if await rate.turn() - busy_since > SERVICE_SECONDS:
+                now = await rate.turn()
+                if now - busy_since > SERVICE_SECONDS:
                     hit(PROBED_SERVICES)
-                queues.reverse()
-                self._start_next(queues)
+                if sum(now - began < 1 for began in self._running.values()) < _AT_ONCE:
+                    queues.reverse()
+                    self._start_next(queues)
             self._queued.clear()
 
     def _start_next(self, queues: Iterable[FairQueue]) -> None:
@@ -222,7 +230,11 @@ class WorkloadProber:
     async def _check_service(self, group: Group, target: Target) -> None:
         began, checks = self._clock.monotonic(), target.checks or Checks()
         check = WorkloadCheck(self._for_services, group, repeat(target))
-        failure = await check.run(1 if checks.health is Health.FAILING else _ATTEMPTS)
+        self._running[check] = began
+        try:
+            failure = await check.run(1 if checks.health is Health.FAILING else _ATTEMPTS)
+        finally:
+            del self._running[check]
         if not failure or check.is_conclusive:
             target.checks = checks
             if failure or checks.health is not None:

@@ -28,7 +28,7 @@ async def with_services(rig, namespaces, each=1):
 @pytest.mark.parametrize("fault", [REFUSE, VANISH, STRANGER])
 @with_rig
 async def test_a_broken_service_loses_only_its_own_calls_and_gets_them_back(rig, fault):
-    broken, *_ = await with_services(rig, 8, 10)
+    broken, *_ = await with_services(rig, 6, 10)
     rig.workloads[broken] = [fault]
     assert await rig.seconds_until(lambda: rig.faults) < 9
     await asyncio.sleep(20)
@@ -150,8 +150,26 @@ async def test_delay_and_loss_drop_nothing(rig):
 async def test_an_overloaded_gateway_or_peerd_does_not_count_against_workloads(rig):
     await with_services(rig, 5)
     rig.delay = lambda: 2.4
+    rig.keeps_connections = False
     await asyncio.sleep(60)
     assert rig.ever_faulty == set()
+
+
+@with_rig
+async def test_probes_slow_down_if_cpu_time_is_short(rig):
+    """There is time for ten handshakes a second. Retries on top of a growing queue would drop the cluster."""
+    await with_services(rig, 10, 50)
+    free_at = 0.0
+
+    def queued():
+        nonlocal free_at
+        free_at = max(free_at, rig.now()) + 0.1
+        return free_at - rig.now()
+
+    rig.delay = queued
+    rig.changed.clear()
+    await asyncio.sleep(60)
+    assert rig.changed == []
 
 
 @with_rig

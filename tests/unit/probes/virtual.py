@@ -55,7 +55,7 @@ class Rig:
         self.answers = {}  # for each IP address: the URIs in its certificate, or how it fails
         self.names = {}
         self.workloads = {}  # the same for each Pod of a service behind a gateway; None is a good Pod
-        self.takes_tunnels = True
+        self.takes_tunnels = self.keeps_connections = True
         self.tunnels = []
         self.ever_faulty = set()
         self.delay = lambda: 0.01
@@ -87,7 +87,8 @@ class Rig:
 
     async def enter(self, ip, _port, _identity, *, new):
         try:
-            await self._answer(self.answers.get(ip, ()) if self.takes_tunnels else REFUSE)
+            if new or ip in self.answers or not (self.keeps_connections and self.takes_tunnels):
+                await self._answer(self.answers.get(ip, ()) if self.takes_tunnels else REFUSE)
         except ProbeError as error:
             raise GatewayError(str(error)) from None
         return SimpleNamespace(is_new=new, handshake=self._tunnel)
