@@ -14,6 +14,7 @@ import yaml
 from tests.e2e.installing import ADDRESSES, clusters, is_well
 from tests.e2e.istiods import BEHIND_WAYPOINT, GLOBAL, ISTIO, ISTIOCTL, ZTUNNEL, apply, definitions
 from tests.e2e.trust_domains import SYSTEM, at_once, common_root, expect, install, link, two_sides
+from tests.support.builders.kube_objects import HTTP, kube_object
 from tests.support.rigs.installed import outside
 from tests.support.rigs.installed.ambient import wait_until
 from tests.support.rigs.installed.istiod import Istio
@@ -56,11 +57,11 @@ async def test_clusters_without_a_common_root_call_each_other_once_both_approve(
 
 
 async def test_trust_domains_that_are_listed_at_installation_work_on_one_network(two_api_servers, clusters):
-    """The probes of Pods must accept certificates with placeholders."""
+    """The probes of Pods must accept certificates with placeholders. Once unlisted, a domain is refused."""
 
     def call():
         in_east, in_west = (start(side, network="flat") for side in (east, west))
-        in_west.serve("reviews", **GLOBAL)
+        reviews = in_west.serve("reviews", **GLOBAL)
         front = in_east.pod("web", "front")
         expect(front, "reviews", "reviews in west")
         # With a Pod of its own, east would avoid west if the probes failed.
@@ -68,6 +69,33 @@ async def test_trust_domains_that_are_listed_at_installation_work_on_one_network
         expect(front, "reviews", "reviews in east")
         east.cluster.until(partial(is_well, east.cluster, "istio-remote-peer-west"), "the probes succeed")
         expect(front, "reviews", "reviews in west")
+        own = in_west.pod("web", "back")
+        call_through_foreign_slice(own, reviews)
+
+        # East then knows nothing of the change and goes on calling, as a hostile cluster would.
+        west.shell.run("kubectl annotate namespace istio-system peering.peerd.io/importers=none")
+        url = f"http://{address_of(reviews)}:8080"
+        assert wait_until(partial(front.get, url), "reviews in west") == "reviews in west"
+        west.shell.run(f"kubectl delete configmaps {SYSTEM} --selector peerd.io/trusted-domain")
+        rule = "peerd_unlisted_trust_domains"
+        assert (
+            wait_until(lambda: front.get(url).startswith("failed") and rule in in_west.words() and rule, rule)
+            == rule
+        )
+        assert own.get(url) == "reviews in west"
+
+    def address_of(pod):
+        return west.cluster.api.admin.get(kube_object("Pod", pod.name, pod.namespace))["status"]["podIP"]
+
+    def call_through_foreign_slice(caller, pod):
+        target = {"kind": "Pod", "namespace": pod.namespace, "name": pod.name}
+        endpoints = [{"addresses": [address_of(pod)], "targetRef": target}]
+        parts = {"addressType": "IPv4", "endpoints": endpoints, "ports": [{"name": "http", "port": 8080}]}
+        admin, labels = west.cluster.api.admin, {"kubernetes.io/service-name": "alias"}
+        admin.create(kube_object("Service", "alias", "web", spec={"ports": [HTTP]}))
+        admin.create(kube_object("EndpointSlice", "alias", "web", labels=labels, **parts))
+        answer = wait_until(partial(caller.get, "http://alias.web.svc.cluster.local"), "reviews in west")
+        assert answer == "reviews in west"
 
     async with two_sides(two_api_servers, clusters) as (east, west, start):
         options = {

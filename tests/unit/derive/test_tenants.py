@@ -60,6 +60,7 @@ def test_no_way_to_export_an_address_of_others_changes_what_they_have(way):
     """Random examples would miss some of these pairs."""
     for address in (*ADDRESSES, "10.2.0.1"):
         check(RunMode.SPLIT, "east", random_tenants.exported(way, address, created=random_tenants.OLD))
+    check(RunMode.SPLIT, "elder", random_tenants.exported(way, "10.2.0.1"))
 
 
 def check(mode, home, objects):
