@@ -93,6 +93,7 @@ def test_a_pod_that_vanishes_costs_no_call(mesh):
     assert _longest_pause(calls, north) < LEFT_WITHIN
 
 
+@pytest.mark.timeout(1000)
 def test_delay_and_loss_drop_no_cluster(mesh):
     """A cluster that is dropped gets no calls for at least 15 s."""
     east, west, north = mesh
