@@ -608,9 +608,10 @@ GATEWAY_IDLE_CONNECTION_S = Limit("gateway_idle_connection", 900, "s",
     "The time without a tunnel. An idle connection holds buffers, but closing it too early costs a new"
     " handshake.",
     "`envoy_http_downstream_cx_idle_timeout`")
-GATEWAY_WINDOW_BYTES = Limit("gateway_window_bytes", 4 * _MIB, "bytes",
+GATEWAY_WINDOW_BYTES = Limit("gateway_window_bytes", 8 * _MIB, "bytes",
     "The sender waits.",
-    "Applies to the unread data of one tunnel. This window allows 40 MB/s at 100 ms latency.",
+    "Applies to the unread data of one tunnel. Envoy renews it only when half is used, so it is twice"
+    " ztunnel's window. A ztunnel's tunnel never holds more than 4 MiB.",
     "none: flow control")
 GATEWAY_SOCKET_BYTES = Limit("gateway_socket_bytes", 131_072, "bytes",
     "The sender waits.",
