@@ -4,6 +4,7 @@ Each peer is one Envoy cluster, so all names share its connections. A composite 
 a request to another of these.
 """
 
+import socket
 from collections.abc import Sequence
 
 from google.protobuf.duration_pb2 import Duration
@@ -38,6 +39,8 @@ _LIMITS = pb.CircuitBreakers(
 # loss of a packet or two.
 _CONNECT = Duration(seconds=3)
 _PINGS = pb.KeepaliveSettings(interval=Duration(seconds=1), timeout=Duration(seconds=2, nanos=400_000_000))
+# A ping must not wait behind much data, or an upload over a slow network would look like a silent peer.
+_UNSENT = pb.SocketOption(level=socket.IPPROTO_TCP, name=socket.TCP_NOTSENT_LOWAT, int_value=65_536)
 _HTTP2 = pb.UpstreamHttpOptions(
     common_http_protocol_options=pb.HttpProtocolOptions(idle_timeout=Duration(seconds=300)),  # as ztunnel
     explicit_http_config=pb.UpstreamHttpOptions.ExplicitHttpConfig(
@@ -97,6 +100,7 @@ def encode_target(key: str, target: HopTarget) -> Resource:
             cluster_name=name, endpoints=[pb.LocalityLbEndpoints(lb_endpoints=endpoints)]
         ),
         connect_timeout=_CONNECT,
+        upstream_bind_config=pb.BindConfig(socket_options=[_UNSENT]),
         per_connection_buffer_limit_bytes=number(limits.GATEWAY_BUFFER_BYTES),
         circuit_breakers=_LIMITS,
         transport_socket=envoy_tls.as_client("h2", identities, envoy_tls.ALL_ROOTS_FILE),
