@@ -159,9 +159,9 @@ PROBED_ADDRESSES = Limit("probed_addresses", 80, "addresses/s",
 PROBED_PEERS = Limit("probed_peers", 5, "peers/s",
     "Calls leave a cluster later if its gateway answers and its workloads do not.",
     "Up to 20 peers are asked every 4 s whether any workload answers.")
-PROBED_SERVICES = Limit("probed_services", 15, "services/s",
+PROBED_SERVICES = Limit("probed_services", 10, "services/s",
     "Services take turns, so calls leave a single broken one later.",
-    "Up to 60 pairs of a service and a peer are probed every 4 s.")
+    "Up to 40 pairs of a service and a peer are probed every 4 s.")
 PROBE_CONNECTIONS = Limit("probe_connections", 4, "connections/s",
     "Probes of single services wait, and a check ends after three attempts.",
     "Counts retries and new connections, after a burst of 500. Peers and services each have this budget.")

@@ -28,7 +28,7 @@ async def with_services(rig, namespaces, each=1):
 @pytest.mark.parametrize("fault", [REFUSE, VANISH, STRANGER])
 @with_rig
 async def test_a_broken_service_loses_only_its_own_calls_and_gets_them_back(rig, fault):
-    broken, *_ = await with_services(rig, 6, 10)
+    broken, *_ = await with_services(rig, 4, 10)
     rig.workloads[broken] = [fault]
     assert await rig.seconds_until(lambda: rig.faults) < 9
     await asyncio.sleep(20)
