@@ -5,6 +5,8 @@ from collections.abc import Callable, Iterable
 import structlog
 
 from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.names import ConflictProblem
 from peerd.model.problems.sources import SourceProblem
 
 DERIVED = "derive/"
@@ -80,7 +82,9 @@ def waiting_for(cause: Diagnostic) -> Diagnostic:
 
 
 def _log(diagnostic: Diagnostic) -> None:
-    write = log.error if diagnostic.severity is Level.ERROR else log.warning
+    # These two kinds come and go in every rollout, and many teams get an alert for an error in a log.
+    may_pass = ReachProblem.has(diagnostic) or ConflictProblem.has(diagnostic)
+    write = log.error if diagnostic.severity is Level.ERROR and not may_pass else log.warning
     write(
         "object_problem",
         code=diagnostic.code,

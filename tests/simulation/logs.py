@@ -10,6 +10,9 @@ from tests.simulation.guarantees import NO_ERRORS
 from tests.simulation.history import Violation
 from tests.simulation.loop import current_process
 
+_PROVOKED = {"IstiodFlagsWrong", "TakeoverBesideIstiod", "TakeoverHeadless", "PodsDistrustUs"}
+"""Mistakes of users that scenarios make on purpose."""
+
 
 @contextmanager
 def watched_logs(fail, expected):
@@ -21,7 +24,8 @@ def watched_logs(fail, expected):
     before = structlog.get_config()
 
     def see(_logger, method, event):
-        if method in {"error", "exception", "critical"} and not expected(current_process(), event):
+        is_error = method in {"error", "exception", "critical"} and event.get("code") not in _PROVOKED
+        if is_error and not expected(current_process(), event):
             fail(Violation(NO_ERRORS, f"logged: {dict(event)}"))
         raise structlog.DropEvent
 
