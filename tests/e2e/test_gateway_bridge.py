@@ -131,3 +131,18 @@ async def test_a_bridge_admits_only_listed_callers_and_leads_only_to_its_namespa
     bridged.admit("")
     for call in ways:
         await until_answer(partial(call, north.front), REFUSED)
+
+
+async def test_a_bridge_sees_the_caller_behind_a_local_hop(clusters, bridged):
+    east, host = clusters[0], "legacy.shop.mesh.internal"
+    east.own_hop(1)
+    east.link_through(bridged.west, 1)
+    await east.start()
+    hop = await east.replica(1)
+    client = await east.connect()
+    await until(partial(client.remote, f"shop/{host}"))
+    assert await until(partial(east.request, host), retry=HboneError) == GATEWAY_IDENTITY
+    await hop.until_logged(direction="hop", route="imported", code=200)
+    east.front = east.material("front-2", namespace="web")
+    with pytest.raises((HboneError, OSError)):
+        await east.request(host)

@@ -5,6 +5,7 @@ import json
 import operator
 import os
 import signal
+import time
 from contextlib import AsyncExitStack, suppress
 from functools import partial
 
@@ -12,11 +13,12 @@ import pytest
 
 from peerd.demo.hbone import tunnel_through
 from peerd.demo.pipes import HboneError, RefusedError, SocketPipe
-from peerd.identity import pem
+from peerd.identity import ca_create, pem
 from peerd.model.hop import HOP_PORT
 from tests.support.builders import manifests
 from tests.support.builders.cas import revocations
 from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.balancer import Balancer
 from tests.support.rigs.gateways import GATEWAY_IDENTITY, HBONE_PORT, GatewayCluster
 from tests.support.rigs.plain_tunnels import Pod, connected, echo, echoes
 from tests.support.waiting import PATIENCE, until
@@ -31,8 +33,7 @@ async def mesh(new_peerd):
     for other in others:
         other.own_gateway(1)
         await other.deploy("reviews", 11)
-    east.own_gateway(1, annotations={"peering.peerd.io/local-hop": "true"})
-    east.write("replica", manifests.hop_pod(f"{east.block}.1"))
+    east.own_hop(1)
     for cluster in clusters:
         await cluster.start()
     await asyncio.gather(*(each.replica(1, **{"trusted-domains": "other.example"}) for each in clusters))
@@ -188,3 +189,39 @@ async def test_the_hop_prefers_the_region_of_the_caller(mesh):
 
     await until(partial(tunnels_into, west), lambda count: count == 16)
     assert await tunnels_into(north) == 16
+
+
+async def test_the_hop_calls_a_host_name_in_another_trust_domain_under_another_root(new_peerd, tmp_path):
+    root = ca_create.make_root("partner", time.time())
+    ca_create.write_new(tmp_path / "ca", ca_create.root_files(root))
+    ca_create.write_new(tmp_path / "ca/west", ca_create.make_cluster_ca(root, "west", time.time()))
+    east, west = new_peerd("east", GatewayCluster), new_peerd("west", GatewayCluster, tmp_path / "ca")
+    west.settings["trust_domain"] = "west.example"
+    east.own_hop(1)
+    west.own_gateway(1)
+    await west.deploy("reviews", 11)
+    for cluster, other in ((east, west), (west, east)):
+        domain, roots = other.config().trust_domain, other.certificates / "root-cert.pem"
+        data = {"trustDomain": domain, "roots": roots.read_text()}
+        entry = kube_object(
+            "ConfigMap", "trust", "istio-system", labels={"peerd.io/trusted-domain": "true"}, data=data
+        )
+        entry["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z"
+        cluster.write("trust", json.dumps(entry))
+        await cluster.start()
+        await cluster.replica(1, trust=f"{domain}={roots}", **{"trust-domain": cluster.config().trust_domain})
+    balancer = Balancer([HBONE_PORT], f"{west.block}.1")
+    await balancer.start()
+    try:
+        link = manifests.remote_gateway("west", ["localhost"], west.peer_port)
+        link = link.replace("IPAddress", "Hostname").replace(str(HBONE_PORT), str(balancer.port))
+        link = link.replace("annotations: {", "annotations: {gateway.istio.io/trust-domain: west.example, ")
+        east.write("link", link)
+        await until_status(200, east, east.front)
+        east.write("link", link.replace("account: istio-eastwest", "account: other"))
+        await until(
+            partial(status, east, east.front), lambda _: "verify" in str(east.replicas[0].entries()).lower()
+        )
+        assert await status(east, east.front) == 503
+    finally:
+        await balancer.close()

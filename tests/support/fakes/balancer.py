@@ -14,7 +14,8 @@ class Balancer:
     *ports* can change at any time; open connections stay where they are.
     """
 
-    def __init__(self, ports: Sequence[int] = ()) -> None:
+    def __init__(self, ports: Sequence[int] = (), target: str = "127.0.0.1") -> None:
+        self._target = target
         self.ports = list(ports)
         self.port = 0
         self._server: asyncio.Server | None = None
@@ -62,7 +63,7 @@ class Balancer:
         for _ in list(self.ports):
             self.ports.append(self.ports.pop(0))
             with contextlib.suppress(OSError):
-                return await asyncio.open_connection("127.0.0.1", self.ports[-1])
+                return await asyncio.open_connection(self._target, self.ports[-1])
         return None
 
 

@@ -65,9 +65,8 @@ class GatewayCluster(Cluster):
     def bundle(self) -> CaBundle:
         return load_bundle(self.certificates / self.name, time.time())
 
-    def material(
-        self, account: str, *, namespace: str = "shop", trust_domain: str = "cluster.local"
-    ) -> TlsMaterial:
+    def material(self, account: str, *, namespace: str = "shop", trust_domain: str = "") -> TlsMaterial:
+        trust_domain = trust_domain or self.config().trust_domain
         return identities.material(self.bundle(), f"spiffe://{trust_domain}/ns/{namespace}/sa/{account}")
 
     # -- objects -----------------------------------------------------------------------------------------
@@ -76,6 +75,11 @@ class GatewayCluster(Cluster):
         """Write the cluster's own Gateway, with the addresses of the gateway's replicas."""
         text = manifests.own_gateway(self.name, (f"{self.block}.{number}" for number in numbers), annotations)
         self.write("gateway", text)
+
+    def own_hop(self, number: int) -> None:
+        """Write the cluster's own Gateway with a local hop, and the Pod of its replica."""
+        self.own_gateway(number, annotations={"peering.peerd.io/local-hop": "true"})
+        self.write("replica", manifests.hop_pod(f"{self.block}.{number}"))
 
     def link_through(self, other: "GatewayCluster", *numbers: int) -> None:
         """Write an istio-remote Gateway that sends data and control traffic through *other*'s replicas."""
