@@ -15,8 +15,8 @@ from peerd.kube.http import Credentials, HttpTransport
 from peerd.kube.kubeconfig import CredentialsError
 from peerd.kube.lease import AlwaysAllowed, Permit
 from peerd.kube.messages import MalformedResponseError
+from peerd.kube.permissions import Permissions, PermissionsTransport
 from peerd.kube.reflector import RETRY_FIRST, RETRY_LONGEST
-from peerd.kube.rights import Rights, RightsTransport
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
@@ -40,7 +40,7 @@ class Kube:
     """The uid of the system Namespace (decision D18)."""
     ca: CaSecret | None
     """The CA from a Secret. It is None if `--ca-dir` is set or another CA signs."""
-    rights: Rights
+    rights: Permissions
     """Tracks the rights that peerd lacks, based on the refused requests on `transport`."""
     events: dict[str, Counter[str]] = field(default_factory=dict)
     """How many objects were added, updated and deleted since the start, by kind."""
@@ -111,8 +111,8 @@ async def connect(config: ServeConfig, clock: Clock, random: Random) -> Kube:
 
 async def join(transport: ApiTransport, config: ServeConfig, clock: Clock, random: Random) -> Kube:
     """Wait until the API server behind *transport* responds."""
-    rights = Rights(clock)
-    transport = RightsTransport(transport, rights)
+    rights = Permissions(clock)
+    transport = PermissionsTransport(transport, rights)
     cluster_uid = ClusterUid(transport, config.system_namespace)
     backoff = Backoff(random, first=RETRY_FIRST, longest=RETRY_LONGEST)
     while True:

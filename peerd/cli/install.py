@@ -12,8 +12,8 @@ from peerd.cli.parameters import Duration, InputFile, choice
 from peerd.cli.terminal import fail, say
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import readiness, script, versions
-from peerd.operate.install.description import Description, InvalidDescriptionError, read_description
 from peerd.operate.install.gitops import gitops
+from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.tools import Tools, run
 
@@ -68,9 +68,9 @@ def install(
     if output and not generate:
         fail("--output: can be used only with --generate")
     try:
-        wanted, warnings = read_description(description.read(), mode or "")
+        wanted, warnings = read_install_file(description.read(), mode or "")
         text = gitops(wanted, output) if output else script.script(wanted, kubeconfig, context)
-    except InvalidDescriptionError as error:
+    except InvalidInstallFileError as error:
         *others, last = (f"{description.name}: {problem}" for problem in error.problems)
         for problem in others:
             say(f"peerd: error: {problem}", error=True)
@@ -83,7 +83,7 @@ def install(
     _carry_out(wanted, Tools(kubeconfig, context), patience)
 
 
-def _carry_out(wanted: Description, tools: Tools, patience: float) -> None:
+def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
     say("Checking tools, versions, rights and charts")
     found = Preflight(wanted, tools)
     found.look()

@@ -33,7 +33,7 @@ class Share(Record, frozen=True):
     text: str  # the end of a sentence that begins with the cluster's name
 
 
-class Link(Record, frozen=True, rename="camel"):
+class LinkStatus(Record, frozen=True, rename="camel"):
     """A link to another cluster."""
 
     key: str
@@ -63,12 +63,12 @@ class Served(Record, frozen=True, rename="camel"):
     shares: tuple[Share, ...] = ()
     steered_by: str = ""  # the cluster whose annotations set the shares
     importers: tuple[str, ...] = (EVERYBODY,)  # who may call this cluster at all
-    links: tuple[Link, ...] = ()
+    links: tuple[LinkStatus, ...] = ()
     problems: tuple[Diagnostic, ...] = ()
     nearby: tuple[str, ...] = ()  # host names that the caller may have meant
     exported_to: tuple[str, ...] | None = None  # who gets this cluster's service, if not everybody
 
-    def link(self, cluster: str) -> Link | None:
+    def link(self, cluster: str) -> LinkStatus | None:
         return next((link for link in self.links if link.cluster == cluster), None)
 
     def problems_of(self, *objects: str) -> list[Diagnostic]:

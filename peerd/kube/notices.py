@@ -10,7 +10,7 @@ from peerd.kube.base import CONFLICT, FORBIDDEN, TOO_MANY_REQUESTS, ApiError, Ap
 from peerd.kube.istiod_webhook import explain
 from peerd.kube.managed_object import ManagedObject
 from peerd.kube.objects import Ref
-from peerd.kube.rights import refused_right
+from peerd.kube.permissions import refused_right
 from peerd.model.record import Record
 
 log = structlog.get_logger("peerd.writer")
@@ -64,7 +64,7 @@ class Notices:
         """Report a failed write if the failure persists. The writer tries again in *wait* seconds.
 
         A missing RBAC right is not reported here for each object, because it affects the whole cluster (see
-        peerd/kube/rights.py).
+        peerd/kube/permissions.py).
         """
         status = error.status if isinstance(error, ApiError) else 0
         lasting = 400 <= status < 500 and status not in _MAY_PASS

@@ -1,7 +1,7 @@
 """`/debug/call`: the part of the served resources that decides one call, for `peerd explain`."""
 
 from peerd.derive.routing.served_names import ServedNames
-from peerd.explain.facts import Call, Link, Served
+from peerd.explain.facts import Call, LinkStatus, Served
 from peerd.explain.served import collect
 from peerd.model.federation import DEFAULT_DOMAIN, Trust
 from peerd.model.resource import AUTHORIZATION
@@ -44,7 +44,7 @@ def _cluster(snapshot: Snapshot) -> Served:
         placeholders=bool(Party("", snapshot.trust_domain, trust).in_certificates),
         importers=snapshot.importers,
         links=tuple(
-            Link(
+            LinkStatus(
                 key=str(peer.key),
                 cluster=peer.cluster,
                 state=peer.status.state.value,

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 
 from peerd.kube.base import ApiError
-from peerd.kube.rights import refused_right
+from peerd.kube.permissions import refused_right
 
 Attempt = Callable[[], AbstractContextManager[None]]
 """Returns a context manager that catches and reports an error. The command continues with other clusters."""

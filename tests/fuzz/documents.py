@@ -17,7 +17,7 @@ from peerd.model.json_depth import is_too_deep, shallow
 from peerd.model.kube.core import ConfigMap
 from peerd.operate.card import read_card
 from peerd.operate.errors import NotDoneError
-from peerd.operate.install.description import InvalidDescriptionError, read_description
+from peerd.operate.install.install_file import InvalidInstallFileError, read_install_file
 from peerd.sources.manifests import parse
 
 ROOT = Path(__file__).parents[2]
@@ -67,7 +67,7 @@ READERS = (
     (manifests(read_yaml, "m.yaml"), UnreadableFileError),
     (manifests(read_json, "m.json"), UnreadableFileError),
     (lambda raw: read_card("card", raw), NotDoneError),
-    (read_description, InvalidDescriptionError),
+    (read_install_file, InvalidInstallFileError),
     (mesh, ()),
     (lambda raw: parameters.read({"deployment": raw.decode(errors="replace")}), ParameterError),
     (from_api_server, ()),

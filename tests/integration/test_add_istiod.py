@@ -5,7 +5,7 @@ No Pod runs. In place of `peerd install`, helm installs the two objects of istio
 
 import os
 
-from peerd.operate.install.description import Description
+from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.releases import releases
 from tests.support.builders.kube_objects import kube_object
 from tests.support.helm import CHARTS
@@ -71,7 +71,7 @@ def test_istiod_takes_over_the_names_and_the_mesh_configuration_never_lapses(api
     assert "helm.sh/resource-policy" not in after["metadata"]["annotations"]
     assert get("Service", "istiod")["spec"]["selector"] == {"istio": "pilot"}
     # With the addresses that `peerd install` sets, the ztunnels are replaced only once.
-    planned = {each.name: each.values for each in releases(Description("east", "a", "1.30.3", mode="split"))}
+    planned = {each.name: each.values for each in releases(InstallFile("east", "a", "1.30.3", mode="split"))}
     (container,) = api_server.admin.get(ZTUNNEL)["spec"]["template"]["spec"]["containers"]
     assert {each["name"]: each["value"] for each in container["env"]} == {
         "XDS_ADDRESS": planned["ztunnel"]["xdsAddress"],

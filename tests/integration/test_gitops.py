@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from peerd.cli.main import main
 from peerd.identity import ca_create
-from peerd.operate.install.description import read_description
+from peerd.operate.install.install_file import read_install_file
 from peerd.operate.install.releases import releases
 from tests.support import helm
 from tests.support.builders.kube_objects import SYSTEM
@@ -65,7 +65,7 @@ async def test_peerd_changes_nothing_that_the_charts_set(api_server, tmp_path):
 
 @pytest.mark.parametrize("cloud", CLOUDS, ids=["EKS", "GKE", "AKS"])
 def test_the_chart_takes_the_settings_of_each_cloud(cloud):
-    peering = releases(read_description((DESCRIPTION + cloud).encode())[0])[-1]
+    peering = releases(read_install_file((DESCRIPTION + cloud).encode())[0])[-1]
     trees = helm.template("peering", peering.values, namespace=SYSTEM)
     (parameters,) = [tree["data"] for tree in trees if tree["kind"] == "ConfigMap"]
     wanted = yaml.safe_load(cloud)["values"]["peering"]["eastwest"]["service"]

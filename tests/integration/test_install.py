@@ -16,7 +16,7 @@ from peerd.gateway.manifests import Installation, workloads
 from peerd.identity.own_certificate import server_names
 from peerd.model.documents import write_yaml
 from peerd.model.kube.gateway import Gateway
-from peerd.operate.install.description import read_description
+from peerd.operate.install.install_file import read_install_file
 from peerd.operate.install.releases import releases
 from tests.support.helm import CHARTS, helm
 from tests.support.helm.made import by_name
@@ -38,7 +38,7 @@ SETUPS = [
 
 
 def planned(mode, fields):
-    description, _ = read_description(write_yaml([DESCRIPTION | fields]).encode(), mode)
+    description, _ = read_install_file(write_yaml([DESCRIPTION | fields]).encode(), mode)
     return {each.name: each for each in releases(description)}
 
 

@@ -14,7 +14,7 @@ import yaml
 from peerd.identity import local_tokens
 from peerd.inventories.settings import read_inventories
 from peerd.operate.card import read_card, write_card
-from peerd.operate.install.description import read_description
+from peerd.operate.install.install_file import read_install_file
 from peerd.operate.install.releases import releases
 from peerd.operate.machines.folder import read_owner
 from peerd.operate.machines.objects import read_machine
@@ -43,7 +43,7 @@ def test_a_released_inventory_file_is_read_completely(file):
 
 @samples("description*.yaml")
 def test_a_released_description_installs_the_same_releases_with_the_same_values(file):
-    description, _ = read_description(file.read_bytes())
+    description, _ = read_install_file(file.read_bytes())
     now = {each.name: msgspec.to_builtins(each) for each in releases(description)}
     # The same charts in new default places: Istio has moved its own, and ours come with the package.
     earlier = {

@@ -9,8 +9,8 @@ import msgspec
 
 from peerd.kube import resources
 from peerd.kube.base import NOT_FOUND, UNAUTHORIZED, ApiError, ApiUnreachableError
+from peerd.kube.permissions import refused_right
 from peerd.kube.resources import Resource, resource_of
-from peerd.kube.rights import refused_right
 from peerd.model import keys
 from peerd.model.generated import GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL

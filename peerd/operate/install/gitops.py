@@ -9,7 +9,7 @@ from peerd import __version__
 from peerd.model import keys
 from peerd.model.documents import write_yaml
 from peerd.model.printable import printable
-from peerd.operate.install.description import Description, InvalidDescriptionError
+from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError
 from peerd.operate.install.releases import Release, releases
 from peerd.operate.trees import Tree
 
@@ -20,16 +20,16 @@ _WEBHOOK = {"group": "admissionregistration.k8s.io", "kind": "ValidatingWebhookC
 _FAILURE_POLICY = "/webhooks/0/failurePolicy"
 
 
-def gitops(wanted: Description, tool: str) -> str:
-    """Return the YAML for *tool*, `flux` or `argocd`; raises InvalidDescriptionError."""
+def gitops(wanted: InstallFile, tool: str) -> str:
+    """Return the YAML for *tool*, `flux` or `argocd`; raises InvalidInstallFileError."""
     if problems := list(_problems(wanted, _TOOLS[tool])):
-        raise InvalidDescriptionError(*problems)
+        raise InvalidInstallFileError(*problems)
     planned = [_without_lookups(each, wanted) for each in releases(wanted)]
     objects = _flux(planned, takes_ownership=wanted.takes_ownership) if tool == "flux" else _argocd(planned)
     return "".join(f"# {printable(line)}\n" for line in _header(wanted, planned)) + write_yaml(objects)
 
 
-def _problems(wanted: Description, tool: str) -> Iterator[str]:
+def _problems(wanted: InstallFile, tool: str) -> Iterator[str]:
     for field, place in (("peerd.charts", wanted.charts), ("repository.url", wanted.istio_charts)):
         if not place.startswith(("oci://", "https://", "http://")):
             yield (
@@ -40,7 +40,7 @@ def _problems(wanted: Description, tool: str) -> Iterator[str]:
         yield f"repository.insecureSkipVerify: cannot be passed on; remove it, and give {tool} the CA"
 
 
-def _header(wanted: Description, planned: Sequence[Release]) -> Iterator[str]:
+def _header(wanted: InstallFile, planned: Sequence[Release]) -> Iterator[str]:
     """Name what the objects leave out: a key must not be committed, and the rest is shared with others."""
     namespace = wanted.namespace
     yield f"Cluster {wanted.cluster}: peerd {__version__} in mode {wanted.mode}, Istio {wanted.version}"
@@ -58,13 +58,13 @@ def _header(wanted: Description, planned: Sequence[Release]) -> Iterator[str]:
         yield "Without a Secret cacerts there, the cluster gets a root of its own, which others do not trust."
 
 
-def _without_lookups(release: Release, wanted: Description) -> Release:
+def _without_lookups(release: Release, wanted: InstallFile) -> Release:
     """Decide here what the chart would look up in the cluster, so that each render gives the same result."""
     if release.chart != "peerd":
         return release
     rights = release.values.get("rights") or {}
     if not isinstance(rights, dict):
-        raise InvalidDescriptionError(
+        raise InvalidInstallFileError(
             "values.peerd.rights: is not a mapping; write fields below it, indented"
         )
     rights = {"createCaSecret": "never" if wanted.certificates or wanted.ca_address else "always", **rights}

@@ -11,7 +11,7 @@ import msgspec
 from peerd.kube.resources import ROOTS_CONFIG_MAP
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
-from peerd.operate.install.description import Description
+from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.releases import Release, releases, with_defaults
 from peerd.operate.install.script import GATEWAYS, NO_CA, chart, inline, mode_guard, running_arguments
 from peerd.operate.install.tools import Tools, ask, run
@@ -30,7 +30,7 @@ _NO_GATEWAYS = {"peerd": {"gateways": {"create": False}}, "peering": {"eastwest"
 class Preflight:
     """After `look`, the installation can start if there are no `problems`."""
 
-    def __init__(self, wanted: Description, tools: Tools) -> None:
+    def __init__(self, wanted: InstallFile, tools: Tools) -> None:
         self.wanted = wanted
         """The description, adapted to the cluster's version."""
         self.problems: list[str] = []

@@ -6,7 +6,7 @@ from typing import Any
 from peerd import __version__
 from peerd.derive.generated.istiod_flags import installed_flags
 from peerd.model.record import Record
-from peerd.operate.install.description import Description, InvalidDescriptionError
+from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError
 
 Values = dict[str, Any]
 
@@ -53,10 +53,10 @@ _SCALES = {
 }
 
 
-def releases(wanted: Description) -> tuple[Release, ...]:
+def releases(wanted: InstallFile) -> tuple[Release, ...]:
     """Return the releases in the order in which they are installed.
 
-    Raises InvalidDescriptionError if the user's own `values` contradict the description.
+    Raises InvalidInstallFileError if the user's own `values` contradict the description.
     """
     plan = _Plan(wanted)
     planned = [plan.istio_base(), plan.peerd(), plan.istio_cni(), plan.ztunnel(), plan.peering()]
@@ -67,12 +67,12 @@ def releases(wanted: Description) -> tuple[Release, ...]:
         names = ", ".join(each.name for each in planned)
         plan.problems.append(f"values.{unknown[0]}: is not a release of this mode; the releases are {names}")
     if plan.problems:
-        raise InvalidDescriptionError(*plan.problems)
+        raise InvalidInstallFileError(*plan.problems)
     return tuple(planned)
 
 
 class _Plan:
-    def __init__(self, wanted: Description) -> None:
+    def __init__(self, wanted: InstallFile) -> None:
         self.problems: list[str] = []
         self._wanted = wanted
         self._scale = _SCALES[wanted.scaling]

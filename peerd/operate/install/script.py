@@ -8,7 +8,7 @@ from peerd import __version__
 from peerd.model import keys
 from peerd.model.documents import write_yaml
 from peerd.model.record import Record
-from peerd.operate.install.description import GATEWAY_API, OLDER_GATEWAY_API, Description
+from peerd.operate.install.install_file import GATEWAY_API, OLDER_GATEWAY_API, InstallFile
 from peerd.operate.install.releases import Release, releases
 from peerd.operate.install.tools import Tools
 
@@ -38,8 +38,8 @@ class Step(Record, frozen=True):
     awaits: tuple[Release, ...] = ()
 
 
-def script(wanted: Description, kubeconfig: str = "", context: str = "") -> str:
-    """Raises InvalidDescriptionError. If *kubeconfig* or *context* is empty, the tools use their default."""
+def script(wanted: InstallFile, kubeconfig: str = "", context: str = "") -> str:
+    """Raises InvalidInstallFileError. If *kubeconfig* or *context* is empty, the tools use their default."""
     tools = Tools(kubeconfig, context)
     parts = [
         "#!/bin/sh\n"
@@ -56,7 +56,7 @@ def script(wanted: Description, kubeconfig: str = "", context: str = "") -> str:
     return "\n".join(parts)
 
 
-def steps(wanted: Description, tools: Tools) -> Iterator[Step]:
+def steps(wanted: InstallFile, tools: Tools) -> Iterator[Step]:
     planned = releases(wanted)
     apply = f"{tools.kubectl} apply --server-side"
     namespaces: dict[str, dict[str, Any]] = {each.namespace: {} for each in planned}
@@ -83,7 +83,7 @@ def steps(wanted: Description, tools: Tools) -> Iterator[Step]:
         yield Step(f"{release.purpose} (release {release.name})", commands, awaits)
 
 
-def running_arguments(wanted: Description, tools: Tools) -> str:
+def running_arguments(wanted: InstallFile, tools: Tools) -> str:
     """Return the command that prints the arguments of the installed peerd."""
     path = "{.items[*].spec.template.spec.containers[0].args}"
     return (
@@ -93,7 +93,7 @@ def running_arguments(wanted: Description, tools: Tools) -> str:
     )
 
 
-def mode_guard(wanted: Description, tools: Tools) -> str:
+def mode_guard(wanted: InstallFile, tools: Tools) -> str:
     """Refuse a change of mode, because calls would fail unless istiod and the ztunnels are prepared."""
     return (
         f'case "$({running_arguments(wanted, tools)})" in\n'
@@ -104,7 +104,7 @@ def mode_guard(wanted: Description, tools: Tools) -> str:
     )
 
 
-def _gateway_api(wanted: Description, tools: Tools) -> Step:
+def _gateway_api(wanted: InstallFile, tools: Tools) -> Step:
     commands = f"definitions={shlex.quote(wanted.gateway_api)}\n"
     if wanted.gateway_api == GATEWAY_API:
         commands += (
@@ -119,7 +119,7 @@ def _gateway_api(wanted: Description, tools: Tools) -> Step:
     )
 
 
-def _certificates(wanted: Description, tools: Tools) -> Step:
+def _certificates(wanted: InstallFile, tools: Tools) -> Step:
     unless = f"{tools.kubectl} get secret cacerts --namespace {wanted.namespace} >/dev/null 2>&1 ||\n  "
     if not wanted.certificates:
         return Step("Look for the cluster's CA", f"{unless}echo '{NO_CA}' >&2\n")
@@ -130,7 +130,7 @@ def _certificates(wanted: Description, tools: Tools) -> Step:
     )
 
 
-def _upgrade(wanted: Description, release: Release, tools: Tools) -> str:
+def _upgrade(wanted: InstallFile, release: Release, tools: Tools) -> str:
     flags = " --take-ownership" if wanted.takes_ownership else ""
     return (
         f"{tools.helm} upgrade --install {release.name} {chart(wanted, release)} \\\n"
@@ -153,7 +153,7 @@ def _wait(release: Release, tools: Tools) -> str:
     return wait if gateway["create"] else ""
 
 
-def chart(wanted: Description, release: Release) -> str:
+def chart(wanted: InstallFile, release: Release) -> str:
     """Return helm's arguments that find the chart of *release*."""
     if not release.charts:
         return f'"$charts/{release.chart}"'

@@ -12,7 +12,7 @@ from collections import defaultdict
 import msgspec
 
 from peerd.explain.derived import derived_view
-from peerd.explain.facts import Call, Link, Objects, Served
+from peerd.explain.facts import Call, LinkStatus, Objects, Served
 from peerd.explain.served import collect
 from peerd.explain.trace import explain
 from peerd.explain.view import View
@@ -68,7 +68,7 @@ class Mesh:
         self._mode = mode
         self.trees = {name: [kube_objects.namespace("shop"), *each] for name, each in trees.items()}
         self.home, *self.others = trees
-        self.links = {name: Link(f"istio-system/{name}", name) for name in self.others}
+        self.links = {name: LinkStatus(f"istio-system/{name}", name) for name in self.others}
         self.clusters = {}
         networks = {name: name for name in trees} | (networks or {})
         for name, each in self.trees.items():

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from peerd.explain import report
-from peerd.explain.facts import Call, Door, Link, Served
+from peerd.explain.facts import Call, Door, LinkStatus, Served
 from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.model.changes import ProbeChange
@@ -195,7 +195,7 @@ def test_a_name_that_is_withdrawn_while_the_link_is_down_fails_at_the_gateway():
 
 def test_a_cluster_that_no_longer_lets_us_import_refuses_our_calls():
     mesh = in_west(REVIEWS, server())
-    mesh.links["west"] = Link("istio-system/west", "west", "refused", f"add east to {IMPORTERS}")
+    mesh.links["west"] = LinkStatus("istio-system/west", "west", "refused", f"add east to {IMPORTERS}")
     assert outcome(mesh.explain(NAME, contexts=False)) == "failed gateway west"
 
 
@@ -309,7 +309,7 @@ def test_facts_from_outside_peerd(facts, expected, words):
 def block(mesh, cluster, address):
     probed = Probed((ProbedAddress(f"{address}:15008", Health.FAILING),))
     mesh.clusters["east"].apply([ProbeChange(ObjectKey("istio-system", cluster), probed)])
-    mesh.links[cluster] = Link(f"istio-system/{cluster}", cluster, unreachable=True)
+    mesh.links[cluster] = LinkStatus(f"istio-system/{cluster}", cluster, unreachable=True)
 
 
 def test_a_gateway_that_does_not_answer_fails_the_call_only_if_no_other_cluster_serves_the_name():
@@ -333,7 +333,7 @@ def test_a_port_that_the_other_cluster_lacks_fails_at_its_gateway():
 def test_a_link_that_is_down_explains_a_missing_name():
     mesh = in_west()
     mesh.clusters["west"] = in_west(REVIEWS, server()).clusters["west"]
-    mesh.links["west"] = Link("istio-system/west", "west", "refused", "wrong root")
+    mesh.links["west"] = LinkStatus("istio-system/west", "west", "refused", "wrong root")
     assert "which exports it, is refused (wrong root)" in mesh.explain(NAME).verdict
     assert "the link to west is down" in mesh.explain(NAME, contexts=False).verdict
     mesh.links.clear()

@@ -4,8 +4,8 @@ import pytest
 
 from peerd.kube.base import ApiError, Response
 from peerd.kube.client import KubeClient
+from peerd.kube.permissions import MissingRight, Permissions, PermissionsTransport, Right, refused_right
 from peerd.kube.resources import GATEWAY, LEASE, POD, SERVICE_ENTRY
-from peerd.kube.rights import MissingRight, Right, Rights, RightsTransport, refused_right
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.fake_apiserver.faults import refused, status
 from tests.support.fakes.stepping import SteppedTime
@@ -17,8 +17,8 @@ class Rig:
     def __init__(self):
         self.server = kinds.cluster()
         self.clock = SteppedTime()
-        self.rights = Rights(self.clock)
-        self.transport = RightsTransport(self.server.transport(), self.rights)
+        self.rights = Permissions(self.clock)
+        self.transport = PermissionsTransport(self.server.transport(), self.rights)
         self.objects = KubeClient(self.transport)
 
     @property
@@ -67,7 +67,7 @@ def test_the_missing_right_is_read_from_the_refusal(resource, group, namespace, 
     ],
 )
 def test_other_refusals_are_not_missing_rights(message):
-    rights = Rights(SteppedTime())
+    rights = Permissions(SteppedTime())
     rights.refused(ApiError("apply", Response(403, status(403, "Forbidden", message))))
     assert rights.missing() == ()
 
@@ -169,7 +169,7 @@ async def test_requests_and_answers_are_passed_on_unchanged():
             self.closed += 1
 
     below = Below()
-    transport = RightsTransport(below, Rights(SteppedTime()))
+    transport = PermissionsTransport(below, Permissions(SteppedTime()))
     answer = await transport.request("PATCH", "/api/v1/pods", body=b"x", content_type="y", timeout=3.0)
     assert answer == Response(500, b"no")
     assert asked == [

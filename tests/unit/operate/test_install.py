@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from peerd.operate.install.description import Description, InvalidDescriptionError, read_description
+from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.releases import releases
 from peerd.operate.install.script import script
 
@@ -40,11 +40,11 @@ SAVED = yaml.safe_dump({"kind": "List", "metadata": {}, "items": [yaml.safe_load
 
 
 def described(mode="", **fields):
-    return read_description(yaml.safe_dump(EAST | fields).encode(), mode)[0]
+    return read_install_file(yaml.safe_dump(EAST | fields).encode(), mode)[0]
 
 
 def problems(**fields):
-    with pytest.raises(InvalidDescriptionError) as refused:
+    with pytest.raises(InvalidInstallFileError) as refused:
         releases(described(**fields))
     return refused.value.problems
 
@@ -69,8 +69,8 @@ def test_a_value_is_read_as_people_type_it(field, typed, meant, monkeypatch):
 
 @pytest.mark.parametrize("text", [THEIRS, SAVED])
 def test_a_service_mesh_controller_is_read_as_it_is(text):
-    wanted, warnings = read_description(text.encode())
-    assert wanted == Description("cluster1", "cluster1", "1.27.8")
+    wanted, warnings = read_install_file(text.encode())
+    assert wanted == InstallFile("cluster1", "cluster1", "1.27.8")
     assert [each.partition(":")[0] for each in warnings] == ["version 1.27.8", "trustDomain", "peerd.image"]
 
 
@@ -94,7 +94,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {name: gloo-extensions-config}
 """
-    wanted, warnings = read_description((THEIRS + more).encode())
+    wanted, warnings = read_install_file((THEIRS + more).encode())
     assert (wanted.hub, wanted.pull_secrets, wanted.skips_tls_verify, wanted.takes_ownership) == (
         "",
         ("pull",),
@@ -172,8 +172,8 @@ def test_a_bad_field_is_refused_with_the_fix(fields, problem):
     ],
 )
 def test_a_file_that_describes_no_cluster_is_refused(text, problem):
-    with pytest.raises(InvalidDescriptionError) as refused:
-        read_description(text.encode())
+    with pytest.raises(InvalidInstallFileError) as refused:
+        read_install_file(text.encode())
     assert refused.value.problems[0].startswith(problem)
 
 
@@ -182,13 +182,13 @@ def test_a_file_that_describes_no_cluster_is_refused(text, problem):
     [("1.25.9", "cannot call other networks"), ("1.26.8", "large frames"), ("1.29.6", "lacks features")],
 )
 def test_an_older_istio_gets_a_warning(version, lack):
-    _, (warning,) = read_description(yaml.safe_dump(EAST | {"version": version}).encode())
+    _, (warning,) = read_install_file(yaml.safe_dump(EAST | {"version": version}).encode())
     assert lack in warning
 
 
 @pytest.mark.parametrize("version", ["1.30.0", "1.31.1"])
 def test_a_supported_istio_comes_from_where_istio_publishes_now(version):
-    wanted, warnings = read_description(yaml.safe_dump(EAST | {"version": version}).encode(), "split")
+    wanted, warnings = read_install_file(yaml.safe_dump(EAST | {"version": version}).encode(), "split")
     assert not warnings
     text = script(wanted)
     assert text.count("--repo https://blob.istio.io/istio-release/charts ") == 4
@@ -243,7 +243,7 @@ def test_istiod_follows_a_root_rotation_unless_told_otherwise(own, flag):
 @pytest.mark.parametrize(("mode", "count"), [("standalone", 0), ("split", 1), ("beside", 1)])
 def test_a_mesh_configuration_that_nobody_would_write_gets_a_warning(mode, count):
     values = {"values": {"peerd": {"meshConfig": {"rootNamespace": "policies"}}}}
-    _, warnings = read_description(yaml.safe_dump(EAST | values).encode(), mode)
+    _, warnings = read_install_file(yaml.safe_dump(EAST | values).encode(), mode)
     assert ["move it to values.istiod.meshConfig" in each for each in warnings] == [True] * count
 
 

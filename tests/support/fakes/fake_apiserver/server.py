@@ -60,7 +60,7 @@ class FakeApiServer:
         self.streams_lists = streams_lists
         self.tokens: dict[str, FakeToken] = {}
         self.forbidden: set[tuple[str, str]] = set()
-        """Rights that are missing, as (verb, `plural` or `plural/subresource`). Such requests get 403."""
+        """Missing permissions, as (verb, `plural` or `plural/subresource`). Such requests get 403."""
         self.requests: list[tuple[str, str, str]] = []
         """One tuple for each request: (method or `WATCH`, path, query as text)."""
         self.refuse_tokens = False

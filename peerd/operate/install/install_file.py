@@ -20,7 +20,7 @@ GATEWAY_API = _GATEWAY_API.format("1.6.3")  # istiod ignores the TCPRoutes of re
 OLDER_GATEWAY_API = _GATEWAY_API.format("1.4.0")  # Kubernetes before 1.31 refuses later ones
 
 
-class InvalidDescriptionError(Exception):
+class InvalidInstallFileError(Exception):
     """The description cannot be used. Each text in `problems` names a field and says how to fix it."""
 
     def __init__(self, *problems: str) -> None:
@@ -28,7 +28,7 @@ class InvalidDescriptionError(Exception):
         self.problems = problems
 
 
-class Description(Record, frozen=True):
+class InstallFile(Record, frozen=True):
     """The settings for installing the mesh in one cluster."""
 
     cluster: str
@@ -99,7 +99,7 @@ _REGISTRY = Form(
     512,
     f"{forms.IMAGE.extra}|/+$",
 )
-_TEXTS = {  # For each text field: its attribute in Description (empty if it has none), and its format.
+_TEXTS = {  # For each text field: its attribute in InstallFile (empty if it has none), and its format.
     "cluster": (
         "cluster",
         Form(
@@ -179,19 +179,19 @@ _NEEDED = {
 }
 
 
-def read_description(raw: bytes, mode: str = "") -> tuple[Description, tuple[str, ...]]:
-    """Return the description and its warnings; raises InvalidDescriptionError. *mode* overrides the file."""
+def read_install_file(raw: bytes, mode: str = "") -> tuple[InstallFile, tuple[str, ...]]:
+    """Return the description and its warnings; raises InvalidInstallFileError. *mode* overrides the file."""
     try:
         documents = [each for each in read_yaml(raw) if each is not None]
     except UnreadableFileError as error:
-        raise InvalidDescriptionError(str(error)) from error
+        raise InvalidInstallFileError(str(error)) from error
     reader = _Reader()
     spec = reader.choose(documents)
     if mode:
         spec = {**spec, "mode": mode}
     description = reader.read(spec)
     if reader.problems:
-        raise InvalidDescriptionError(*reader.problems)
+        raise InvalidInstallFileError(*reader.problems)
     return description, tuple(reader.warnings)
 
 
@@ -210,7 +210,7 @@ class _Reader:
             problem = f"has {len(theirs) + len(plain)} descriptions" if trees else "describes no cluster"
             if trees and not theirs + plain:
                 problem = f"has the kind {trees[0]['kind']}, and is not a description"
-            raise InvalidDescriptionError(
+            raise InvalidInstallFileError(
                 f"{problem}; write one, with the fields cluster, network and version"
             )
         for other in (each for each in trees if each not in theirs + plain):
@@ -244,7 +244,7 @@ class _Reader:
             elif key not in _ENVELOPE:
                 self.warnings.append(f"{key}: has no meaning for peerd")
 
-    def read(self, spec: dict[Any, Any]) -> Description:
+    def read(self, spec: dict[Any, Any]) -> InstallFile:
         """The result is invalid if `problems` is not empty."""
         given: dict[str, Any] = {}
         for name, value in self._fields(spec):
@@ -274,7 +274,7 @@ class _Reader:
         if not isinstance(fields["values"], dict):
             self.problems.append("values: has no releases; write their names below it, indented")
         self.problems += _written_twice("values", fields["values"])
-        wanted = Description(**fields)
+        wanted = InstallFile(**fields)
         self.problems += _ca_conflicts(wanted)
         if not self.problems:
             self.warnings += self._doubts(wanted, given)
@@ -330,7 +330,7 @@ class _Reader:
                 self.problems.append(f"{field}: is not a list of Secrets; write their names, such as [pull]")
                 return
 
-    def _doubts(self, wanted: Description, given: dict[str, Any]) -> Iterator[str]:
+    def _doubts(self, wanted: InstallFile, given: dict[str, Any]) -> Iterator[str]:
         """Yield warnings about valid values that conflict with other fields or work badly with peerd."""
         yield from istio_warnings(wanted.version, wanted.mode)
         others = set(wanted.trusted_domains or ()) - {wanted.trust_domain}
@@ -376,7 +376,7 @@ def _likely(name: str) -> str:
     return known.get(close[0], "")
 
 
-def _ca_conflicts(wanted: Description) -> Iterator[str]:
+def _ca_conflicts(wanted: InstallFile) -> Iterator[str]:
     if wanted.ca_is_istiod and not wanted.mode.has_istiod:
         yield f"caAddress {wanted.ca_address}: is peerd's own Service; name another CA, or remove the field"
     elif wanted.certificates and not wanted.keeps_key:

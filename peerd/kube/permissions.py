@@ -1,6 +1,6 @@
 """Which rights peerd lacks, by verb and resource, so that an administrator can grant them.
 
-All requests go through `RightsTransport`, so no other part of peerd needs to report a refusal itself. When a
+All requests go through `PermissionsTransport`, so no other part of peerd reports a refusal itself. When a
 refusal names a right, the right counts as missing until the same verb on the same resource succeeds. A 403
 that names no right concerns only the object of that request. Such a 403 may come from a quota, a webhook or a
 terminating namespace.
@@ -53,7 +53,7 @@ def refused_right(message: str) -> MissingRight | None:
     return MissingRight(Right(verb, _resource(group, resource)), namespace or "")
 
 
-class Rights:
+class Permissions:
     """Collects missing rights. Only the monotonic time of *clock* is used."""
 
     def __init__(self, clock: Clock) -> None:
@@ -87,10 +87,10 @@ class Rights:
             self._refused.pop(right, None)
 
 
-class RightsTransport:
+class PermissionsTransport:
     """Passes each request to *transport*, and reports the result to *rights*."""
 
-    def __init__(self, transport: ApiTransport, rights: Rights) -> None:
+    def __init__(self, transport: ApiTransport, rights: Permissions) -> None:
         self._transport = transport
         self._rights = rights
 
