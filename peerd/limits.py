@@ -327,7 +327,7 @@ SHARED_FLOWS = Limit("shared_flows", 100, "flows",
     "Failing flows are shared first, then the largest. The rest are only counted.",
     "A cluster that shares its view also shares its traffic totals. 100 flows take about 3 KB.")
 SHARED_TRAFFIC_BYTES = Limit("shared_traffic_bytes", 32 * _KIB, "bytes",
-    "The page shows that the traffic of that cluster is unknown.",
+    "The dashboard shows that the traffic of that cluster is unknown.",
     "Applies to the traffic totals of one peer. 100 flows with the longest cluster ids fit.")
 SHARED_TRAFFIC_PAUSE_S = Limit("shared_traffic_pause", 120, "s",
     "A peer gets new traffic totals only this often.",
@@ -339,7 +339,7 @@ TRUSTED_DOMAINS = Limit("trusted_domains", 100, "entries",
     "Newer entries have no effect. A problem of their ConfigMap says so.",
     "An entry is a trust domain under one root. Each adds about 60 bytes to the certificates of ztunnels.")
 DESCRIBED_ROOTS = Limit("described_roots", 10, "certificates",
-    "The page at `/` and `peerd multicluster check` show the progress of only the most common roots.",
+    "The dashboard and `peerd multicluster check` show the progress of only the most common roots.",
     "Each root is compared with every cluster. A rotation has two roots for each trust domain.")
 PLACES = Limit("places", 64, "places",
     "The endpoints are counted per zone. If there are still too many places, they are counted per region.",
@@ -366,23 +366,23 @@ HANDSHAKE_RATE = Limit("handshake_rate", 500, "handshakes/s",
     "Anyone can make peerd sign a handshake. A burst may have 2,000 handshakes.")
 PEER_HANDSHAKES = Limit("peer_handshakes", 2_000, "connections",
     "The oldest connection of the address with the most connections is closed.",
-    "Counts connections from the start of their TLS handshake until a caller with rights uses them. Each"
+    "Counts connections from the start of their TLS handshake until a caller with permissions uses them. Each"
     " holds 60 KiB. Under a flood at `handshake_rate`, a caller has 4 s to authenticate.")
 UNTRUSTED_S = Limit("untrusted_seconds", 20, "s",
     "The connection is closed. After half of the time it takes no new calls.",
-    "Applies to a connection that no caller with rights has used. A workload that asks for its own"
+    "Applies to a connection that no caller with permissions has used. A workload that asks for its own"
     " certificate connects again for the next one.")
 SMALL_REQUEST_BYTES = Limit("small_request_bytes", 128 * _KIB, "bytes",
     "The stream ends as soon as the request says its length.",
     "Applies to certificate requests, debug requests and heartbeats, and to all requests of accounts without"
-    " rights.")
+    " permissions.")
 CALL_BYTES = Limit("call_bytes", 96 * _MIB, "bytes",
     "The largest connection of the caller or address that holds the most is closed.",
     "Counts the headers and requests of all unfinished calls, except for the subscriptions of callers with"
-    " rights. A certificate request counts about 10 KiB.")
+    " permissions. A certificate request counts about 10 KiB.")
 CALLER_CALL_BYTES = Limit("caller_call_bytes", 16 * _MIB, "bytes",
     "The largest connection of the caller is closed.",
-    "The part of `call_bytes` that the accounts without rights of one namespace may hold together.")
+    "The part of `call_bytes` that the accounts without permissions of one namespace may hold together.")
 LARGE_REQUEST_BYTES = Limit("large_request_bytes", 128 * _MIB, "bytes",
     "Further large requests wait. Callers take turns.",
     "A request of a subscription reserves its whole length, if that is more than 16 KiB.")
@@ -406,7 +406,7 @@ STREAMS = Limit("streams", 20_000, "streams",
     "A stream costs about 100 KiB with TLS. More clients need more replicas.")
 UNENTITLED_STREAMS = Limit("unentitled_streams", 200, "streams",
     "The client is refused.",
-    "Counts callers with a valid token but no rights. Their first request gets an error that says so.")
+    "Counts callers with a valid token but no permissions. Their first request gets an error that says so.")
 NEW_STREAMS_PER_S = Limit("new_streams_per_second", 200, "streams/s",
     "New streams wait for up to a second, and are then refused with RESOURCE_EXHAUSTED. The clients try"
     " again.",
@@ -481,36 +481,36 @@ DIFFERENCES_PAGE = Limit("differences_page", 10_000, "entries",
     "Counts the clusters and policies that `/debug/differences` lists.")
 PAGE_ROWS = Limit("page_rows", 50, "rows",
     "The other rows of the table are on further pages.",
-    "Applies to each table of the page at `/`. The worst rows come first.")
+    "Applies to each table of the dashboard. The worst rows come first.")
 CHANGES = Limit("changes", 200, "changes",
     "The oldest change is forgotten.",
-    "The page at `/` remembers this many changes of peers, and as many of global names.")
+    "The dashboard remembers this many changes of peers, and as many of global names.")
 CHANGE_NAMES = Limit("change_names", 100, "names",
     "Further names are only counted. The change is then shown for all names of its cluster.",
-    "One change on the page at `/` can concern all names of a peer.")
+    "One change on the dashboard can concern all names of a peer.")
 PAGE_NAMES = Limit("page_names", 100_000, "entries",
-    "The page at `/` shows only the first names. A search finds the others.",
-    "To find serious problems, the page checks each name and each cluster that serves it. Checking this"
+    "The dashboard shows only the first names. A search finds the others.",
+    "To find serious problems, the dashboard checks each name and each cluster that serves it. Checking this"
     " many entries takes half a second.")
 HTTP_SECONDS = Limit("http_seconds", 10, "s",
     "The connection is closed.",
     "The time that a client has to send its request headers. It has the same time to read the response.")
 MESH_FLOWS = Limit("mesh_flows", 20_000, "flows",
-    "Each cluster gets an equal part, for its failing and its largest flows. The page says how many are left"
+    "Each cluster gets an equal part, for its failing and largest flows. The dashboard says how many are left"
     " out.",
-    "Counts the flows of other clusters on the page and in `/debug/traffic`. Up to 200 clusters always fit.")
+    "Counts the flows of other clusters on the dashboard and in `/debug/traffic`. 200 clusters always fit.")
 ZTUNNEL_METRICS_BYTES = Limit("ztunnel_metrics_bytes", 128 * _MIB, "bytes",
-    "The page shows that the traffic is unknown. peerd tries again after ten minutes.",
+    "The dashboard shows that the traffic is unknown. peerd tries again after ten minutes.",
     "Applies to the metrics of all ztunnels together, which peerd reads every 30 s if it has no"
     " `--prometheus-url`. That is about 35,000 pairs of a caller and a service.")
 ZTUNNEL_METRICS_SECONDS = Limit("ztunnel_metrics_seconds", 25, "s",
-    "The remaining ztunnels are not counted, and the page shows that the numbers are incomplete.",
+    "The remaining ztunnels are not counted, and the dashboard shows that the numbers are incomplete.",
     "The time in which peerd reads the metrics of all ztunnels. One ztunnel has 5 s.")
 PROMETHEUS_SECONDS = Limit("prometheus_seconds", 10, "s",
-    "The page shows that the traffic is unknown.",
-    "The time that Prometheus (`--prometheus-url`) has to answer. The page itself waits for only one second.")
+    "The dashboard shows that the traffic is unknown.",
+    "The time that Prometheus (`--prometheus-url`) has to answer. The dashboard waits for only one second.")
 PROMETHEUS_BYTES = Limit("prometheus_bytes", 16 * _MIB, "bytes",
-    "The page shows that the traffic is unknown.",
+    "The dashboard shows that the traffic is unknown.",
     "Applies to one answer of Prometheus (`--prometheus-url`). With 2,000 peers, an answer has 5 MB.")
 
 # -- east-west gateways -----------------------------------------------------------------------------------

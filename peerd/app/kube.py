@@ -41,7 +41,7 @@ class Kube:
     ca: CaSecret | None
     """The CA from a Secret. It is None if `--ca-dir` is set or another CA signs."""
     rights: Permissions
-    """Tracks the rights that peerd lacks, based on the refused requests on `transport`."""
+    """Tracks the permissions that peerd lacks, based on the refused requests on `transport`."""
     events: dict[str, Counter[str]] = field(default_factory=dict)
     """How many objects were added, updated and deleted since the start, by kind."""
     installed: set[str] = field(default_factory=set)

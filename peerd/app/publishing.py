@@ -268,7 +268,7 @@ class Publishing:
             wait = _CHECK_SECONDS
             if self._settled and self.lease.remaining() > 0:
                 wait = _WEBHOOK_SECONDS
-                with suppress(ApiError, ApiUnreachableError):  # missing rights are reported elsewhere
+                with suppress(ApiError, ApiUnreachableError):  # missing permissions are reported elsewhere
                     found = await find_problem(self.objects, self._config.system_namespace)
                     self.diagnostics = () if found is None else (found,)
             await asyncio.sleep(wait)

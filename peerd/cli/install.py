@@ -32,7 +32,7 @@ Examples:
 @click.option(
     "--mode",
     type=choice("standalone", "split", "beside"),
-    show_default="the mode in the description, or standalone",
+    show_default="the mode in the install file, or standalone",
     help="Whether peerd runs alone or with an istiod. In modes split and beside, istiod is installed too.",
 )
 @click.option(
@@ -59,7 +59,7 @@ def install(
     generate: bool,
     output: str | None,
 ) -> None:
-    """Install or upgrade the whole mesh of one cluster from a description file.
+    """Install or upgrade the whole mesh of one cluster from an install file.
 
     The command runs kubectl and helm. Istio's own charts install Istio's CustomResourceDefinitions, istio-cni
     and ztunnel. peerd's charts install peerd and the east-west gateway. The command first checks that it can
@@ -84,7 +84,7 @@ def install(
 
 
 def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
-    say("Checking tools, versions, rights and charts")
+    say("Checking tools, versions, permissions and charts")
     found = Preflight(wanted, tools)
     found.look()
     for warning in found.warnings:

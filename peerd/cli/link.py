@@ -50,7 +50,7 @@ Examples:
     "peers",
     multiple=True,
     type=InputFile("rb"),
-    help="The card of a cluster that you have no access to. Use - for standard input. May be repeated.",
+    help="The peer file of a cluster that you have no access to. Use - for standard input. May be repeated.",
 )
 @click.option(
     "-n",

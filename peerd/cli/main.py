@@ -9,7 +9,7 @@ from peerd.cli.lazy_group import LazyGroup
 _HELPS = {
     "serve": "Run the control plane of one cluster.",
     "demo": "Run two whole clusters on this machine and watch them connect.",
-    "install": "Install the whole mesh of a cluster from one description.",
+    "install": "Install the whole mesh of a cluster from one install file.",
     "charts": "Print the folder with peerd's Helm charts.",
     "gateway": "Give an east-west gateway's Envoy its certificate and files, and drain it.",
     "multicluster": "Link clusters, from any machine that has a kubeconfig.",

@@ -222,7 +222,7 @@ class _Trace:
             yield from (self._onward if service == called else self._to_own)(view, proxy, service, share)
 
     def _onward(self, view: View, proxy: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
-        """Istiod gives an ordinary name the endpoints of other clusters only while it has none here."""
+        """Istiod gives a cluster-local name the endpoints of other clusters only while it has none here."""
         is_istiods = view.served.mode == RunMode.SPLIT and name.is_ordinary(service.hostname, view)
         if view is not self._home or (is_istiods and any(map(view.owns, view.records.ready(service)))):
             return self._to_own(view, proxy, service, share)

@@ -1,4 +1,4 @@
-"""Which rights peerd lacks, by verb and resource, so that an administrator can grant them.
+"""Which permissions peerd lacks, by verb and resource, so that an administrator can grant them.
 
 All requests go through `PermissionsTransport`, so no other part of peerd reports a refusal itself. When a
 refusal names a right, the right counts as missing until the same verb on the same resource succeeds. A 403
@@ -54,7 +54,7 @@ def refused_right(message: str) -> MissingRight | None:
 
 
 class Permissions:
-    """Collects missing rights. Only the monotonic time of *clock* is used."""
+    """Collects missing permissions. Only the monotonic time of *clock* is used."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock

@@ -219,7 +219,7 @@ class ServeConfig(Record, frozen=True):
         Setting(
             "NS,…",
             "More namespaces where peerd runs gateways, besides the system namespace. peerd's service"
-            " account needs the same rights there as in the system namespace.",
+            " account needs the same permissions there as in the system namespace.",
             "edge,istio-eastwest",
             kind="list",
             form=forms.NAMESPACE,

@@ -21,7 +21,7 @@ ADVICE: dict[str, Advice] = {
         " not be readable.",
         "rights",
     ),
-    "writer": Advice("Give peerd's account the same rights that the Helm chart grants.", "writer"),
+    "writer": Advice("Give peerd's account the same permissions that the Helm chart grants.", "writer"),
     "withheld": Advice(
         "Wait until these peers have connected. If a cluster no longer exists, delete its Gateway."
     ),

@@ -1,4 +1,4 @@
-"""The card of a cluster has all the data that other clusters need to link to it. It has no secrets."""
+"""The peer file of a cluster has all the data that other clusters need to link to it. It has no secrets."""
 
 import difflib
 import re
@@ -17,7 +17,7 @@ API_VERSION = f"{_GROUP}/v{_VERSION}"
 
 
 class _Part(Record, frozen=True, rename="camel", omit_defaults=True):
-    """A part of a card."""
+    """A part of a peer file."""
 
 
 class Address(_Part, frozen=True):
@@ -77,7 +77,7 @@ def write_card(card: Card) -> dict[str, Any]:
 
 
 def read_card(name: str, raw: bytes) -> tuple[Card, tuple[str, ...]]:
-    """Return the card in file *name*, and warnings about its fields; raises NotDoneError."""
+    """Return the peer file in file *name*, and warnings about its fields; raises NotDoneError."""
     try:
         tree = read_settings(raw)
     except UnreadableFileError as error:
@@ -85,13 +85,13 @@ def read_card(name: str, raw: bytes) -> tuple[Card, tuple[str, ...]]:
     how = "make one with `peerd multicluster card`"
     if not isinstance(tree, dict) or tree.get("kind") != KIND:
         kind = tree.get("kind") if isinstance(tree, dict) else None
-        problem = f"is a {kind}, not a card" if kind else "is empty or is not a card"
+        problem = f"is a {kind}, not a peer file" if kind else "is empty or is not a peer file"
         raise NotDoneError(f"{name}: {problem}; {how}")
     version = str(tree.get("apiVersion"))
     if version != API_VERSION:
         newer = re.fullmatch(rf"{re.escape(_GROUP)}/v(\d{{1,9}})", version)
         if newer and int(newer[1]) > _VERSION:
-            fix = f"this peerd reads {API_VERSION}; use a newer peerd here, or an older one to make the card"
+            fix = f"this peerd reads {API_VERSION}; use a newer peerd here, or an older one to make the file"
         else:
             fix = f"write {API_VERSION}, or {how}"
         raise NotDoneError(f"{name}: apiVersion is {version}; {fix}")
@@ -116,6 +116,6 @@ def _unknown_fields(name: str, tree: dict[Any, Any], kind: Any) -> Iterator[str]
             yield from _unknown_fields(name, value, fields[key])
         elif key not in {*fields, "apiVersion", "kind"}:
             close = difflib.get_close_matches(str(key), fields, 1)
-            yield f"{key} is not a field of a card" + (
+            yield f"{key} is not a field of a peer file" + (
                 f"; write {close[0]}, if you mean that" if close else ""
             )

@@ -1,4 +1,4 @@
-"""Read the card of a running cluster."""
+"""Read the peer file of a running cluster."""
 
 from peerd.kube.resources import GATEWAY
 from peerd.model import keys
@@ -11,11 +11,11 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview
 
 _MOST_ADDRESSES = 8
-"""A NodePort gateway may have many addresses. A card needs only a few: the peer announces the rest."""
+"""A NodePort gateway may have many addresses. A peer file needs only a few: the peer announces the rest."""
 
 
 async def describe(cluster: Cluster, overview: Overview) -> Card:
-    """Return the card of a cluster; raises NotDoneError if other clusters cannot reach it."""
+    """Return the peer file of a cluster; raises NotDoneError if other clusters cannot reach it."""
     if overview.ca_address and not overview.certificates.chain:
         raise NotDoneError(
             f'cluster "{overview.cluster}": peerd has no certificate from the CA at {overview.ca_address};'

@@ -1,4 +1,4 @@
-"""Gathers the facts for `peerd explain`, with whatever rights the user has."""
+"""Gathers the facts for `peerd explain`, with whatever permissions the user has."""
 
 import asyncio
 from collections.abc import Iterable, Sequence

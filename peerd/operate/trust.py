@@ -49,7 +49,7 @@ class Stranger(Record, frozen=True):
             return {public_key_sha256(each): each for each in read_certificates(self.pem.encode())}
         except PemError as error:
             raise NotDoneError(
-                f'the card of cluster "{self.cluster}": certificates.rootsPem: {error}; make the card again'
+                f'the peer file of cluster "{self.cluster}": certificates.rootsPem: {error}; make it again'
             ) from error
 
 
@@ -88,7 +88,7 @@ def plan_trust(side: Side, other: Stranger, consent: Consent) -> tuple[Addition,
     if wanted and here.trusted_domains is None:
         raise NotDoneError(f'cluster "{side.name}": its peerd is too old to list trust domains; upgrade it')
     if wanted and not forms.fits(forms.TRUST_DOMAIN, domain):
-        raise NotDoneError(f'the card of cluster "{other.cluster}": {domain!r} is not a trust domain')
+        raise NotDoneError(f'the peer file of cluster "{other.cluster}": {domain!r} is not a trust domain')
     return tuple(
         Addition(side, domain, key, _manifest(here.system_namespace, domain, root))
         for key, root in wanted.items()
@@ -152,8 +152,8 @@ def check_consent(consent: Consent, others: Collection[Stranger]) -> None:
     known = {key for each in others for key in each.certificates()} if consent.roots else set()
     if unknown := sorted(consent.roots - known):
         raise NotDoneError(
-            f"--approve-root {unknown[0]}: no cluster or card has this root; ask the cluster's owner for the"
-            " SHA-256 and the card again"
+            f"--approve-root {unknown[0]}: no cluster or peer file has this root; ask its owner for the"
+            " SHA-256 and the peer file again"
         )
 
 

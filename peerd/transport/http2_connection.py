@@ -399,7 +399,7 @@ class Http2Connection(asyncio.Protocol):
         """End an untrusted connection in two steps. Between them, a call may finish or make it trusted."""
         if self._dismissed:
             hit(UNTRUSTED_S)
-            self.end(StreamClosed(StatusCode.CANCELLED, "no caller with rights has used the connection"))
+            self.end(StreamClosed(StatusCode.CANCELLED, "no caller with permissions has used the connection"))
             self.abort()
         else:
             self._dismissed = True

@@ -1,4 +1,4 @@
-"""Memory for the large requests of callers with rights (D2).
+"""Memory for the large requests of callers with permissions (D2).
 
 A request reserves its whole length before it is received. A request that does not fit waits, and flow control
 stops its sender. So ztunnels that all reconnect at once are served one after another.

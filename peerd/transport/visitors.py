@@ -1,4 +1,4 @@
-"""Limits what the connections of one port may hold before, or without, proving any rights (D2)."""
+"""Limits what the connections of one port may hold before, or without, proving any permissions (D2)."""
 
 from collections.abc import Callable, Hashable
 

@@ -227,7 +227,7 @@ class AdsService:
         if entitled:
             stream.admit(replace(allowance, message=REQUEST_BYTES, lasting=True))
         else:
-            # A ztunnel that has lost its rights sends a large request, and must learn the real reason.
+            # A ztunnel that has lost its permissions sends a large request, and must learn the real reason.
             denied = StreamClosed(StatusCode.PERMISSION_DENIED, self._refusal(caller, ADDRESS))
             stream.admit(replace(allowance, too_large=denied))
 

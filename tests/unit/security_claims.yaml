@@ -338,7 +338,7 @@ A gateway verifies a caller against:
 This is not protected. Under a common root: says what is not protected
 For example, east runs peerd multicluster link --peer:
   - tests/e2e/test_real_trust_domains.py::test_clusters_without_a_common_root_call_each_other_once_both_approve
-A root in a card is:
+A root in a peer file is:
   - tests/unit/operate/test_trust.py::test_another_root_must_be_approved_by_its_key
   - tests/unit/operate/test_trust.py::test_a_card_cannot_pass_another_root_for_the_approved_one
 peerd and its gateways accept an approved:
@@ -388,7 +388,7 @@ TLS handshakes have a rate, and:
 Failed handshakes and refused callers are:
   - tests/unit/transport/test_handshakes.py::test_failed_handshakes_are_logged_with_their_address_and_only_a_few
   - tests/unit/transport/test_handshakes.py::test_many_addresses_together_cannot_flood_the_log
-One reader serves manifests, cards, descriptions:
+One reader serves manifests, peer files, install files:
   - tests/unit/model/test_document_limits.py::test_deep_nesting_is_refused
   - tests/unit/model/test_document_limits.py::test_aliases_that_expand_too_far_are_refused
   - tests/unit/model/test_document_limits.py::test_no_other_code_loads_yaml
@@ -421,7 +421,7 @@ If a token's review fails or:
   - tests/unit/identity/test_token_review.py::test_an_outage_does_not_bring_back_a_refused_or_expired_token
   - tests/unit/app/test_outage_tokens.py::test_only_a_ztunnel_whose_pod_exists_gets_back_in
 "The cost: during these hours, a": says what is not protected
-A call that the ordinary name:
+A call that the cluster-local name:
   - tests/unit/derive/test_closed_names.py::test_a_later_policy_closes_the_global_name_until_it_has_the_second_target
   - tests/unit/derive/test_closed_names.py::test_a_rule_that_refuses_only_the_ordinary_name_closes_the_global_one
   - tests/real/with_istiod/test_policies.py::test_each_kind_of_policy_holds_for_each_caller_and_name

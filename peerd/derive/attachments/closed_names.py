@@ -75,7 +75,7 @@ class ClosedNames:
         self.names = engine.union(
             "closed names",
             engine.derive_many("closed global names", self.table, _resource_names),
-            engine.derive("closed ordinary names", misread, lambda _ctx, _key, _problem: True),
+            engine.derive("closed cluster-local names", misread, lambda _ctx, _key, _problem: True),
         )
         self.diagnostics = (
             engine.derive_many("problems of closures", self.table, _problems),
@@ -95,7 +95,7 @@ class ClosedNames:
         return msgspec.structs.replace(told, closed=tuple(sorted(hosts)))
 
     def _keeps_ordinary_name(self, ctx: Context, info: ServiceInfo) -> bool:
-        """Without a waypoint, peers reach the ordinary name through the endpoints of the global one."""
+        """Without a waypoint, peers reach the cluster-local name through the endpoints of the global one."""
         return info.service.has_waypoint and info.source == SERVICE and not self._skipped(ctx, info)
 
     def _skipped(self, ctx: Context, info: ServiceInfo) -> list[str]:
@@ -160,7 +160,7 @@ class ClosedNames:
             yield True, ClosedProblem.PolicyMissesName(*at, some_of(map(str, missing)), reference)
 
     def _missing_values(self, ctx: Context, listed: Condition, info: ServiceInfo, name: _Name) -> list[str]:
-        """Return what a list needs to treat *name* as it treats the ordinary name."""
+        """Return what a list needs to treat *name* as it treats the cluster-local name."""
         services = [each.service for each in self._protections.hosts_of(ctx, info)]
         if listed.attribute == ADDRESS:
             addresses = (str(ip_address(each.address)) for service in services for each in service.addresses)

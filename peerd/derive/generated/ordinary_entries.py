@@ -39,20 +39,20 @@ class OrdinaryEntries:
         self._placement = placement
         self._routing = routing
         wanted = engine.derive(
-            "entries of ordinary names", names.names, self._entry, joined=(hostnames.table,)
+            "entries of cluster-local names", names.names, self._entry, joined=(hostnames.table,)
         )
-        entries = engine.filter("valid entries of ordinary names", (wanted,), _has_port_names)
+        entries = engine.filter("valid entries of cluster-local names", (wanted,), _has_port_names)
         self.table = engine.derive_many(
-            "entries of ordinary names by key",
+            "entries of cluster-local names by key",
             entries,
             lambda _ctx, _key, entry: {f"ServiceEntry/{entry.namespace}/{entry.name}": entry},
         )
         self.targets = engine.derive(
-            "targets of ordinary names",
+            "targets of cluster-local names",
             entries,
             lambda _c, _k, entry: Target(entry.namespace, entry.selector, entry.ports),
         )
-        self.diagnostics = engine.derive_many("ordinary names without port names", wanted, _check)
+        self.diagnostics = engine.derive_many("cluster-local names without port names", wanted, _check)
 
     def _entry(self, ctx: Context, key: str, name: GlobalName) -> GeneratedServiceEntry | None:
         info = ctx.same(self._hostnames.table)

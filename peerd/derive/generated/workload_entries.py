@@ -36,7 +36,7 @@ class _Origin(Record, frozen=True):
     ip_family: IPFamilies
     refuses_envoys: bool
     behind_waypoint: str  # the service's `<namespace>/<name>`, if the peer has a waypoint for it
-    names: tuple[str, ...]  # the resource names of the global and the ordinary name
+    names: tuple[str, ...]  # the resource names of the global and the cluster-local name
 
 
 class GeneratedWorkloads:

@@ -169,7 +169,7 @@ class NarrowNames:
         """*count* includes the *pods* of this name, and those of all names before it."""
         if count > POD_NAMES.value:
             return NarrowNameProblem.TooManyPodNames
-        # A call to a Pod's ordinary name goes through the waypoint of the Pod, not that of the Service.
+        # A call to a Pod's cluster-local name goes through the waypoint of the Pod, not that of the Service.
         if whole.info.service.has_waypoint or any(
             self._waypoints.for_workload(ctx, pod.namespace, pod.labels).waypoint for pod in pods
         ):

@@ -18,7 +18,7 @@ class IstiodProblem(Area):
     )
     UnreadyPodsSkipped = Warn[str, str](
         "{callers} in this cluster reach only its ready Pods by {host}",
-        "let them call the ordinary name; other clusters reach all Pods",
+        "let them call the cluster-local name; other clusters reach all Pods",
     )
     WaypointSkipsUnreadyPods = Warn[str](
         "its waypoint passes calls to {host} only to ready Pods",
@@ -73,12 +73,12 @@ class IstiodProblem(Area):
     )
     NameOnlyForPeers = Warn[str](
         "{names}: only other clusters reach it, because istiod cannot tell its endpoints from those of peers",
-        "call the ordinary name in this cluster, or run peerd with --mode=split",
+        "call the cluster-local name in this cluster, or run peerd with --mode=split",
     )
     NameNotForEnvoys = Warn[str](
         "{names}: this cluster's waypoints, ingress gateways and sidecars do not reach it, because istiod"
         " serves them",
-        "let them call the ordinary name; all other callers reach it",
+        "let them call the cluster-local name; all other callers reach it",
     )
     WaypointsNeedSplit = Warn[str](
         "calls do not reach the services of cluster {cluster} that have a waypoint: they need its"

@@ -15,7 +15,7 @@ class ClosedProblem(Area):
         "add to the list spec.targetRefs of each: {references}" + _RESTORE,
     )
     RuleMissesName = Error[str, str, str, str](
-        "{hosts} is closed, because {policy} refuses requests only by the ordinary name",
+        "{hosts} is closed, because {policy} refuses requests only by the cluster-local name",
         "add to its {path}: {values}" + _RESTORE,
     )
     NameSkipsPodWaypoint = Error[str, str](
@@ -32,7 +32,7 @@ class ClosedProblem(Area):
         "let peerd's ClusterRole list and watch it" + _RESTORE,
     )
     AddedNameClosed = Warn[str, str](
-        "the ordinary name spans clusters with all its policies, but {problem}",
+        "the cluster-local name spans clusters with all its policies, but {problem}",
         "if you need that name too, {fix}",
     )
     PolicyMissesCallers = Error[str, str, str](
@@ -48,11 +48,12 @@ class WaypointProblem(Area):
     guide = "waypoints.md"
 
     AllowMissesName = Warn[str, str, str, str](
-        "{hosts} refuses requests that {policy} allows by the ordinary name", "add to its {path}: {values}"
+        "{hosts} refuses requests that {policy} allows by the cluster-local name",
+        "add to its {path}: {values}",
     )
     RouteMissesName = Warn[str, str, str](
         "calls to {host} do not get {objects}",
-        "{change}; or call the ordinary name, with the scope global-only",
+        "{change}; or call the cluster-local name, with the scope global-only",
     )
     WaypointsCouldLoop = Warn[str, str](
         "while its Pods here are ready, {host} does not lead to other clusters' waypoints: because"

@@ -60,7 +60,7 @@ CHECKS = (
     Check("dns", "CNI DNS Capture Check", components.dns),
     Check("pods", "Pod Check", components.pods),
     Check("writer", "Writer Check", control_planes.writer),
-    Check("rights", "Rights Check", reported("peerd has all the rights that it has needed so far")),
+    Check("rights", "Rights Check", reported("peerd has all the permissions that it has needed so far")),
     Check("ca", "Certificate Authority Check", certificates.ca),
     Check(
         "snapshot", "Snapshot Check", reported("peerd reports no problem with saving imports"), linked=True

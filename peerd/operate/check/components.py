@@ -48,7 +48,7 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
             f"AMBIENT_DNS_CAPTURE is {value or 'not set'}, so *.mesh.internal does not resolve",
             f"ConfigMap/{key_of(tree)}",
             "data.AMBIENT_DNS_CAPTURE",
-            works="ordinary names of Services",
+            works="cluster-local names of Services",
             fix=here.helm("istio-cni", "istio/cni", tree["metadata"]["namespace"], "ambient.dnsCapture=true"),
         )
 

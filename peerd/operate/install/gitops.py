@@ -1,4 +1,4 @@
-"""The releases of a description as objects of Flux or Argo CD (docs/gitops.md)."""
+"""The releases of an install file as objects of Flux or Argo CD (docs/gitops.md)."""
 
 import shlex
 from collections.abc import Iterator, Sequence

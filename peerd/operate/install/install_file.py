@@ -21,7 +21,7 @@ OLDER_GATEWAY_API = _GATEWAY_API.format("1.4.0")  # Kubernetes before 1.31 refus
 
 
 class InvalidInstallFileError(Exception):
-    """The description cannot be used. Each text in `problems` names a field and says how to fix it."""
+    """The install file cannot be used. Each text in `problems` names a field and says how to fix it."""
 
     def __init__(self, *problems: str) -> None:
         super().__init__("; ".join(problems))
@@ -180,7 +180,7 @@ _NEEDED = {
 
 
 def read_install_file(raw: bytes, mode: str = "") -> tuple[InstallFile, tuple[str, ...]]:
-    """Return the description and its warnings; raises InvalidInstallFileError. *mode* overrides the file."""
+    """Return the install file and its warnings; raises InvalidInstallFileError. *mode* overrides the file."""
     try:
         documents = [each for each in read_yaml(raw) if each is not None]
     except UnreadableFileError as error:
@@ -207,9 +207,9 @@ class _Reader:
         theirs = [each for each in trees if str(each.get("kind")).lower() == KIND.lower()]
         plain = [each for each in trees if "kind" not in each]
         if len(theirs) + len(plain) != 1 or len(trees) != len(documents):
-            problem = f"has {len(theirs) + len(plain)} descriptions" if trees else "describes no cluster"
+            problem = f"has {len(theirs) + len(plain)} install files" if trees else "describes no cluster"
             if trees and not theirs + plain:
-                problem = f"has the kind {trees[0]['kind']}, and is not a description"
+                problem = f"has the kind {trees[0]['kind']}, and is not an install file"
             raise InvalidInstallFileError(
                 f"{problem}; write one, with the fields cluster, network and version"
             )

@@ -32,7 +32,7 @@ class Preflight:
 
     def __init__(self, wanted: InstallFile, tools: Tools) -> None:
         self.wanted = wanted
-        """The description, adapted to the cluster's version."""
+        """The install file, adapted to the cluster's version."""
         self.problems: list[str] = []
         self.warnings: list[str] = []
         self.helm: versions.Version = ()

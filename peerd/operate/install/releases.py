@@ -1,4 +1,4 @@
-"""The Helm releases of a cluster's mesh. All values come from one description, so the releases agree."""
+"""The Helm releases of a cluster's mesh. All values come from one install file, so the releases agree."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -56,7 +56,7 @@ _SCALES = {
 def releases(wanted: InstallFile) -> tuple[Release, ...]:
     """Return the releases in the order in which they are installed.
 
-    Raises InvalidInstallFileError if the user's own `values` contradict the description.
+    Raises InvalidInstallFileError if the user's own `values` contradict the install file.
     """
     plan = _Plan(wanted)
     planned = [plan.istio_base(), plan.peerd(), plan.istio_cni(), plan.ztunnel(), plan.peering()]
@@ -240,6 +240,6 @@ def _contradictions(place: str, own: Mapping[str, Any], fixed: Mapping[str, Any]
             yield from _contradictions(f"{place}.{key}", value, expected if key in fixed else {})
         elif value != expected:
             yield (
-                f"{place}.{key}: must be {expected!r}, as the description says elsewhere; change it there,"
+                f"{place}.{key}: must be {expected!r}, as the install file says elsewhere; change it there,"
                 " and remove it here"
             )

@@ -76,7 +76,7 @@ def test_a_service_mesh_controller_is_read_as_it_is(text):
 
 @pytest.mark.parametrize("field", ["image.repository", "repository.url", "peerd.charts"])
 def test_a_place_that_is_probably_not_meant_gets_a_warning(field):
-    _, (warning,) = read_description(yaml.safe_dump(EAST | {field: "example.com/ztunnel"}).encode())
+    _, (warning,) = read_install_file(yaml.safe_dump(EAST | {field: "example.com/ztunnel"}).encode())
     assert warning.startswith(field)
 
 
@@ -160,7 +160,7 @@ def test_a_bad_field_is_refused_with_the_fix(fields, problem):
     [
         ("", "describes no cluster; write one, with the fields cluster, network and version"),
         ("- cluster: east", "describes no cluster; write one"),
-        ("cluster: east\n---\ncluster: west", "has 2 descriptions; write one"),
+        ("cluster: east\n---\ncluster: west", "has 2 install files; write one"),
         ("kind: IstioOperator", "has the kind IstioOperator"),
         (THEIRS + "mode: split", "mode: is outside spec"),
         (THEIRS + "status:\n  phase: Done\n  peerd: {image: a}", "peerd: is outside spec"),
@@ -271,7 +271,7 @@ def test_the_istiod_of_mode_split_can_be_the_ca():
         ({"caAddress": "ca.svc"}, "write HOST:PORT"),
         ({"caAddress": "istiod.istio-system.svc:15012"}, "is peerd's own Service"),
         ({"caAddress": "ca:443", "peerd": {"certificates": "certs"}}, "has no use with caAddress"),
-        ({"values": {"peerd": {"caAddress": "ca:443"}}}, "as the description says elsewhere"),
+        ({"values": {"peerd": {"caAddress": "ca:443"}}}, "as the install file says elsewhere"),
     ],
 )
 def test_an_external_ca_that_cannot_work_is_refused(fields, problem):
