@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from bench._processes import Command, serve, usage
+from bench._processes import Command, Helper, serve, usage
 from peerd.app.parts import SystemClock
 from peerd.identity import pem
 from peerd.identity.ca_bundle import parse_bundle
@@ -40,7 +40,7 @@ from peerd.peering.exports import ExportView, PeerExports
 from peerd.peering.server import PeerService
 from peerd.transport.base import ClientStream, StreamClosed
 from peerd.transport.http2 import Http2Channel, Http2Server
-from peerd.transport.tls import FixedTls, TlsMaterial, server_context
+from peerd.transport.tls import FixedTls, TlsMaterial
 
 IDENTITY = "spiffe://cluster.local/ns/istio-system/sa/peerd"
 PORT = 15012
@@ -52,13 +52,13 @@ def address(number: int) -> str:
     return f"127.20.{number >> 8}.{number & 255}"
 
 
-def tls(root: Path, cluster: str, clock: float | None = None) -> FixedTls:
+def tls(root: Path, cluster: str, clock: float | None = None, identity: str = IDENTITY) -> FixedTls:
     """Make a cluster's CA and control plane certificate. *clock* is the certificate's Unix issue time."""
     issuer = load_root(root)
     now = time.time()
     files = make_cluster_ca(issuer, cluster, now)
     bundle = parse_bundle(files, root, now)
-    own = identity_certificate(bundle, IDENTITY, now if clock is None else clock)
+    own = identity_certificate(bundle, identity, now if clock is None else clock)
     roots = pem.write_certificates(issuer.certificate)
     return FixedTls(TlsMaterial(own.certificate_chain, own.private_key, roots))
 
@@ -148,12 +148,12 @@ class Peers:
             source = tls(root, f"c{number}")
             server = Http2Server(f"{address(number)}:{PORT}", peer.handlers(), tls=source)
             await server.start()
-            gateway = await asyncio.get_running_loop().create_server(  # it only answers probes
-                asyncio.Protocol, address(number), 15008, ssl=server_context(source, lambda _reason: None)
-            )
             self.services.append(peer)
             self.names.append(own)
-            self.held += [server, gateway]
+            self.held.append(server)
+        gateways = Helper("bench._gateways")  # it ends with this process
+        gateways.ask("serve", root=str(root), peers=peers)
+        self.held.append(gateways)
         gc.freeze()
         gc.enable()
 

@@ -3,7 +3,8 @@
 The benchmark runs one real `peerd serve` and one ztunnel-like client on the loopback address. Fake peers run
 in a helper process. Each peer has its own CA, certificate, address and Gateway. For other numbers of peers:
 `python -m bench.peering 10 100`. If you set PEERD_LINKING=automatic, all clusters link automatically and
-share their views.
+share their views. With BASELINE=/path/to/peerd, that program of an earlier version runs first, and the
+benchmark compares the two.
 """
 
 import asyncio
@@ -14,8 +15,10 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 from typing import Any
+from urllib.request import urlopen
 
 from bench._peerd import PEERD, cpu_seconds, free_ports, make_cas, wait_ready
 from bench._peers import PORT, address
@@ -100,13 +103,17 @@ class Latencies(Ztunnel):
         ]
 
 
-async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, bars: bool) -> None:
-    kind = f"{peers}-{'distinct' if distinct else 'same'}"
+async def dialled(
+    root: Path, figures: Figures, peers: int, *, distinct: bool, baseline: Path | None = None
+) -> dict[str, float]:
+    """Measure this checkout or *baseline*. Return the figures that are compared, by name."""
+    case = f"{peers}-{'distinct' if distinct else 'same'}"
+    kind, bars = (f"{case}-baseline", False) if baseline else (case, peers == SIZES[-1])
     helper = Helper("bench._peers")
     helper.ask("serve", root=str(root / "certs"), peers=peers, names=SERVICES, distinct=distinct)
     manifests = HEAD + "".join(GATEWAY % (n, n, n, address(n), PORT) for n in range(peers))
     xds, peer, http, plain = free_ports(4)
-    process = serve(root, manifests, kind, (xds, peer, http, plain))
+    process = serve(root, manifests, kind, (xds, peer, http, plain), baseline or PEERD)
     try:
         wait_ready(process, http)
         figures.begin()
@@ -114,13 +121,14 @@ async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, b
         ztunnel = Latencies(plain)
         following = asyncio.ensure_future(ztunnel.run())
         await ztunnel.until(peers * SERVICES, 600, following)
+        seconds, memory = time.monotonic() - started, resident(process.pid)
         figures.figure(f"resumed-{kind}", ztunnel.resumed, "streams")
-        figures.figure(f"sync-{kind}", time.monotonic() - started, "s", within=90.0 if bars else None)
+        figures.figure(f"sync-{kind}", seconds, "s", within=90.0 if bars else None)
         # On a busy machine, CPU time is more reliable than wall time.
         spent = cpu_seconds(process.pid) - started_cpu
         figures.figure(f"cpu-sync-{kind}", spent / (peers * SERVICES) * 1000, "ms for each service")
         most = 1536.0 if distinct else 1024.0
-        figures.figure(f"rss-{kind}", resident(process.pid), "MiB", at_most=most if bars else None)
+        figures.figure(f"rss-{kind}", memory, "MiB", at_most=most if bars else None)
         gc.freeze()  # otherwise garbage collection in the client would add to the measured latency
         await asyncio.sleep(10)
         figures.begin()
@@ -130,13 +138,18 @@ async def dialled(root: Path, figures: Figures, peers: int, *, distinct: bool, b
         before = cpu_seconds(process.pid)
         await asyncio.sleep(_HEARTBEAT_SECONDS)
         resting = (cpu_seconds(process.pid) - before) / _HEARTBEAT_SECONDS
-        figures.figure(f"cpu-change-{kind}", (used - resting) / RATE * 1000, "ms")
-        figures.figure(f"cpu-{kind}", used * 100, "%core", within=40.0 if bars else None)
+        figures.figure(
+            f"cpu-change-{kind}", (used - resting) / RATE * 1000, "ms", within=None if baseline else 0.7
+        )
+        figures.figure(f"cpu-{kind}", used * 100, "%core", within=30.0 if bars else None)
         took = ztunnel.milliseconds(sent["sent"])
         figures.figure(f"changes-seen-{kind}", len(took) / len(sent["sent"]) * 100, "%", at_least=95.0)
-        figures.quantile(f"latency-p99-{kind}", took, 0.99, "ms", within=70.0 if bars else None)
+        figures.quantile(f"latency-p99-{kind}", took, 0.99, "ms", within=50.0 if bars else None)
+        if baseline is None:  # a gateway that misses probes makes all its services cost more
+            figures.figure(f"failing-gateways-{kind}", failing_gateways(http), "peers", at_most=0)
         following.cancel()
         await asyncio.gather(following, return_exceptions=True)
+        return {f"sync-{case}": seconds, f"rss-{case}": memory}
     finally:
         process.kill()
         process.wait()
@@ -164,7 +177,9 @@ async def inbound(root: Path, figures: Figures, peers: int, *, bars: bool) -> No
         helper.stop()
 
 
-def serve(root: Path, manifests: str, kind: str, ports: tuple[int, int, int, int]) -> subprocess.Popen[bytes]:
+def serve(
+    root: Path, manifests: str, kind: str, ports: tuple[int, int, int, int], program: Path = PEERD
+) -> subprocess.Popen[bytes]:
     """Start `peerd serve` with its own source and state directory. *ports*: xDS, peers, HTTP, plaintext."""
     xds, peer, http, plain = ports
     source = root / f"manifests-{kind}"
@@ -172,13 +187,18 @@ def serve(root: Path, manifests: str, kind: str, ports: tuple[int, int, int, int
     (source / "all.yaml").write_text(manifests)
     os.utime(source / "all.yaml", (0, 1))
     command = [
-        str(PEERD), "serve", "--source", f"dir:{source}", "--cluster-id", "bench",
+        str(program), "serve", "--source", f"dir:{source}", "--cluster-id", "bench",
         "--ca-dir", str(root / "certs" / "bench"), "--state-dir", str(root / f"state-{kind}"),
         "--xds-addr", f"127.0.0.1:{xds}", "--peer-addr", f"127.0.0.1:{peer}",
         "--http-addr", f"127.0.0.1:{http}", "--insecure-plaintext-addr", f"127.0.0.1:{plain}",
         "--log-level", "error",
     ]  # fmt: skip
     return subprocess.Popen(command, env=os.environ | {"MALLOC_MMAP_THRESHOLD_": "131072"})  # as in the image
+
+
+def failing_gateways(port: int) -> int:
+    with urlopen(f"http://127.0.0.1:{port}/metrics", timeout=60) as page:
+        return sum(line.startswith(b"peerd_peer_data_plane{") and line.endswith(b" 0.0\n") for line in page)
 
 
 def resident(pid: int) -> float:
@@ -191,13 +211,18 @@ def resident(pid: int) -> float:
 
 def main(sizes: tuple[int, ...] = SIZES) -> int:
     figures = Figures("peering", SEED)
+    baseline = os.environ.get("BASELINE")
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
         make_cas(root)
         for peers in sizes:
             bars = peers == SIZES[-1]
             for distinct in (True, False):
-                asyncio.run(dialled(root, figures, peers, distinct=distinct, bars=bars))
+                measure = partial(dialled, root, figures, peers, distinct=distinct)
+                earlier = asyncio.run(measure(baseline=Path(baseline))) if baseline else {}
+                present = asyncio.run(measure())
+                for name, value in earlier.items():
+                    figures.figure(f"{name}-ratio", present[name] / value, "x", at_most=1.1 if bars else None)
             asyncio.run(inbound(root, figures, peers, bars=bars))
     return figures.finish()
 
