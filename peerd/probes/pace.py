@@ -11,6 +11,7 @@ from peerd.model.retry import TokenBucket
 from peerd.probes.checks import Checks
 
 _AFTER_FAILURE = 0.2
+_ROUND = 0.125  # seconds; waking up for each check alone would cost more than the check (D54)
 _WHOLE_RATE = PROBES.value / 2  # handshakes a second; partial ones get the other half of the CPU time
 _PROVEN_SECONDS = 9.0  # the shortest time between two whole handshakes, if those between them are partial
 
@@ -48,7 +49,7 @@ async def check(attempt: Attempt, waits: Sequence[float]) -> str:
 
 
 class Rate:
-    """Lets callers pass one by one, *limit* a second. A wait longer than *seconds* counts as a hit."""
+    """Lets callers pass in rounds, *limit* a second. A wait longer than *seconds* counts as a hit."""
 
     def __init__(self, clock: Clock, limit: Limit, seconds: float = 1.0) -> None:
         self._clock = clock
@@ -63,8 +64,8 @@ class Rate:
         self._next = turn + 1 / self._limit.value
         if turn - now > self._seconds:
             hit(self._limit)
-        if turn > now:
-            await asyncio.sleep(turn - now)
+        if (wait := turn - turn % _ROUND - now) > 0:
+            await asyncio.sleep(wait)
         return self._clock.monotonic()
 
 
