@@ -120,6 +120,9 @@ class GlobalServices:
             ),
             lambda _key, definition: (definition.key,),
         )
+        self.shared = engine.derive(
+            "names in several clusters", self.definitions, lambda _ctx, _key, group: len(group) > 1 or None
+        )
         # `names` also includes local names that are taken over.
         self.names = engine.derive("global names", self.definitions, lambda _ctx, _key, group: merge(group))
         self.wire = engine.derive(
@@ -168,6 +171,11 @@ class GlobalServices:
         own = ctx.get(self.scoped, theirs.resource_name)
         key = f"{theirs.namespace}/{theirs.local_host}" if own is None else own.info.key
         return self.protections.compare(ctx, key, theirs.protection)
+
+    def imports_of(self, key: str) -> list[tuple[str, str]]:
+        """Return the keys of the imports that define a name, for `Collection.read_by`."""
+        definitions = self.definitions.values.get(key, ())
+        return [(each.peer, f"{each.namespace}/{each.name}") for each in definitions if each.peer]
 
     def own_service(self, ctx: Context, name: GlobalName) -> ServiceInfo | None:
         """Return our Service behind a global name, if we export it under that name."""

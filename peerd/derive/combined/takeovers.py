@@ -65,6 +65,15 @@ class Takeovers:
             engine.derive("takeover policies after services", given.inputs.takeovers, self._of_record),
         )
         self.definitions = engine.derive("definitions of local names", imports, self._definition)
+        peers, imported = given.inputs.views.values, imports.values
+        self._decided.read_by(
+            self.definitions,
+            lambda service: [(peer, service) for peer in peers if (peer, service) in imported],
+        )
+        self._usual.read_by(
+            self.definitions,
+            lambda namespace: [key for key, each in imported.items() if each.service.namespace == namespace],
+        )
         self.diagnostics = engine.derive_many("takeover diagnostics", imports, self._check_domain)
 
     def policy(self, ctx: Context, service: str) -> TakeoverPolicy:

@@ -5,7 +5,7 @@ engine.py makes and runs the collections. graph.py defines each kind.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, ValuesView
+from collections.abc import Callable, Hashable, Iterable, ValuesView
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 if TYPE_CHECKING:
@@ -32,11 +32,12 @@ class _Edge:
     memory. Several watchers are stored in a dictionary, in insertion order.
     """
 
-    __slots__ = ("everyone", "table", "watchers")
+    __slots__ = ("is_stored", "readers", "table", "watchers")
 
     def __init__(self, table: Collection[Any, Any]) -> None:
         self.table = table
-        self.everyone = table.common
+        self.is_stored = not table.common
+        self.readers: Callable[[Any], Iterable[Any]] | None = None
         self.watchers: dict[Any, Any] = {}
 
     def add(self, key: Any, watcher: Any) -> None:
@@ -97,6 +98,15 @@ class Collection(Generic[K, V]):
             edge = self._edges[dependent] = _Edge(self)
         return edge
 
+    def read_by(self, dependent: Collection[Any, Any], readers: Callable[[K], Iterable[Any]]) -> None:
+        """Do not store which keys of *dependent* read a record. Ask `readers(key)` when the record changes.
+
+        That saves about 150 bytes for each reader. *readers* may name too many, but never too few. It may use
+        the `values` of earlier collections. Memos and gradual views need their stored readers.
+        """
+        edge = self.edge(dependent)
+        edge.is_stored, edge.readers = False, readers
+
     def follow(self, dependent: Collection[K, Any]) -> None:
         """From now on, whenever a record changes here, mark its key dirty in *dependent*."""
         if self.rank >= dependent.rank:
@@ -123,8 +133,11 @@ class Collection(Generic[K, V]):
         for dependent in self._same_key:
             dependent.dirty[key] = None
         for dependent, edge in self._edges.items():
-            if edge.everyone:
-                dependent.redo()
+            if not edge.is_stored:
+                if edge.readers is None:
+                    dependent.redo()
+                else:
+                    dependent.dirty.update(dict.fromkeys(edge.readers(key)))
                 continue
             watchers = edge.watchers.get(key)
             if type(watchers) is dict:
@@ -162,7 +175,7 @@ class Context:
     def get(self, table: Collection[K, V], key: K) -> V | None:
         """Return the record of *key* in *table*, or None. For an index, that is a tuple of the members."""
         edge = table._edges.get(self._owner) or table.edge(self._owner)  # noqa: SLF001 - the hot path
-        if not edge.everyone:
+        if edge.is_stored:
             self._lookups += (edge, key)
         return table.values.get(key)
 

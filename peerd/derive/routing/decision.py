@@ -170,6 +170,8 @@ class Routing:
         return used[0][0] if used else _USUAL, [name for _, name in used]
 
     def _has_better(self, ctx: Context, imported: Import, key: str, rank: int, ranks: Ranks) -> bool:
+        if key == imported.key and not ctx.get(self._global_services.shared, key):
+            return False  # one dependency in place of eight, for each name of a failing peer
         if self._serves(ctx, imported, key):
             return True
         # If no peer answers, our probes may be blocked. Do not move calls to peers that are not probed yet.

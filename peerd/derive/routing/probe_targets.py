@@ -35,11 +35,7 @@ class ProbeTargets:
         self._taken_over = given.global_services.taken_over
         self._received = given.inputs.imported_workloads
         self._has_sidecars = has_sidecars
-        self._shared = engine.derive(
-            "names in several clusters",
-            given.global_services.definitions,
-            lambda _ctx, _key, group: len(group) > 1 or None,
-        )
+        self._shared = given.global_services.shared
         self._gateway_users = engine.aggregate(
             "imports through a gateway on our network", (given.global_services.imports,), self._gateway_use
         )
@@ -50,6 +46,7 @@ class ProbeTargets:
             self._service,
             joined=(given.global_services.taken_over,),
         )
+        self._shared.read_by(self.services, given.global_services.imports_of)
         self.endpoints = engine.derive(
             "probed endpoints", accepted, self._endpoint, joined=(given.inputs.imported_workloads,)
         )

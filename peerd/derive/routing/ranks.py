@@ -39,6 +39,10 @@ def detour_key(key: str) -> str:
     return key.replace("/", "/_waypoints.", 1)
 
 
+def without_detour(key: str) -> str:
+    return key.replace("/_waypoints.", "/", 1)
+
+
 def is_detour(key: str) -> bool:
     return "/_" in key
 

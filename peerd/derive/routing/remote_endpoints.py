@@ -16,6 +16,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.ranks import without_detour
 from peerd.derive.routing.waypoint_failover import Detours
 from peerd.limits import PLACES
 from peerd.model.address import (
@@ -180,6 +181,9 @@ class RemoteEndpoints:
             self._workloads,
             joined=(given.global_services.taken_over, routing.steered),
         )
+        imports_of = given.global_services.imports_of
+        given.global_services.ports.read_by(self.wire, imports_of)
+        routing.ranks.reduced.read_by(self.wire, lambda place: imports_of(without_detour(place[0])))
         # Problems are checked per peer, because all services of a peer have the same problems.
         origins = engine.aggregate("origins of imports", (imports,), _origin)
         self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable, Iterator
 from functools import partial
+from operator import attrgetter
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.global_names import Definition
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.problems import keyed
 from peerd.model import keys
@@ -73,8 +73,12 @@ class SteeringPolicies:
             engine.aggregate("clusters that links name", (links,), _cluster_of_link),
             engine.aggregate("clusters that peers name", (given.inputs.views,), _cluster_of_peer),
         )
+        self._definitions = given.global_services.definitions
         self.table = engine.derive(
-            "steering policies of names", given.global_services.definitions, self._policy
+            "steering policies of names",
+            self._annotated_names(engine),
+            self._policy,
+            joined=(self._definitions,),
         )
         self._by_service = engine.index(
             "steering policies of services", self.table, lambda _key, policy: (policy.service,)
@@ -84,8 +88,31 @@ class SteeringPolicies:
             for table in (of_services, of_entries, self._of_namespaces)
         )
 
-    def _policy(self, ctx: Context, key: str, definitions: tuple[Definition, ...]) -> SteeringPolicy | None:
+    def _annotated_names(self, engine: Engine) -> Collection[str, bool]:
+        """Return the names that any annotation may steer. All other names then need no dependency."""
+        names = engine.index_of(
+            "names by annotated object",
+            (self._definitions,),
+            lambda _key, group: (group[0].namespace, f"{group[0].namespace}/{group[0].name}"),
+            wanted=engine.union("objects that steer", self._of_objects, self._of_namespaces),
+        )
+        return engine.union(
+            "annotated names",
+            engine.derive_many(
+                "names that we annotate",
+                names,
+                lambda _ctx, _key, groups: {each[0].key: True for each in groups},
+            ),
+            engine.derive(
+                "names that peers annotate",
+                self._definitions,
+                lambda _ctx, _key, group: any(map(attrgetter("steering"), group)) or None,
+            ),
+        )
+
+    def _policy(self, ctx: Context, key: str, _annotated: object) -> SteeringPolicy | None:
         """Use our own annotations, or else one peer's. Prefer an allowed peer, then the oldest Service."""
+        definitions = ctx.same(self._definitions) or ()
         namespace = definitions[0].namespace
         service = f"{namespace}/{definitions[0].name}"
         if is_narrow(service):

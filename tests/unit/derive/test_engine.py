@@ -386,3 +386,15 @@ def test_a_partial_index_has_the_wanted_groups_of_a_whole_index(batches):
         run(engine, *((pods if is_pod else wanted, key, value) for is_pod, key, value in batch))
         assert partial.values == {key: group for key, group in whole.values.items() if key in wanted.values}
         assert engine.idle
+
+
+def test_readers_that_can_be_computed_are_not_stored(engine):
+    imports, ports = engine.input("imports"), engine.input("ports")
+    served = engine.derive("served", imports, lambda ctx, key, _record: ctx.get(ports, key[1]))
+    ports.read_by(served, lambda name: [(peer, name) for peer in ("west", "north", "gone")])
+    run(engine, *((imports, (peer, name), True) for peer in ("west", "north") for name in "ab"))
+    assert run(engine, (ports, "a", 80)) == 2
+    assert served.values == {("west", "a"): 80, ("north", "a"): 80}
+    assert not ports.watched("a")
+    run(engine, (ports, "a", None))
+    assert served.values == {}
