@@ -23,8 +23,6 @@ from peerd.sources.istiod import explicit_flags
 
 _INTERVAL = 1.0  # seconds between two checks for unused objects and problems
 
-_FLAGS_UNKNOWN = IstiodProblem.IstiodFlagsUnread("Deployment/istiod", "spec.template")
-
 
 class OwnCluster:
     """Writes generated objects, status and Events into our cluster. `emit` gives changes to derivation."""
@@ -78,6 +76,7 @@ class OwnCluster:
 
     async def clean_up(self, federation: Federation, problems: Problems) -> None:
         """Delete unused objects and report problems, until cancelled. Call after the first derivation."""
+        unread = IstiodProblem.IstiodFlagsUnread("Deployment/istiod", "spec.template")
         while True:
             self.entries.allow_imports(SERVICE_IMPORT.kind in self._kube.installed)
             if self._flags_known:
@@ -87,7 +86,7 @@ class OwnCluster:
             problems.replace(
                 "own cluster",
                 (
-                    *(() if self._flags_known else (_FLAGS_UNKNOWN,)),
+                    *(() if self._flags_known else (unread,)),
                     *self.entries.problems,
                     *self.publishing.diagnostics,
                     *self._missing_rights(),
@@ -99,7 +98,7 @@ class OwnCluster:
         """Yield a problem for each right that the API server refused to peerd."""
         for refusal in self._kube.rights.missing():
             where = f" in namespace {refusal.namespace}, and perhaps in others" if refusal.namespace else ""
-            yield ProcessProblem.RightMissing(
+            yield ProcessProblem.PermissionMissing(
                 f"Namespace/{self._config.system_namespace}",
                 f"rules ({refusal.right})",
                 f"{refusal.right}{where}",

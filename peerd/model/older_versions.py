@@ -15,7 +15,7 @@ from peerd.model.service_details import ServiceDetails
 
 # Only the problems that a command selects by code. The first match counts.
 _PROBLEMS = {
-    "RightMissing": r": rules \(",
+    "PermissionMissing": r": rules \(",
     "SnapshotTooLarge": r"\(snapshot of imports\): the imports of all",
     "SnapshotNotSaved": r"\(snapshot of imports\)",
     "CaDoesNotSign": r"^Namespace/.*\(certificate\)",

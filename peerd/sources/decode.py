@@ -99,15 +99,15 @@ def _explain(kind: Kind, tree: object, error: str, where: str) -> Diagnostic:
     what, path = (match["what"], match["path"] or "") if match is not None else (error, "")
     types = _WRONG_TYPE.match(what)
     if types is None:
-        return SourceProblem.FieldUnreadable(label, path or "(whole object)", what, where=where)
+        fix = "see the field's type in the API"
+        return SourceProblem.WrongType(label, path or "(whole object)", what, fix, where=where)
     expected, actual = types["expected"], types["actual"]
     path = f"{path} (a key)" if match is not None and match["key"] else _insert_key(tree, path, expected)
     expected_type, actual_type = _TYPES.get(expected, expected), _TYPES.get(actual, actual)
     quotes = expected == "str" and actual in {"bool", "int", "float"}
     fix = 'write it in quotes: "…"' if quotes else f"write it as {expected_type}"
-    return SourceProblem.WrongType(
-        label, path or "(whole object)", actual_type, expected_type, fix, where=where
-    )
+    text = f"is {actual_type}, not {expected_type}"
+    return SourceProblem.WrongType(label, path or "(whole object)", text, fix, where=where)
 
 
 def _insert_key(tree: object, path: str, expected: str) -> str:

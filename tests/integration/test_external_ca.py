@@ -78,6 +78,7 @@ async def test_peerd_waits_for_its_ca_and_outlives_it(mesh):
     assert not [file for file in east.state.rglob("*") if file.is_file() and b"KEY" in file.read_bytes()]
 
 
+@pytest.mark.provokes("WrongCaAsked")
 async def test_peerd_signs_nothing_and_reports_a_ztunnel_that_asks(mesh):
     _, east, _ = mesh
     await east.start()

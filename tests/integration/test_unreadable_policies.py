@@ -47,6 +47,7 @@ async def started(cluster, **settings):
         await peerd.stop(0)
 
 
+@pytest.mark.provokes("WaitingForPolicies")
 @pytest.mark.parametrize(
     "broken",
     [MALFORMED["a tab"], f"{POLICY}---\n{MESH % '[shop'}"],

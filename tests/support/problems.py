@@ -1,6 +1,7 @@
 """The marker `provokes`, which names the problems that a test's input causes.
 
 The test fails unless it makes each of them, and status, the page and `check` show that record alike.
+On a test with parameters, each problem must come from at least one case.
 """
 
 import re
@@ -19,8 +20,16 @@ def pytest_configure(config):
 
 
 @pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem():
+    cases = yield
+    for case in cases if isinstance(cases, list) else ():
+        case.cases = cases
+    return cases
+
+
+@pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item):
-    codes = {code for mark in item.iter_markers("provokes") for code in mark.args}
+    codes = _codes(item)
     if not codes:
         return (yield)
     made, make = {}, Problem.__call__
@@ -32,11 +41,19 @@ def pytest_runtest_call(item):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Problem, "__call__", record)
         result = yield
-    assert codes <= set(made), "the test does not provoke these problems"
-    for problem in map(made.get, codes):
+    item.made = codes.intersection(made)
+    marked = [each for each in item.cases if each.get_closest_marker("provokes")]
+    if all(hasattr(each, "made") for each in marked):
+        missing = {code for each in marked for code in _codes(each)}.difference(*(e.made for e in marked))
+        assert not missing, f"the test does not provoke {missing}"
+    for problem in map(made.get, item.made):
         if not PeerProblem.has(problem):  # these come from the state of a link; their test compares them
             _assert_shown(replace(problem, object=problem.object or "Service/shop/web"))
     return result
+
+
+def _codes(item):
+    return {code for mark in item.iter_markers("provokes") for code in mark.args}
 
 
 def _assert_shown(problem):

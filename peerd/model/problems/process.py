@@ -13,7 +13,7 @@ class ProcessProblem(Area):
         " cluster",
         "restart every replica of peerd",
     )
-    RightMissing = Warn[str, str](
+    PermissionMissing = Warn[str, str](
         "the API server does not allow peerd to {action}; peerd cannot do the work that needs this right",
         "grant it to ServiceAccount {account}; see the ClusterRole and the Roles in the chart or in"
         " manifests/base",

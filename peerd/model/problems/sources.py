@@ -13,8 +13,7 @@ class SourceProblem(Area):
         "{fix}, or start without it: --wait-for-policies=off",
     )
     NotJson = Error[Exception]("is not JSON: {error}", "send valid JSON")
-    FieldUnreadable = Error[str]("{error}", "see the field's type in the API")
-    WrongType = Error[str, str, str]("is {actual}, not {expected}", "{fix}")
+    WrongType = Error[str, str]("{how_the_type_differs}", "{fix}")
     PodWithoutIp = Warn[()](
         "is not set, so the Pod receives no traffic", "set status.podIP and status.podIPs"
     )

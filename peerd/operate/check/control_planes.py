@@ -82,7 +82,7 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         return
     if not asked and not renewed:
         here.page("overview")
-    missing = (each for each in here.diagnostics if each.code == ProcessProblem.RightMissing.code)
+    missing = (each for each in here.diagnostics if each.code == ProcessProblem.PermissionMissing.code)
     refused = next((each for each in missing if "leases" in each.field), None)
     is_changing = is_renewed and refused is None
     logs = "logs", "--selector", "app.kubernetes.io/name=peerd", "--namespace", here.system_namespaces[0]

@@ -15,7 +15,7 @@ from peerd.operate.check.findings import Finding, Line
 _CHECK_OF_CODE = {
     IstiodProblem.IstiodFlagsWrong.code: "env",
     IstiodProblem.IstiodFlagUnsuitable.code: "env",
-    ProcessProblem.RightMissing.code: "rights",
+    ProcessProblem.PermissionMissing.code: "rights",
     ProcessProblem.ZtunnelLacksFeature.code: "versions",
     LinkProblem.LinkOutdated.code: "drift",
     LinkProblem.PodsDistrustUs.code: "trust",

@@ -1,5 +1,7 @@
 """All followers receive the objects from a source, and peerd notices if the cluster was rebuilt."""
 
+import pytest
+
 from peerd.app.intake import Intake, LineageCheck
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
@@ -37,6 +39,7 @@ def test_changes_reach_all_followers_in_order():
     assert problems.present() == ()
 
 
+@pytest.mark.provokes("ClusterRecreated")
 def test_a_recreated_system_namespace_is_reported():
     problems = Problems()
     check = LineageCheck(problems, "istio-system", "first")

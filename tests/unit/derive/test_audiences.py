@@ -112,7 +112,7 @@ def test_the_annotation_on_a_service_export_exports_to_nobody():
     cluster = west(service("pay"), export)
     assert gets(cluster) == []
     assert cluster.problems(PAY) == ["is not read there, so no other cluster gets the service"]
-    assert cluster.problems("ServiceExport/shop/pay") == ["has no effect on this object"] * 2
+    assert cluster.codes("ServiceExport/shop/pay") == ["KeyOnWrongKind"] * 2
     cluster.apply([service("pay", annotations={EXPORT_TO.name: "north"})])
     assert gets(cluster) == ["north"]
 
@@ -172,15 +172,17 @@ def test_a_service_waits_for_its_namespace_if_the_source_has_all_of_them():
     assert gets(cluster) == "everybody"
 
 
+@pytest.mark.provokes("ExportToNotGlobal")
 def test_the_annotation_alone_makes_nothing_global():
     cluster = west(
         service("pay", annotations={EXPORT_TO.name: "east"}), entry({EXPORT_TO.name: "east"}, labels=None)
     )
     assert cluster.exports == {}
     for place in (PAY, "ServiceEntry/shop/db"):
-        assert cluster.problems(place) == ["only restricts a global service, and this one is not global"]
+        assert cluster.codes(place) == ["ExportToNotGlobal"]
 
 
+@pytest.mark.provokes("ClusterNotImporter", "ClusterNotLinked", "ClusterNotPinned", "ClusterSharesCa")
 @pytest.mark.parametrize(
     ("objects", "problem"),
     [
@@ -217,6 +219,7 @@ def test_a_cluster_without_a_link_is_pinned_in_the_list_of_importers():
     assert cluster.importers == {}
 
 
+@pytest.mark.provokes("UnpinnedMayCall", "SameNetworkMayCall")
 @pytest.mark.parametrize(
     ("other", "warning"),
     [(link("south", ca=""), "are not pinned"), (link("south", network="west-net"), "are on our network")],
@@ -267,6 +270,7 @@ def gateway_for_sidecars():
     return put("Gateway", kube_object("Gateway", "eastwest", "istio-system", spec=spec))
 
 
+@pytest.mark.provokes("SidecarPortAdmitsAll")
 def test_every_way_through_the_gateway_has_the_audience():
     """The ways are the global name, the ordinary name, an alias, and the port for sidecars."""
     alias = put("ServiceExport", kube_object("ServiceExport", "pay", "shop"))
@@ -282,7 +286,7 @@ def test_every_way_through_the_gateway_has_the_audience():
     assert cluster.exports["shop/pay"].sidecars == ()
     assert "the gateway's port for sidecars cannot enforce export-to" in cluster.problems(PAY)[0]
     cluster.apply([system("east")])
-    assert "port for sidecars sees no certificate" in cluster.problems("Namespace/istio-system")[0]
+    assert "SidecarPortAdmitsAll" in cluster.codes("Namespace/istio-system")
 
 
 def test_the_names_of_a_cluster_and_of_a_pod_have_the_audience():
@@ -297,6 +301,7 @@ def test_the_names_of_a_cluster_and_of_a_pod_have_the_audience():
     assert [each.object for each in cluster.diagnostics.values()] == [PAY]
 
 
+@pytest.mark.provokes("ExportToBypassed")
 def test_a_wider_export_with_the_same_pods_is_a_way_round():
     metrics = {"selector": {"app": "pay"}}
     cluster = west(exported("pay", "east"), exported("metrics", **metrics), pod("pay-1", "pay", "10.0.0.1"))

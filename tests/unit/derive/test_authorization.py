@@ -60,6 +60,7 @@ def test_scope_follows_from_namespace_and_selector(namespace, spec, scope):
     assert convert(spec, namespace) == (Authorization("p", namespace, scope), ())
 
 
+@pytest.mark.provokes("SelectorEmpty")
 def test_a_selector_that_selects_nothing_is_reported():
     """Like istiod, peerd sends the policy, but no workload uses it."""
     record, (problem,) = convert({"selector": {}})
@@ -75,6 +76,7 @@ def test_a_policy_with_targets_belongs_to_the_waypoint(target):
     assert convert({"action": "DENY", **target}) == (None, ())
 
 
+@pytest.mark.provokes("ActionNeedsWaypoint")
 @pytest.mark.parametrize("action", ["AUDIT", "CUSTOM"])
 def test_actions_that_ztunnel_does_not_have_are_reported_and_not_sent(action):
     record, (problem,) = convert({"action": action})
@@ -91,6 +93,7 @@ def test_the_dry_run_annotation_is_read_like_a_boolean_in_go(word, dry_run):
     assert (record.dry_run, problems) == (dry_run, ())
 
 
+@pytest.mark.provokes("DryRunInvalid")
 def test_a_policy_with_an_invalid_dry_run_annotation_is_enforced_and_reported():
     record, (problem,) = convert({"action": "DENY"}, dry_run="yes")
     assert not record.dry_run
@@ -161,6 +164,7 @@ def test_ip_blocks_keep_their_host_bits(text, block):
     assert matches({"from": [{"source": source}]}) == [(Match(source_ips=(block,), not_source_ips=(block,)),)]
 
 
+@pytest.mark.provokes("RuleBlockInvalid")
 @pytest.mark.parametrize(
     "text", ["bad", "", "10.0.0.0/33", "10.0.0.0/08", "10.0.0.0/", "10.0.0.0/+8", "fe80::1%a/64"]
 )
@@ -171,6 +175,7 @@ def test_an_invalid_ip_block_is_ignored_and_reported(text):
     assert repr(text) in problem.message
 
 
+@pytest.mark.provokes("RulePortInvalid")
 @pytest.mark.parametrize(
     "text", ["http", "", "-1", "+80", "65536", "8_0", "８０", pytest.param("9" * 5000, id="long")]
 )
@@ -219,6 +224,7 @@ BEYOND_LAYER_4 = [
 ]
 
 
+@pytest.mark.provokes("AllowRuleNeedsWaypoint", "RulePartlyEnforced")
 @pytest.mark.parametrize(("field", "rule", "left"), BEYOND_LAYER_4, ids=[each[0] for each in BEYOND_LAYER_4])
 def test_a_rule_with_fields_of_layer_7_allows_less_and_denies_more(field, rule, left):
     """Such an ALLOW rule is dropped, and the other rules stay. A DENY rule loses only these fields."""
@@ -232,6 +238,7 @@ def test_a_rule_with_fields_of_layer_7_allows_less_and_denies_more(field, rule, 
     assert field in problem.message
 
 
+@pytest.mark.provokes("DenyRuleNeedsWaypoint")
 def test_a_deny_rule_of_which_nothing_is_left_matches_nobody_and_is_reported():
     rule = {"from": [{"source": {"requestPrincipals": ["*"]}}]}
     record, (problem,) = convert({"action": "DENY", "rules": [rule]})

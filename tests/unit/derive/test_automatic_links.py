@@ -53,6 +53,7 @@ def test_a_member_cannot_lead_calls_to_our_own_cluster(address):
     assert gateways(east("north", address, address)) == {WESTS}
 
 
+@pytest.mark.provokes("GatewayAddressTaken")
 def test_a_member_cannot_claim_the_address_of_a_written_link():
     cluster = east("west", WESTS, WESTS)
     assert any("another owner" in text for text in cluster.problems(f"Gateway/{NORTH}"))

@@ -88,6 +88,9 @@ BAD = [
 ]
 
 
+@pytest.mark.provokes("AddressInvalid", "PortInvalid", "ServicePortInvalid", "EndpointsWithoutAddress")
+@pytest.mark.provokes("EndpointListedTwice", "WeightInvalid", "NoHosts", "HostInvalid")
+@pytest.mark.provokes("EntryAddressInvalid", "WaypointWithoutAddress")
 @pytest.mark.parametrize(
     ("bad", "field", "part"), BAD, ids=[f"{change.kind} {part}" for change, _, part in BAD]
 )
@@ -104,6 +107,7 @@ def test_a_bad_object_is_reported_and_harms_nothing_else(bad, field, part):
     assert from_scratch([bad, deleted]).everything() == from_scratch([]).everything()
 
 
+@pytest.mark.provokes("ObjectNameInvalid")
 @pytest.mark.parametrize(
     ("kind", "metadata", "field"),
     [

@@ -144,6 +144,13 @@ ONLY_EAST = kube_objects.kube_object(
 )
 
 
+@pytest.mark.provokes(
+    "BridgeNotGlobal",
+    "BridgeWithExportTo",
+    "BridgeWithImporters",
+    "BridgeWithoutPort",
+    "BridgeOnIstiodGateway",
+)
 @pytest.mark.parametrize(
     ("objects", "options", "why"),
     [
@@ -186,6 +193,7 @@ def refusals(cluster):
     ]
 
 
+@pytest.mark.provokes("BridgeNotAllowed", "BridgeDenied")
 @pytest.mark.parametrize("callee", [SIDECAR, AMBIENT])
 @pytest.mark.parametrize(
     ("spec", "fix"),
@@ -235,6 +243,7 @@ def blames_envoy(cluster):
     return any(each.code == "BridgeEnvoy" for each in cluster.federation[KEY].obstacles)
 
 
+@pytest.mark.provokes("BridgeEnvoy")
 @pytest.mark.parametrize(
     ("image", "is_old"),
     [

@@ -28,6 +28,7 @@ def test_a_service_entry_at_a_waypoints_address_gets_none_of_its_requests():
     assert seen_by_clients(after).items() >= seen_by_clients(BEFORE).items()
 
 
+@pytest.mark.provokes("HostOrAddressTaken")
 @pytest.mark.parametrize(
     ("host", "addresses", "owner"),
     [

@@ -19,6 +19,7 @@ def test_local_names_have_the_domain_of_the_cluster():
     assert not [name for name in east.addresses if name.endswith(".svc.cluster.local")]
 
 
+@pytest.mark.provokes("TakeoverOtherDomain")
 @pytest.mark.parametrize(
     ("here", "there"),
     [("k8s.example", "k8s.example"), ("cluster.local", "k8s.example"), ("k8s.example", "cluster.local")],

@@ -107,6 +107,7 @@ def test_a_drained_cluster_gets_no_new_connection_while_another_one_serves():
     assert mesh.shares == {"west": 1}
 
 
+@pytest.mark.provokes("AllClustersDrained")
 def test_if_all_clusters_are_drained_all_serve_and_the_service_has_a_problem():
     mesh = Mesh(west=3, north=1, east=[service("reviews")])
     mesh.drain("west", "100")

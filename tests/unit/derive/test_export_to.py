@@ -20,6 +20,7 @@ def service(text):
     )
 
 
+@pytest.mark.provokes("IstioExportToOverruled", "IstioExportToIgnored")
 @pytest.mark.parametrize(
     ("objects", "fields"),
     [

@@ -190,6 +190,7 @@ NODE = {
 }
 
 
+@pytest.mark.provokes("PodAddressesOverlap")
 @pytest.mark.parametrize(
     ("own", "deleted"),
     [

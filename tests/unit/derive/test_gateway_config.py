@@ -77,6 +77,7 @@ def test_peers_cannot_remove_endpoints_of_our_ports():
     assert cluster.gateway_endpoints == before
 
 
+@pytest.mark.provokes("SystemNamespaceNotShared")
 def test_a_service_that_is_not_exported_has_no_name():
     services = [service("ratings"), service("x", GLOBAL, namespace="istio-system")]
     cluster = Cluster("west", [system("west"), *services])
@@ -163,6 +164,7 @@ def test_a_service_with_a_waypoint_is_only_reached_through_it(address):
     assert endpoints(cluster) == {}
 
 
+@pytest.mark.provokes("WaypointDown")
 def test_a_waypoint_leads_to_pods_outside_ambient_too():
     pods = [pod("a", "reviews", "10.0.0.1", ambient=False), sidecar("b", "reviews", "10.0.0.2")]
     cluster = west(*pods, *waypoint_with_pods(7), labels=USES_WAYPOINT)
@@ -207,6 +209,7 @@ def test_each_gateway_has_its_own_listeners():
     assert ports == {"gateway/istio-system/a/0.0.0.0": 15008, "gateway/istio-system/b/0.0.0.0": 15999}
 
 
+@pytest.mark.provokes("ExposedPortInvalid")
 @pytest.mark.parametrize("value", ["", "yes", "0", "65536", "-1", "１５", "15012.0"])
 def test_a_label_with_an_invalid_port_is_reported(value):
     cluster = Cluster("west", [own_gateway(expose_istiod=value)])
@@ -215,6 +218,7 @@ def test_a_label_with_an_invalid_port_is_reported(value):
     assert cluster.problems("Gateway/istio-system/eastwest") == [message]
 
 
+@pytest.mark.provokes("ExposedPortInUse")
 def test_one_port_for_both_listeners_is_reported():
     """Envoy would accept only one of the two listeners."""
     cluster = Cluster("west", [own_gateway(expose_istiod="15008")])

@@ -31,6 +31,7 @@ def served(seen):
     return {name: part for name, part in seen.parts.items() if name != "diagnostics"} | {"info": seen.info}
 
 
+@pytest.mark.provokes("NamespaceNotTrusted")
 @pytest.mark.parametrize("class_name", ["istio-remote", "istio-eastwest", "istio-east-west"])
 def test_a_tenants_gateway_does_nothing_and_says_which_setting_it_needs(class_name):
     seen = derived(a_link("tenant", class_name))

@@ -162,6 +162,7 @@ def test_annotations_describe_the_peers_control_plane(issuer):
     assert peer(world(settings=settings)).service_account == "mesh"
 
 
+@pytest.mark.provokes("LinkWithoutAddress", "LinkPortInvalid")
 @pytest.mark.parametrize(
     ("changes", "field", "dialled"),
     [

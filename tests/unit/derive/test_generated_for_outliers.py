@@ -102,6 +102,7 @@ def test_a_weighted_cluster_has_one_locality_because_envoy_keeps_one_weight_for_
     assert {each.locality for each in entries(mesh)} == {"west/west-a", "west/west-b", "north/north-a"}
 
 
+@pytest.mark.provokes("IngressCannotUseWaypoint")
 @pytest.mark.parametrize("mode", list(RunMode))
 def test_a_service_is_told_that_an_ingress_cannot_use_its_waypoint_for_the_global_name(mode):
     mesh = calling(*behind_waypoint("east"), mode=mode)

@@ -121,6 +121,7 @@ def test_a_namespace_that_istiod_does_not_discover_has_no_entries():
     assert reviews(linked(mesh, system("east", {"mesh": "on"}))).namespace == "istio-system"
 
 
+@pytest.mark.provokes("IstiodFlagsWrong", "LocalEndpointsLeftOut")
 @pytest.mark.parametrize("flags", [None, IstiodFlags(False, "FLAG is not false", "Deployment/istiod")])
 def test_with_wrong_or_unknown_flags_entries_do_not_select_pods(flags):
     """The entries go into the system namespace, and select only a label of peerd's own (D41)."""
@@ -219,9 +220,10 @@ def test_a_service_without_selector_has_no_local_endpoints():
     """A generated entry needs a selector to find local endpoints."""
     east = beside(service("reviews", GLOBAL, selector={}))
     assert reviews(east).selector == private("reviews")
-    assert "no selector" in east.problems("Service/shop/reviews")[0]
+    assert "LocalEndpointsLeftOut" in east.codes("Service/shop/reviews")
 
 
+@pytest.mark.provokes("RemoteEndpointsLeftOut")
 def test_a_global_service_entry_keeps_its_own_endpoints():
     """The global name gets no remote endpoints, because the hosts of the user's entry would get them too."""
     labels = {"app": "db", "networking.istio.io/tunnel": "http"}
@@ -235,7 +237,7 @@ def test_a_global_service_entry_keeps_its_own_endpoints():
     east.pull("west", exporting("db"))
     assert endpoints(east) == []
     assert members(east, own, "db.shop.mesh.internal") == members(east, own, "db.example.org") == 2
-    assert any("no endpoints of other clusters" in text for text in east.problems("ServiceEntry/shop/db"))
+    assert "RemoteEndpointsLeftOut" in east.codes("ServiceEntry/shop/db")
 
 
 def test_a_global_service_entry_with_inline_endpoints_has_only_those_of_other_clusters():
@@ -302,11 +304,12 @@ def test_the_local_name_has_its_own_entry_if_only_some_peers_may_serve_it():
     assert [members(east, [], host) for host in (LOCAL_HOST, GLOBAL_HOST)] == [1, 2]
 
 
+@pytest.mark.provokes("TakeoverBesideIstiod")
 def test_the_local_name_of_a_service_is_not_taken_over_beside_istiod():
     """A takeover needs identities, but istiod sends none for a Service. The Service gets a warning (D25)."""
     east = linked(service("reviews", GLOBAL | TAKEOVER))
     assert reviews(east).hosts == (GLOBAL_HOST,)
-    assert any("not taken over" in message for message in east.problems("Service/shop/reviews"))
+    assert "TakeoverBesideIstiod" in east.codes("Service/shop/reviews")
 
 
 def test_the_name_of_another_segment_has_its_own_entry():
@@ -341,6 +344,7 @@ def test_an_alias_that_a_port_cannot_distinguish_keeps_the_services_endpoints():
     assert main.selector == alias.selector == OWN_SELECTOR
 
 
+@pytest.mark.provokes("AliasWithoutLocalEndpoints")
 def test_an_alias_of_this_cluster_only_gets_no_remote_endpoints():
     """West does not know the alias, so the alias must not get west's endpoints (D23)."""
     own = service("reviews", GLOBAL)
@@ -355,6 +359,7 @@ def test_an_alias_of_this_cluster_only_gets_no_remote_endpoints():
 # -- what the entries say --------------------------------------------------------------------------------
 
 
+@pytest.mark.provokes("DistributionUnknownToIstiod")
 @pytest.mark.parametrize(
     ("distribution", "written"),
     [
@@ -374,7 +379,7 @@ def test_the_distribution_is_written_in_istios_terms(distribution, written):
     """
     east = beside(service("reviews", GLOBAL, trafficDistribution=distribution))
     assert dict(reviews(east).annotations)["networking.istio.io/traffic-distribution"] == written
-    warned = any("PreferClose" in text for text in east.problems("Service/shop/reviews"))
+    warned = "DistributionUnknownToIstiod" in east.codes("Service/shop/reviews")
     assert warned is (distribution in {"PreferNetwork", "PreferRegion"})
 
 
@@ -423,6 +428,7 @@ def test_nothing_is_generated_without_an_api_server():
     assert Cluster("east", [system("east"), service("reviews", GLOBAL)]).generated == {}
 
 
+@pytest.mark.provokes("GlobalNameHidden")
 @pytest.mark.parametrize(("visibility", "who"), [("NAMESPACE", "only namespace shop"), ("NONE", "nobody")])
 @pytest.mark.parametrize(
     ("objects", "place"),
@@ -453,6 +459,7 @@ def test_endpoints_behind_a_gateway_with_a_host_name_have_an_address(of_gateway,
     assert [each.address for each in endpoints(east)] == [written]
 
 
+@pytest.mark.provokes("WaypointByAddress")
 @pytest.mark.parametrize(
     ("mode", "healthy"),
     [(RunMode.STANDALONE, 1), (RunMode.SPLIT, 1), (RunMode.BESIDE, 0), (RunMode.BOTH, 0)],
@@ -470,12 +477,12 @@ def test_endpoints_behind_a_waypoint_are_exported_only_if_peers_can_reach_them(m
     assert ("run peerd with --mode=split, or remove the label" in fixes) == (not healthy)
 
 
+@pytest.mark.provokes("SidecarsStayInNetwork")
 def test_a_namespace_with_sidecars_is_warned_that_they_reach_no_other_cluster():
     """The namespace gets a single warning, which lasts only while another cluster serves a global name."""
     east = beside(sidecar("old-1", "old", "10.0.0.7"), sidecar("old-2", "old", "10.0.0.8"))
     assert east.problems("Namespace/shop") == []
     east.pull("west", exporting())
-    message = "its Pods with a sidecar reach global names in this network only"
-    assert east.problems("Namespace/shop") == [message]
+    assert east.codes("Namespace/shop") == ["SidecarsStayInNetwork"]
     east.apply([gone("Pod", "shop", "old-1"), gone("Pod", "shop", "old-2")])
     assert east.problems("Namespace/shop") == []

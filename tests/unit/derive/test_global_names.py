@@ -53,6 +53,7 @@ def test_the_oldest_wins_then_the_cluster_name_whatever_the_order():
     assert merged[0].ports == (FederatedPort(2),)
 
 
+@pytest.mark.provokes("DefinitionsDiffer")
 @pytest.mark.parametrize(
     ("field", "value", "place"),
     [

@@ -47,6 +47,7 @@ def capacities(cluster):
 # --- the exporting cluster ---
 
 
+@pytest.mark.provokes("NamespaceOutsideMesh")
 def test_an_export_is_a_summary_of_healthy_ambient_endpoints_by_locality():
     """Only ready endpoints count, but the identities of unready endpoints are exported too (decision D27)."""
     cluster = west(
@@ -185,6 +186,7 @@ def test_nothing_imported_is_exported_again():
     assert linked(east(), west()).exports == {}
 
 
+@pytest.mark.provokes("NoGatewayIntoNetwork")
 def test_a_peer_without_a_gateway_address_is_reported():
     cluster = linked(east(addresses=()), west())
     assert remote(cluster) == []

@@ -52,6 +52,7 @@ def test_fields_are_read_and_null_values_ignored():
     assert parse(text) == (expected, [])
 
 
+@pytest.mark.provokes("MeshFieldInvalid", "MeshFieldMisspelt", "VisibilityUnknown", "MeshScopeUnknown")
 @pytest.mark.parametrize(
     ("text", "field"),
     [
@@ -69,11 +70,13 @@ def test_an_invalid_field_is_reported_and_has_its_default(text, field):
     assert (config.trust_domain, fields) == ("cluster.local", [f"data.mesh.{field}"])
 
 
+@pytest.mark.provokes("MeshConfigUnreadable")
 @pytest.mark.parametrize("text", ["a: [", "just words", "trustDomain: a\n---\ntrustDomain: b\n"])
 def test_an_unreadable_configuration_is_reported(text):
     assert parse(text) == (None, ["data.mesh"])
 
 
+@pytest.mark.provokes("MeshFieldTwice")
 def test_of_a_field_that_is_written_twice_the_last_value_counts():
     config, fields = parse("trustDomain: a\ntrustDomain: b\n")
     assert (config.trust_domain, fields) == ("b", ["data.mesh.trustDomain"])
@@ -160,6 +163,7 @@ def test_policies_of_the_root_namespace_apply_to_the_whole_mesh(mesh, system_nam
     assert bool(workload(seen, "p").authorization_policies) is everywhere
 
 
+@pytest.mark.provokes("NotTheRootNamespace")
 def test_policies_that_are_mesh_wide_only_for_istio_are_reported():
     """Istio's default root namespace is istio-system, but peerd's is the system namespace."""
     in_istio_system = policies("istio-system")
@@ -173,6 +177,7 @@ def test_policies_that_are_mesh_wide_only_for_istio_are_reported():
     assert diagnostics(derived(mesh, *in_istio_system, system_namespace="mesh-system")) == []
 
 
+@pytest.mark.provokes("SystemNamespaceNotDiscovered")
 @pytest.mark.parametrize(
     ("mode", "places"), [(RunMode.NO_API_SERVER, []), (RunMode.BESIDE, ["Namespace/istio-system"])]
 )
@@ -183,6 +188,7 @@ def test_beside_istiod_selectors_that_exclude_the_system_namespace_are_reported(
     assert [problem.object for problem in diagnostics(seen)] == places
 
 
+@pytest.mark.provokes("NetworkSettingDiffers")
 @pytest.mark.parametrize(
     ("objects", "flag", "network", "problems"),
     [

@@ -122,6 +122,7 @@ def test_peers_call_a_pod_only_after_its_own_cluster_knows_the_name():
     assert linked(east(), exporter).workloads_of(FIRST)
 
 
+@pytest.mark.provokes("TooManyPodNames")
 def test_pods_over_the_quota_get_no_name():
     exporter = west(headless(), *map(member, range(POD_NAMES.value + 2)))
     assert [pod.hostname for pod in exporter.exports["shop/db"].pods] == [
@@ -131,29 +132,32 @@ def test_pods_over_the_quota_get_no_name():
     assert problem.startswith("db-256.west.db.shop.mesh.internal and 1 more: not made, because at most 256")
 
 
+@pytest.mark.provokes("PeerIdNoDnsLabel", "ClusterIdNoDnsLabel")
 @pytest.mark.parametrize("cluster_id", ["Kubernetes", "eu.west", "arn:aws:eks/west"])
 def test_a_cluster_id_that_is_no_dns_label_is_reported_on_both_sides(cluster_id):
     exporter = west(headless(annotations=ASKS), member(0), cluster_id=cluster_id)
     importer = linked(east(), exporter)
     assert narrow(exporter) == narrow(importer) == []
     assert importer.workloads_of("shop/db.shop.mesh.internal")
-    assert "the id of this cluster is not a DNS label" in exporter.problems(PLACE)[0]
+    assert "ClusterIdNoDnsLabel" in exporter.codes(PLACE)
     assert f"{cluster_id!r} is not a DNS label" in importer.problems("Gateway/istio-system/west")[0]
 
 
+@pytest.mark.provokes("HostnameNoDnsLabel")
 def test_a_bad_hostname_costs_only_its_own_name():
     exporter = west(headless(), member(0), member(1, hostname="db.north"))
     assert narrow(exporter) == narrow(linked(east(), exporter)) == [FIRST]
-    assert "hostname is not a DNS label" in exporter.problems(PLACE)[0]
+    assert "HostnameNoDnsLabel" in exporter.codes(PLACE)
 
 
+@pytest.mark.provokes("NameTooLong")
 def test_a_name_that_is_too_long_for_dns_is_reported():
     long = "x" * 63
     pod = kube_objects.pod(long, long, "10.5.0.1", namespace=long)
     pod["spec"] |= {"hostname": long, "subdomain": long}
     exporter = west(service(long, GLOBAL, clusterIP="None", namespace=long), put("Pod", pod), cluster_id=long)
     assert exporter.exports[f"{long}/{long}"].pods == ()
-    assert "more than 253 characters" in exporter.problems(f"Service/{long}/{long}")[0]
+    assert "NameTooLong" in exporter.codes(f"Service/{long}/{long}")
 
 
 USES = {"istio.io/use-waypoint": "wp"}
@@ -163,9 +167,10 @@ def test_a_service_with_a_waypoint_has_no_narrow_names():
     exporter = west(waypoint(), headless(GLOBAL | USES, annotations=ASKS), member(0))
     assert narrow(exporter) == narrow(linked(east(), exporter)) == []
     assert not [authority for authority in exporter.gateway_clusters if "west." in authority]
-    assert any("policies of the waypoint" in each for each in exporter.problems(PLACE))
+    assert "NameBypassesWaypoint" in exporter.codes(PLACE)
 
 
+@pytest.mark.provokes("NameBypassesWaypoint")
 def test_a_pod_with_a_waypoint_of_its_own_has_no_name():
     for_pods = msgspec.structs.replace(
         (wp := waypoint()).object.metadata, labels={"istio.io/waypoint-for": "workload"}
@@ -173,17 +178,19 @@ def test_a_pod_with_a_waypoint_of_its_own_has_no_name():
     wp = msgspec.structs.replace(wp, object=msgspec.structs.replace(wp.object, metadata=for_pods))
     exporter = west(wp, headless(), member(0), member(1, labels=USES))
     assert narrow(exporter) == narrow(linked(east(), exporter)) == [FIRST]
-    assert "policies of the waypoint" in exporter.problems(PLACE)[0]
+    assert "NameBypassesWaypoint" in exporter.codes(PLACE)
 
 
+@pytest.mark.provokes("PeerNamesBypassWaypoint")
 def test_callers_cannot_go_around_the_waypoint_of_their_own_cluster():
     importer = linked(east(waypoint(), headless(GLOBAL | USES)), west(headless(annotations=ASKS), member(0)))
     assert narrow(importer) == []
-    assert any("would bypass its waypoint" in each for each in importer.problems(PLACE))
+    assert "PeerNamesBypassWaypoint" in importer.codes(PLACE)
     importer.apply([headless()])
     assert narrow(importer) == [FIRST, OF_WEST]
 
 
+@pytest.mark.provokes("HostIsGlobalName")
 @pytest.mark.parametrize("key", [FIRST, OF_WEST])
 def test_a_service_entry_of_another_namespace_cannot_take_the_name(key):
     host = key.partition("/")[2]
@@ -276,6 +283,7 @@ def test_istiod_gives_each_name_only_its_own_endpoints(network):
     assert remote == []
 
 
+@pytest.mark.provokes("NameNeedsPortNumbers", "NameOnlyForPeers", "NameNotForEnvoys")
 @pytest.mark.parametrize(
     ("mode", "target", "told", "made"),
     [

@@ -54,6 +54,7 @@ def targeting(*targets):
 # -- endpoints and ports ---------------------------------------------------------------------------------
 
 
+@pytest.mark.provokes("NotReady", "SelectorMatchesNothing", "NoSelector")
 @pytest.mark.parametrize(
     ("objects", "cause", "text"),
     [
@@ -78,6 +79,7 @@ def test_pods_that_are_stopping_are_not_called_unready():
     assert obstacles(east(REVIEWS, stopping)) == obstacles(east(REVIEWS))
 
 
+@pytest.mark.provokes("OnlyElsewhere")
 def test_a_service_without_pods_is_no_problem_while_a_peer_serves_the_name():
     cluster = east(REVIEWS, remote_gateway("west", "west", "198.51.100.20"))
     cluster.pull("west", Cluster("west", [system("west"), REVIEWS, POD]))
@@ -86,6 +88,7 @@ def test_a_service_without_pods_is_no_problem_while_a_peer_serves_the_name():
     assert (causes(cluster), cluster.federation[NAME].idle) == (["SelectorMatchesNothing"], ("west",))
 
 
+@pytest.mark.provokes("NoTargetPort")
 def test_one_wrong_port_leaves_the_others_served():
     udp = [{"name": "http", "containerPort": 8080}, {"name": "dns", "containerPort": 53, "protocol": "UDP"}]
     cluster = east(targeting("http", "dns"), changed_pod(spec={"containers": [{"name": "c", "ports": udp}]}))
@@ -100,6 +103,7 @@ def test_a_rollout_that_adds_a_port_is_no_mistake():
     assert cluster.exports["shop/reviews"].capacity[0].healthy == 1
 
 
+@pytest.mark.provokes("TargetPortNotListed")
 @pytest.mark.parametrize(
     ("listed", "is_doubted"),
     [([[8081]], True), ([[8081], [9090]], True), ([[8081], [8080]], False), ([[9090], []], False)],
@@ -125,6 +129,14 @@ ENTRY = {
 }
 
 
+@pytest.mark.provokes(
+    "PodsOptedOut",
+    "PodsNotCaptured",
+    "HostNetwork",
+    "MachineWithoutZtunnel",
+    "AddressWithoutZtunnel",
+    "Sidecars",
+)
 @pytest.mark.parametrize(
     ("objects", "fix"),
     [
@@ -148,6 +160,7 @@ def test_beside_istiod_a_waypoint_alone_is_not_advised():
     assert "--mode=split and put a waypoint" in obstacles(cluster)[0].fix
 
 
+@pytest.mark.provokes("OtherNetwork")
 def test_a_machine_in_another_network_is_said_not_to_be_offered():
     in_mesh = {"ambient.istio.io/redirection": "enabled"}
     machine = make("WorkloadEntry", "vm", MACHINE | {"network": "vm-net"}, annotations=in_mesh)
@@ -172,6 +185,7 @@ def guarded(*specs, place="shop", **metadata):
 OURS, THEIRS = "cluster.local/ns/web/sa/web", "west.example/ns/web/sa/web"
 
 
+@pytest.mark.provokes("PeersDenied", "PolicyRefusesPeers")
 @pytest.mark.parametrize(
     "specs",
     [
@@ -230,11 +244,13 @@ def test_a_policy_in_the_root_namespace_that_leaves_out_one_trust_domain_is_told
     assert (problem.object, "north.example/ns/" in problem.fix) == ("AuthorizationPolicy/root/p0", True)
 
 
+@pytest.mark.provokes("PeersNotAllowed")
 def test_a_policy_of_the_whole_mesh_counts_and_a_dry_run_does_not():
     assert causes(guarded(allow(), place="istio-system")) == ["PeersNotAllowed"]
     assert causes(guarded(allow(), annotations={"istio.io/dry-run": "true"})) == []
 
 
+@pytest.mark.provokes("PolicyReadsAddresses", "CallersJudgedByAddress")
 @pytest.mark.parametrize("action", [allow, deny])
 def test_a_policy_that_relies_on_addresses_is_told_that_it_sees_the_gateway(action):
     cluster = guarded(action(rule(ipBlocks=["10.9.0.0/16"])))

@@ -104,6 +104,7 @@ def test_a_link_may_have_another_address_than_the_peer_announces():
     assert (east.used, east.link_problems) == ({f"{OLD}:15008"}, [])
 
 
+@pytest.mark.provokes("LinkOutdated")
 def test_an_address_that_the_peer_no_longer_announces_is_replaced_once_the_new_one_answers():
     """The peer's gateway Service was recreated.
 
@@ -207,6 +208,7 @@ def test_an_edited_link_may_mean_another_cluster(labels, used):
     assert east.used == {f"{used}:15008"}
 
 
+@pytest.mark.provokes("AnnouncedAddressRefused")
 @pytest.mark.parametrize(
     "value",
     [

@@ -78,6 +78,7 @@ def test_without_a_gateway_there_are_no_addresses():
     assert derive("").info == PeerInfo("Kubernetes", "", "cluster.local", "")
 
 
+@pytest.mark.provokes("GatewayNetworkDiffers")
 @pytest.mark.parametrize("network", ["", "net1", "net-1"])
 def test_a_gateway_with_another_network_than_the_system_namespace_is_reported(network):
     seen = world(f"topology.istio.io/network: {network}" if network else "")

@@ -113,6 +113,7 @@ def test_a_policy_of_another_label_or_namespace_or_a_selector_in_the_root_does_n
     assert listed(selecting("STRICT", namespace=ROOT)) == ()
 
 
+@pytest.mark.provokes("SelectorInRootNamespace")
 def test_in_the_root_namespace_an_empty_selector_means_that_namespace_and_not_the_mesh():
     """Only a policy without a selector is mesh-wide (wire-contract §4.8). A problem is reported."""
     strict = mesh("STRICT", selector={})
@@ -205,6 +206,7 @@ def problems(policy):
     return [(problem.field, problem.object) for problem in diagnostics]
 
 
+@pytest.mark.provokes("MtlsPortInvalid", "MtlsModeUnknown", "MtlsPortsNeedSelector")
 def test_invalid_fields_and_fields_without_an_effect_are_reported():
     place = "PeerAuthentication/shop/pa"
     assert problems(selecting("STRCT")) == [("spec.mtls.mode", place)]

@@ -36,6 +36,7 @@ def a_node(name, *addresses):
     return put("Node", {"metadata": {"name": name}, "status": {"addresses": listed}})
 
 
+@pytest.mark.provokes("AliasDiffers")
 def test_a_peer_with_an_older_service_gets_no_alias_of_ours():
     east = member("east", remote_gateway("west", "west", "198.51.100.20"))
     east.pull("west", member("west", created="1970-01-01T00:00:00Z"))

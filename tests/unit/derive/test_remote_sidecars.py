@@ -47,6 +47,7 @@ def test_the_port_is_the_one_that_istio_would_use(listener, labels, port):
     assert ports == ([port] if port else [])
 
 
+@pytest.mark.provokes("GatewayLacksSidecarPort")
 def test_a_gateway_without_the_port_next_to_one_with_it_is_reported():
     """Peers send calls to the addresses of both gateways."""
     exporter = west(GATEWAY, own_gateway(HBONE, name="older"))
@@ -89,6 +90,7 @@ def test_an_istiod_that_serves_ztunnels_gets_no_such_endpoints(mode):
     assert endpoints(east(west(GATEWAY), mode=mode)) == []
 
 
+@pytest.mark.provokes("SidecarsNeedGatewayIp")
 def test_a_gateway_without_an_ip_address_is_reported():
     """Istiod ignores endpoints with a host name."""
     labels = {"topology.istio.io/network": "west-net"}

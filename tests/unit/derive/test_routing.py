@@ -211,6 +211,7 @@ def test_calls_around_our_waypoint_leave_a_dead_cluster_too():
     assert mesh.shares() == {"west": 1}
 
 
+@pytest.mark.provokes("WaypointsNeedGateway")
 def test_a_waypoint_on_our_network_needs_a_gateway_and_the_link_says_so():
     mesh = Mesh(flat=True, objects=behind_waypoint)
     assert mesh.east.problems("Gateway/istio-system/west") == []

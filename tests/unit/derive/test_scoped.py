@@ -14,6 +14,7 @@ def older_service(*ports, labels=GLOBAL, **spec):
     return manifest("Service", "reviews", spec, labels=labels, created="2020-01-01T00:00:00Z")
 
 
+@pytest.mark.provokes("ExternalNameNotGlobal", "NoTcpPort")
 @pytest.mark.parametrize(
     ("ports", "spec", "problem"),
     [
@@ -32,6 +33,7 @@ def test_a_service_that_cannot_be_global_is_reported_and_harms_no_others(ports, 
     assert [port.service_port for port in linked(cluster, west()).service(NAME).ports] == [80]
 
 
+@pytest.mark.provokes("OnlyTcpCrosses")
 def test_ports_other_than_tcp_are_reported_and_the_rest_exported():
     cluster = Cluster("east", [system("east"), older_service("53/TCP", "53/UDP", "443/UDP", "80/TCP")])
     assert [port.number for port in cluster.exports["shop/reviews"].ports] == [53, 80]
@@ -46,6 +48,7 @@ def test_a_port_with_an_empty_protocol_is_tcp():
     assert "spec.ports" not in {each.field for each in cluster.diagnostics.values()}
 
 
+@pytest.mark.provokes("TakeoverHeadless")
 def test_a_takeover_of_a_headless_name_is_reported():
     cluster = linked(east(service("reviews", GLOBAL_ONLY, clusterIP="None")), west())
     message = "reviews.shop.svc.cluster.local is headless: it resolves only to Pods of this cluster"

@@ -1,5 +1,7 @@
 """Global ServiceEntries: which label counts, what is exported, and which problems are reported (D25)."""
 
+import pytest
+
 from tests.support.rigs.clusters import Cluster, namespace, pod, service, system
 from tests.unit.derive.builders import GLOBAL, manifest
 
@@ -35,6 +37,7 @@ def test_a_service_entry_is_exported_like_a_service():
     assert not export.takeover
 
 
+@pytest.mark.provokes("NameHasDots")
 def test_a_name_with_dots_is_reported():
     messages = cluster(entry("legacy.v1"), POD).problems("ServiceEntry/shop/legacy.v1")
     assert any("has dots" in message for message in messages)
@@ -49,10 +52,11 @@ def test_a_service_of_the_same_name_comes_first():
     assert [port.number for port in export.ports] == [8443]
 
 
+@pytest.mark.provokes("ResolutionNone")
 def test_an_entry_without_endpoints_of_its_own_is_reported_and_not_exported():
     west = cluster(entry(resolution="NONE"))
     assert west.exports == {}
-    assert "NONE has no endpoints to share" in west.problems("ServiceEntry/shop/legacy")
+    assert "ResolutionNone" in west.codes("ServiceEntry/shop/legacy")
 
 
 def test_endpoints_outside_the_mesh_are_reported():

@@ -54,6 +54,7 @@ def test_services_of_scope_segment_are_visible_only_in_the_segment():
     assert name in cluster.addresses
 
 
+@pytest.mark.provokes("SegmentUnusable")
 def test_a_missing_segment_is_reported_on_the_namespace():
     cluster = Cluster("east", [system("east", MEMBER)])
     assert cluster.problems("Namespace/istio-system") == ["Segment acme does not exist"]
@@ -65,6 +66,7 @@ def test_a_missing_segment_is_reported_on_the_namespace():
     assert cluster.problems("Namespace/istio-system") == []
 
 
+@pytest.mark.provokes("SegmentDomainInvalid")
 @pytest.mark.parametrize(
     ("domain", "problem"),
     [
@@ -103,6 +105,7 @@ def test_templates_of_other_segments_make_no_names():
     assert hosts(cluster) == {NAME.removeprefix("shop/")}
 
 
+@pytest.mark.provokes("AliasTemplateInvalid")
 def test_an_invalid_template_is_reported_and_the_others_apply():
     cluster = member(segment("{service}.{oops}", "{service}.acme.example"))
     (message,) = cluster.problems("Segment/istio-system/acme")
@@ -110,6 +113,7 @@ def test_an_invalid_template_is_reported_and_the_others_apply():
     assert hosts(cluster) == {"reviews.shop.mesh.acme", "reviews.acme.example"}
 
 
+@pytest.mark.provokes("AliasTaken")
 def test_of_two_services_with_one_alias_the_older_one_gets_it():
     cluster = Cluster("east", [system("east", MEMBER), segment("www.acme.example")])
     services = [

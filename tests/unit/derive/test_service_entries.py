@@ -116,6 +116,7 @@ def test_visibility_is_that_of_the_first_policy_that_matches(trusted, expected):
         assert (service(seen, KEY).visibility, service(seen, KEY).canonical) == expected
 
 
+@pytest.mark.provokes("WaypointBypassed")
 @pytest.mark.parametrize(
     ("trusted", "home", "bound"),
     [("yes", "infra", True), ("maybe", "infra", False), ("maybe", "shop", True)],
@@ -136,6 +137,7 @@ def test_an_entry_that_others_cannot_see_has_no_waypoint_in_another_namespace(tr
     assert any("another namespace" in problem.message for problem in diagnostics(seen)) is not bound
 
 
+@pytest.mark.provokes("HostDefinedTwice")
 def test_the_oldest_entry_of_a_host_wins_in_its_namespace_and_is_canonical():
     spec = "resolution: STATIC, addresses: [240.0.0.%d], endpoints: [{address: 192.0.2.%d}]"
     entries = (
@@ -177,6 +179,7 @@ def test_an_entry_of_another_revision_is_ignored():
         assert bool(seen.parts["addresses"]) is served
 
 
+@pytest.mark.provokes("TooManyEndpoints")
 def test_an_entry_with_too_many_hosts_ports_and_endpoints_is_cut_and_reported(monkeypatch):
     """Each endpoint lists all ports of all hosts, so an entry within Istio's limits can need gigabytes."""
     small = ENTRY_PORTS._replace(value=6)

@@ -96,6 +96,7 @@ def test_a_headless_service_in_one_cluster_is_a_conflict_only_for_service_export
     )
 
 
+@pytest.mark.provokes("NoService", "InvalidServiceType", "ExportOverruled", "ExportWithoutTcpPort")
 @pytest.mark.parametrize(
     ("objects", "reason"),
     [
@@ -115,6 +116,7 @@ def test_the_reason_why_nothing_is_exported_is_reported_on_the_service_export(ob
     assert "shop/reviews" in east.exports
 
 
+@pytest.mark.provokes("ExportOfHeadless", "SessionAffinityIgnored", "NotCopiedToImports")
 def test_settings_without_an_effect_are_reported():
     affinity = {"sessionAffinity": "ClientIP", "sessionAffinityConfig": {"clientIP": {"timeoutSeconds": 10}}}
     labelled = manifest("ServiceExport", "reviews", {"exportedLabels": {"team": "blue"}})

@@ -83,6 +83,7 @@ def test_callers_behind_a_gateway_may_have_the_other_family():
     assert importer.problems(PLACE) == []
 
 
+@pytest.mark.provokes("IPFamilyConflict")
 def test_two_families_in_one_network_are_a_conflict_that_our_service_wins():
     exporter = west(ipFamilies=["IPv4"], created="2020-01-01T00:00:00Z")
     importer = near(exporter, service("reviews", GLOBAL, ipFamilies=["IPv6"]))
@@ -90,6 +91,7 @@ def test_two_families_in_one_network_are_a_conflict_that_our_service_wins():
     assert "another IP family in cluster west" in importer.problems(PLACE)[0]
 
 
+@pytest.mark.provokes("UnreadyPodsSkipped", "IpFamilyIgnored")
 @pytest.mark.parametrize("mode", [RunMode.STANDALONE, RunMode.SPLIT, RunMode.BESIDE])
 def test_fields_that_a_service_entry_lacks_are_told_with_an_istiod(mode):
     reviews = service("reviews", GLOBAL, ipFamilies=["IPv4"], publishNotReadyAddresses=True)

@@ -65,6 +65,7 @@ def test_a_hand_written_slice_gives_its_ports_to_its_pods():
     assert not seen.parts["diagnostics"]
 
 
+@pytest.mark.provokes("SliceWithoutService", "SlicePortUnknown", "SliceWithoutPorts", "SlicePodMissing")
 @pytest.mark.parametrize(
     ("right", "wrong", "field", "message"),
     [

@@ -244,6 +244,7 @@ def test_a_peer_whose_pods_have_not_arrived_replaces_nobody():
     assert percent(mesh) == {"north": 100}
 
 
+@pytest.mark.provokes("NetworksUnnamed")
 def test_a_peer_that_may_be_on_our_unnamed_network_replaces_nobody():
     mesh = Mesh([shop(failover="west")])
     mesh.east.apply([system(""), remote_gateway("west", "", ADDRESSES["west"])])
@@ -349,6 +350,7 @@ def test_a_link_allows_only_its_own_peer():
 # -- mistakes and limits -------------------------------------------------------------------------------------
 
 
+@pytest.mark.provokes("SteeringNamesUnlinked")
 @pytest.mark.parametrize(
     ("annotations", "told"),
     [
@@ -409,15 +411,16 @@ def test_spaces_per_cent_signs_and_a_last_comma_are_no_mistake():
     assert percent(mesh) == {"east": 90, "west": 10}
 
 
+@pytest.mark.provokes("SteeringNotGlobal", "WeightWithoutService", "SteeringStaysOnNode")
 def test_annotations_without_effect_are_told():
     alone = Cluster("east", [system("east"), node("n", "r", "z"), steered({}, failover="east")])
-    assert alone.problems(SERVICE) == ["has no effect, because no cluster has made this service global"]
+    assert alone.codes(SERVICE) == ["SteeringNotGlobal"]
     mesh = three(weights="east=1,west=1")
     change(mesh, "west", gone("Service", "shop", "reviews"))
     assert mesh.east.problems(SERVICE) == ["the service is not global in 'west', so other clusters get more"]
     mesh.east.apply([steered(weights="north=1", spec={"internalTrafficPolicy": "Local"})])
     assert percent(mesh, node="n") == {"east": 100}
-    assert mesh.east.problems(SERVICE) == ["has no effect: internalTrafficPolicy keeps calls on the node"]
+    assert mesh.east.codes(SERVICE) == ["SteeringStaysOnNode"]
 
 
 def test_nothing_is_left_of_annotations_that_were_removed():
@@ -457,10 +460,11 @@ def test_weights_reach_the_waypoints_of_other_clusters(flat):
     assert percent(mesh) == {"west": 80, "north": 20}
 
 
+@pytest.mark.provokes("SteeringBehindWaypoint")
 def test_our_waypoint_keeps_calls_here_and_its_detour_follows_the_weights():
     mesh = Mesh([*behind_waypoint("east"), shop(weights="west=80,north=20")], objects=behind_waypoint)
     assert not any("weighted" in name for name in mesh.east.addresses)
-    assert "has a waypoint here" in mesh.east.problems(SERVICE)[0]
+    assert "SteeringBehindWaypoint" in mesh.east.codes(SERVICE)
     mesh.east.apply(behind_waypoint("east", ready=False))
     assert percent(mesh) == {"west": 80, "north": 20}
 
@@ -478,6 +482,7 @@ def as_istiod_weighs(mesh):
     return dict(entry.annotations)["networking.istio.io/traffic-distribution"], shares
 
 
+@pytest.mark.provokes("WeightsTooCoarse")
 @NETWORKS
 @pytest.mark.parametrize("mode", [RunMode.BESIDE, RunMode.SPLIT])
 def test_istiod_gets_weights_relative_to_our_pods_and_coarse_ones_are_told(mode, flat):
@@ -492,6 +497,7 @@ def test_istiod_gets_weights_relative_to_our_pods_and_coarse_ones_are_told(mode,
     assert not mesh.east.problems(SERVICE)
 
 
+@pytest.mark.provokes("SteeringSharesSelector")
 def test_beside_istiod_services_with_one_selector_are_told_that_they_share_their_annotations():
     wide = service("wide", GLOBAL, selector={"app": "reviews"})
     east = [*reviews("east"), steered(failover="west"), wide, IstiodChange(IstiodFlags(True))]

@@ -64,6 +64,7 @@ def test_cluster_local_refuses_callers_of_our_trust_domain(action, rule):
     assert (admits(seen), admits(seen, "acme2"), told(seen)) == (False, True, [])
 
 
+@pytest.mark.provokes("PrincipalMatchesNobody")
 @pytest.mark.parametrize(
     ("action", "rule"), [("ALLOW", source(principals=[PROBE])), ("DENY", source(notPrincipals=[PROBE]))]
 )
@@ -83,6 +84,7 @@ def test_an_alias_and_the_trust_domain_stand_for_each_other(written):
     assert [admits(seen, each) for each in ("acme", "old", "cluster.local")] == [True, True, False]
 
 
+@pytest.mark.provokes("TrustDomainAliasUnused", "PrincipalMeansPeers")
 def test_cluster_local_is_no_alias_while_a_peer_has_it():
     for written, other in (("cluster.local", "acme"), ("acme", "cluster.local")):
         allow = objects("ALLOW", source(principals=[f"{written}/ns/lab/sa/probe"]), "cluster.local")
@@ -106,6 +108,7 @@ def test_a_tenants_gateway_cannot_turn_the_alias_off():
     assert not admits(from_scratch([*objects("DENY", source(principals=[PROBE])), tenants]))
 
 
+@pytest.mark.provokes("PrincipalHasScheme")
 def test_a_principal_with_a_scheme_is_reported():
     seen = from_scratch(objects("DENY", source(principals=["spiffe://acme/ns/lab/sa/probe"])))
     assert told(seen) == ["'spiffe://acme/ns/lab/sa/probe' matches no caller"]

@@ -134,6 +134,7 @@ def routes(cluster):
     return name.effect, [each.route.reason for each in name.unusual]
 
 
+@pytest.mark.provokes("TrustIsRenewing")
 @pytest.mark.parametrize("network", ["west", "east"])
 def test_endpoints_are_offered_when_our_ztunnels_have_renewed(network):
     east = linked(party("east", ListedDomain("west", "", LATER)), WEST, network=network)
@@ -145,16 +146,18 @@ def test_endpoints_are_offered_when_our_ztunnels_have_renewed(network):
     assert (sorted(called(east)), routes(east)) == (["east", "west"], (Effect.NONE, []))
 
 
+@pytest.mark.provokes("PodsDistrustUs")
 def test_what_a_peer_announces_does_not_extend_our_list():
     east = linked(party("east"), party("west", "east", "west"))
     assert (called(east), routes(east)) == ([], (Effect.FAILING, [UNTRUSTED]))
 
 
+@pytest.mark.provokes("PodsDistrustEnvoys")
 def test_istiods_envoys_get_no_pods_of_another_trust_domain():
     east = linked(EAST, WEST)
     assert called(east) == ["west"]
     assert not [each for each in east.generated.values() if isinstance(each, GeneratedWorkloadEntry)]
-    assert "istiod signs their certificates" in east.problems("Gateway/istio-system/west")[0]
+    assert "PodsDistrustEnvoys" in east.codes("Gateway/istio-system/west")
     east.apply(
         [
             waypoint(),
@@ -166,6 +169,7 @@ def test_istiods_envoys_get_no_pods_of_another_trust_domain():
     assert routes(east) == (Effect.FAILING, [OTHER_CA])
 
 
+@pytest.mark.provokes("PrincipalNeedsSecondForm", "NamespaceMatchesTrustDomain")
 @pytest.mark.parametrize(
     ("source", "words"),
     [
@@ -192,3 +196,9 @@ def test_rules_that_a_waypoint_would_misread_are_reported(source, words):
         assert [words in each for each in warnings(east, "l7")] == ([True] if words else [])
         assert warnings(east, "l4") == []
     assert warnings(linked(party("east"), party("west"), *policies), "l7") == []
+
+
+@pytest.mark.provokes("WaypointsDistrustUs")
+def test_waypoints_that_lack_our_root_are_reported():
+    east = linked(OWN_ROOT, party("west", ListedDomain("east", "e"), root="w"))
+    assert east.codes("Gateway/istio-system/west") == ["WaypointsDistrustUs"]

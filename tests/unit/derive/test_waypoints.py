@@ -151,6 +151,7 @@ def test_the_listener_of_the_inbound_binding_counts_before_the_one_for_hbone(bin
     assert served(**IN_INFRA, listeners=listeners, notes=notes).waypoint is not None
 
 
+@pytest.mark.provokes("WaypointBindingInvalid")
 @pytest.mark.parametrize(
     ("binding", "tunnel"),
     [
@@ -191,6 +192,7 @@ def test_waypoint_and_canary_come_from_the_same_object(changes, expected):
     assert weights == expected
 
 
+@pytest.mark.provokes("CanaryWaypointUnused")
 @pytest.mark.parametrize(
     ("labels", "weight"),
     [

@@ -1,5 +1,7 @@
 """A World: batches, unknown kinds, and the memory that Pods use."""
 
+import pytest
+
 from peerd.derive.world import World
 from peerd.limits import POD_SHAPES
 from peerd.model.changes import ObjectChange
@@ -48,6 +50,7 @@ def test_the_shared_memory_of_pods_is_limited(monkeypatch):
     assert len(world.inputs._shapes) <= 3
 
 
+@pytest.mark.provokes("DerivationFailed")
 def test_a_problem_is_reported_and_withdrawn(monkeypatch):
     world, problems = World(Settings()), {}
     real = world.pods.wire._function

@@ -46,6 +46,7 @@ def of_version_6():
     return f"-----BEGIN X509 CRL-----\n{text}\n-----END X509 CRL-----"
 
 
+@pytest.mark.provokes("RevocationsDamaged")
 @pytest.mark.parametrize(
     ("text", "reason", "readable"),
     [

@@ -238,6 +238,7 @@ async def test_signing_happens_off_the_event_loop(monkeypatch):
     service.close()
 
 
+@pytest.mark.provokes("CertificateShortened")
 @pytest.mark.parametrize(("long_for_all", "days"), [(False, 1), (True, 20)])
 async def test_a_token_without_a_pod_buys_a_day_unless_the_operator_allows_more(long_for_all, days):
     """The caller need not be a machine now: the token of a removed machine works for a while."""

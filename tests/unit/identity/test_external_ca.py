@@ -198,6 +198,7 @@ async def test_a_removed_root_loses_its_trust_at_once(identity, istiod, tmp_path
     assert len(istiod.callers) == 2
 
 
+@pytest.mark.provokes("CaDoesNotSign")
 @pytest.mark.parametrize("content", [b"", b"no PEM", b"-----BEGIN CERTIFICATE-----\nAA"])
 async def test_damaged_roots_are_reported_and_the_last_good_ones_stay(identity, tmp_path, content):
     await identity.look()

@@ -112,6 +112,7 @@ def test_only_labelled_config_maps_of_the_system_namespace_count():
 LEAF = issue(BUNDLE, pem.new_key().public_key(), [x509_builder.uri_san(REVIEWS)], 60, NOW)
 
 
+@pytest.mark.provokes("TrustDomainKeyUnknown", "TrustDomainInvalid", "TrustedRootsInvalid")
 @pytest.mark.parametrize(
     ("change", "field", "words"),
     [
@@ -132,6 +133,7 @@ def test_an_entry_with_a_mistake_trusts_nothing(change, field, words):
     assert domains.names() == {"north"}
 
 
+@pytest.mark.provokes("TooManyTrustDomains")
 def test_the_newest_entries_beyond_the_limit_are_left_out():
     most = TRUSTED_DOMAINS.value
     domains = listing(entry("a-late", at=NOW + 1), *(entry(f"d{number}") for number in range(most)))
@@ -139,6 +141,7 @@ def test_the_newest_entries_beyond_the_limit_are_left_out():
     assert [each.object for each in domains.diagnostics] == ["ConfigMap/istio-system/a-late"]
 
 
+@pytest.mark.provokes("CaNameConstraint")
 def test_a_name_that_the_ca_must_not_sign_does_not_spoil_certificates():
     root = cas.ca("root")
     ca = a_ca(root, CA, constrained([x509.UniformResourceIdentifier(each) for each in ("td", "west")]))
@@ -146,6 +149,13 @@ def test_a_name_that_the_ca_must_not_sign_does_not_spoil_certificates():
     assert placeholders.update(cas.bundle_of(files_of(ca, root))) == Additions((IN_WEST,))
     assert [each.name for each in placeholders.entries] == ["west"]
     assert "nameConstraints" in placeholders.diagnostics[0].message
+
+
+@pytest.mark.provokes("TrustDomainNeedsOwnCa")
+def test_the_list_is_reported_if_another_ca_signs():
+    placeholders = Placeholders(listing(entry("west")), lambda: "td")
+    placeholders.update(None)
+    assert [each.object for each in placeholders.diagnostics] == ["ConfigMap/istio-system/west"]
 
 
 def test_control_planes_accept_a_root_only_for_the_trust_domain_that_it_is_listed_for():

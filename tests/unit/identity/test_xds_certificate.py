@@ -30,6 +30,7 @@ def problems(certificate, roots=BUNDLE.roots):
     return [f"{each.severity.value}: {each.message}" for each in certificate.problems(roots)]
 
 
+@pytest.mark.provokes("XdsCertificateAtRisk")
 async def test_renewed_files_are_used_and_broken_ones_are_not(tmp_path):
     write(tmp_path)
     certificate = mounted(tmp_path)
@@ -80,6 +81,7 @@ def test_what_ztunnels_would_refuse_is_reported(tmp_path, given, severity, words
     assert words in problem
 
 
+@pytest.mark.provokes("XdsCertificateRefused")
 def test_it_is_reported_when_its_root_has_left_the_mesh(tmp_path):
     write(tmp_path)
     (problem,) = problems(mounted(tmp_path), (cas.ca("new root").certificate,))

@@ -58,6 +58,7 @@ def test_a_workload_moves_to_another_namespace_and_gets_its_only_account():
     assert (str(entry.key), entry.spec.service_account, answer.gone) == ("bank/i-1", "ledger", {KEY})
 
 
+@pytest.mark.provokes("TagInvalid")
 @pytest.mark.parametrize(
     ("tag", "value", "fix"),
     [
@@ -103,6 +104,7 @@ def test_lost_tags_count_in_the_second_answer_in_a_row():
     assert [bool(judge(each).gone) for each in (untagged, member(), untagged, untagged)] == [0, 0, 0, 1]
 
 
+@pytest.mark.provokes("UnknownToAws")
 def test_an_unknown_id_is_gone_after_five_minutes_in_which_it_was_not_seen():
     judge = Judge()
     assert "not known to AWS" in judge().problems[0].message
@@ -116,6 +118,7 @@ def test_an_unknown_id_is_gone_after_five_minutes_in_which_it_was_not_seen():
     assert judge().gone == {KEY}
 
 
+@pytest.mark.provokes("TaskNotDescribed")
 def test_a_new_task_that_cannot_be_described_is_reported_from_the_second_time():
     judge = Judge()
     assert not judge(member(), awaited=("task 2",)).problems

@@ -107,6 +107,7 @@ class Cluster:
         await cancel(task)
 
 
+@pytest.mark.provokes("NamespaceLeftOut")
 @virtual
 async def test_entries_follow_the_inventory_and_are_written_once():
     cluster = Cluster()
@@ -125,6 +126,7 @@ OWN = (machine("own", address="10.0.0.9"), named("db.example.com", "db", "bank")
 IN_MESH = {"ambient.istio.io/redirection": "enabled"}
 
 
+@pytest.mark.provokes("EntryRefused", "KindLeftOut")
 @pytest.mark.parametrize(
     ("tree", "message"),
     [
@@ -198,6 +200,7 @@ async def test_a_refused_change_keeps_the_entry_but_an_account_that_is_no_longer
 PAGE_ONE = {"apiVersion": "v1", "kind": "List", "metadata": {"continue": "2"}, "items": [machine("a")]}
 
 
+@pytest.mark.provokes("ObjectHidden", "ListIncomplete", "InventoryFails", "InventorySilent")
 @pytest.mark.parametrize("restart", [False, True])
 @pytest.mark.parametrize("answer", [OSError("away"), [], [PAGE_ONE], [machine("a"), {"error": "timeout"}]])
 def test_a_failed_or_partial_answer_removes_nothing_and_shows(answer, restart):
@@ -245,6 +248,7 @@ async def test_an_inventory_that_never_answers_is_not_current():
         assert cluster.checked().level is Level.ERROR
 
 
+@pytest.mark.provokes("EntryNotWritten")
 @virtual
 async def test_only_the_writer_writes_and_a_refused_write_shows_until_it_works():
     cluster = Cluster()
@@ -262,6 +266,7 @@ async def test_only_the_writer_writes_and_a_refused_write_shows_until_it_works()
         assert (cluster.entries().keys(), cluster.is_current()) == ({"a", "b"}, True)
 
 
+@pytest.mark.provokes("EntriesLeftOver")
 @virtual
 async def test_a_copy_of_an_entry_is_the_users_and_a_namespace_that_is_taken_away_is_left_alone():
     cluster = Cluster()
@@ -277,6 +282,7 @@ async def test_a_copy_of_an_entry_is_the_users_and_a_namespace_that_is_taken_awa
         assert "--namespace shop --selector peerd.io/inventory=vms" in finding.fix
 
 
+@pytest.mark.provokes("MoreInventoryProblems")
 def test_entries_and_problems_have_limits(monkeypatch):
     monkeypatch.setattr(keeper, "INVENTORY_ENTRIES", INVENTORY_ENTRIES._replace(value=5))
     monkeypatch.setattr(keeper, "INVENTORY_PROBLEMS", INVENTORY_PROBLEMS._replace(value=2))

@@ -21,6 +21,7 @@ def service(*ports):
     return {"metadata": meta, "spec": {"ports": [{"port": port} for port in ports]}}
 
 
+@pytest.mark.provokes("WebhookWithoutIstiod")
 @pytest.mark.parametrize(
     ("configuration", "ports", "reported"),
     [

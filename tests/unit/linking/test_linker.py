@@ -135,6 +135,7 @@ def test_a_peer_cannot_make_peerd_dial_its_own_addresses(address):
     assert Cluster(msgspec.structs.replace(WEST, addresses=(ADDRESS, own))).written == []
 
 
+@pytest.mark.provokes("NoGatewayToLinkBack")
 def test_a_cluster_without_a_gateway_address_reports_that_and_is_not_announced():
     alone, other = Cluster(addresses=()), Cluster()
     assert [each.field for each in alone.problems] == ["linking"]

@@ -122,7 +122,7 @@ def test_leftovers_are_warnings_with_the_command_that_deletes_them():
 @pytest.mark.parametrize(
     ("check", "fields", "code"),
     [
-        ("rights", {}, "RightMissing"),
+        ("rights", {}, "PermissionMissing"),
         ("snapshot", {"field": "(snapshot of imports)"}, "SnapshotNotSaved"),
         ("ca", {"field": "(certificate)"}, "CaDoesNotSign"),
         ("versions", {"field": "dry_run", "fix": "--assume-ztunnel-features=dry_run"}, "ZtunnelLacksFeature"),

@@ -190,6 +190,7 @@ def test_entries_of_users_get_addresses_of_istiods_pool(cluster):
     assert addresses["db.example.org"][0].startswith("240.240.")
 
 
+@pytest.mark.provokes("NoFreeAddress")
 def test_an_exhausted_pool_is_reported():
     cluster = Cluster(replicas=1)
     (replica,) = cluster.replicas

@@ -95,6 +95,7 @@ async def test_a_replica_without_the_lease_receives_the_same():
     assert other.changes(AllocationChange) == leader.changes(AllocationChange) != []
 
 
+@pytest.mark.provokes("WriteRefused", "GlobalNameNotWritten")
 async def test_a_refused_status_is_reported_and_tried_again():
     rig = Rig()
 

@@ -1,5 +1,7 @@
 """Generated objects follow all changes. An object is deleted only with proof that it is no longer wanted."""
 
+import pytest
+
 from peerd.limits import GENERATED_BYTES, hits
 from peerd.model.federation import FederatedName
 from peerd.model.generated import GeneratedPort
@@ -156,6 +158,7 @@ async def test_a_users_object_with_our_name_is_not_changed():
     assert [notice.kind.value for notice in rig.notices] == ["taken"]
 
 
+@pytest.mark.provokes("GeneratedTooLarge")
 async def test_an_object_that_is_too_large_is_not_sent():
     rig = await started(entry())
     before, writes = hits(GENERATED_BYTES), len(rig.api.writes)

@@ -443,6 +443,7 @@ async def test_a_deleted_link_leaves_the_snapshot():
     assert decode_snapshot(stored(api)) == {}
 
 
+@pytest.mark.provokes("SnapshotTooLarge")
 @virtual
 async def test_a_peer_that_outgrows_the_config_map_is_left_out_and_its_link_names_the_volume():
     api, before = FakeObjects(), hits(SNAPSHOT_BYTES)
@@ -501,6 +502,7 @@ def test_a_volume_that_cannot_hold_the_snapshot_is_reported(fault, tmp_path):
     run(story())
 
 
+@pytest.mark.provokes("SnapshotNotSaved")
 @virtual
 async def test_a_new_pod_waits_for_the_api_server_but_not_for_a_missing_right():
     api = await saved(service("a"))

@@ -31,6 +31,7 @@ def test_null_fields_are_ignored():
     assert decode_json(POD, msgspec.json.encode(with_null)) == decode_tree(POD, without)
 
 
+@pytest.mark.provokes("WrongType")
 @pytest.mark.parametrize(
     ("kind", "change", "field", "message"),
     [
@@ -63,6 +64,7 @@ def test_keys_that_yaml_parses_as_numbers_or_booleans_become_text():
     assert policy.spec.port_level_mtls == {"9090": MutualTls("STRICT")}
 
 
+@pytest.mark.provokes("NotJson")
 def test_invalid_json_is_reported():
     with pytest.raises(DecodeError, match=r"Node: \(whole object\): is not JSON"):
         decode_json(NODE, b"{")

@@ -47,6 +47,7 @@ def test_address_fields_of_a_service_are_derived_from_each_other(spec, ips, fami
     assert (result.cluster_ip, result.cluster_ips, result.ip_families) == (ips[0], ips, families)
 
 
+@pytest.mark.provokes("ServiceWithoutIp")
 def test_a_service_without_an_address_gives_a_warning():
     """Without an API server, nothing allocates an address. An ExternalName Service needs none."""
     assert one("Service", "spec: {ports: [{port: 80}]}", warnings=("spec.clusterIP",)).spec.cluster_ips == ()
@@ -60,6 +61,7 @@ def test_a_pod_gets_the_default_account_and_both_address_fields():
     assert one("Pod", "status: {podIPs: [{ip: 10.0.0.2}, {ip: fd00::2}]}").status.pod_ip == "10.0.0.2"
 
 
+@pytest.mark.provokes("PodWithoutIp")
 def test_a_running_pod_without_an_address_gives_a_warning():
     one("Pod", "spec: {}", warnings=("status.podIP",))
     one("Pod", "status: {phase: Succeeded}")

@@ -142,6 +142,7 @@ async def test_removing_whole_lines_at_the_end_is_an_edit(directory):
         assert sink.messages == []
 
 
+@pytest.mark.provokes("ObjectInTwoFiles")
 async def test_of_two_files_with_the_same_object_the_first_one_counts(directory):
     directory.write("a.yaml", one="a")
     directory.write("b.yaml", one="b")
@@ -170,6 +171,7 @@ async def test_an_unknown_kind_is_reported_once(directory):
         assert (problem.object, problem.where) == ("Deployment/n/d1", f"{directory.root}/a.yaml")
 
 
+@pytest.mark.provokes("KindUnknown", "PolicyKindUnknown")
 @pytest.mark.parametrize(
     ("kind", "fix"),
     [
@@ -196,6 +198,7 @@ async def test_an_edit_does_not_change_the_creation_time(directory):
         assert (second.creation_timestamp, second.uid) == (first.creation_timestamp, first.uid)
 
 
+@pytest.mark.provokes("DirectoryUnreadable")
 async def test_a_missing_directory_deletes_nothing(directory):
     directory.write("a.yaml", one="before")
     async with running(directory) as sink:
@@ -233,6 +236,7 @@ async def test_a_path_that_is_not_a_directory_is_refused(directory, tmp_path, na
         await source.run(directory.sink)
 
 
+@pytest.mark.provokes("FileUnreadable")
 async def test_a_file_that_a_program_is_writing_is_not_read(directory):
     """`(kubectl get …; kubectl get …) > a.yaml` writes in pieces. A file that stays open is reported."""
     directory.write("a.yaml", one="a", two="a")
@@ -256,6 +260,7 @@ async def test_a_file_that_stays_open_for_writing_is_read_after_half_a_minute(di
             assert sink.labels == {"one": "a"}
 
 
+@pytest.mark.provokes("PathUnreadable")
 async def test_objects_of_an_unreadable_folder_stay(directory, monkeypatch):
     """The error is simulated, because the root user can list every folder."""
     directory.write("a.yaml", one="a")
@@ -286,6 +291,7 @@ async def test_suffixes_may_have_capitals(directory, name):
         assert list(sink.objects) == ["Namespace/one"]
 
 
+@pytest.mark.provokes("DirectoryEmpty")
 async def test_a_directory_without_objects_gives_a_warning(directory):
     directory.write("a.yaml.txt", "kind: Namespace")
     async with running(directory, age=None) as sink:

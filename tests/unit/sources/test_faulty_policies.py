@@ -67,6 +67,7 @@ def test_a_policy_counts_whatever_its_fields_contain(policy, junk):
         assert read({**policy, "metadata": metadata})[1] is not None, metadata
 
 
+@pytest.mark.provokes("PolicyUnreadable")
 @pytest.mark.parametrize(
     ("action", "rule", "field", "left"),
     [

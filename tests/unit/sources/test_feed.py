@@ -19,6 +19,7 @@ def host(sink):
     return entry.spec.hosts[0] if entry else ""
 
 
+@pytest.mark.provokes("FeedFails")
 @pytest.mark.parametrize(
     ("fault", "message"),
     [

@@ -69,6 +69,7 @@ async def test_pods_come_after_all_other_kinds():
         assert order.index("Pod") > order.index("Service")
 
 
+@pytest.mark.provokes("WatchFails")
 @virtual
 async def test_the_source_is_synced_only_after_every_kind():
     server = kinds.cluster()

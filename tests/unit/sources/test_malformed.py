@@ -19,6 +19,7 @@ def blocks(sink):
     return any(problem.blocks_start for problems in sink.problems.values() for problem in problems)
 
 
+@pytest.mark.provokes("ObjectsMerged", "PolicyNameHasSlash", "PolicyNamespaceUnclear")
 @pytest.mark.parametrize("text", MALFORMED.values(), ids=MALFORMED)
 async def test_malformed_input_keeps_the_last_good_policy_and_blocks_the_next_start(directory, text):
     directory.write("policy.yaml", POLICY)
@@ -123,6 +124,7 @@ INCOMPLETE = {
 }
 
 
+@pytest.mark.provokes("NeitherObjectNorList")
 @pytest.mark.parametrize("answer", INCOMPLETE.values(), ids=INCOMPLETE)
 async def test_an_incomplete_answer_of_a_feed_deletes_nothing_and_blocks_a_start(answer):
     whole = [ONE, yaml.safe_load(POLICY)]

@@ -80,6 +80,7 @@ def test_items_of_a_typed_list_need_no_kind():
     assert list(manifest.objects) == [("Pod", ObjectKey("n", "p"))]
 
 
+@pytest.mark.provokes("NotAnObject", "KindMissing", "ItemsNotAList", "NameMissing", "ObjectTwiceInFile")
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
@@ -166,6 +167,7 @@ def test_aliases_that_expand_too_far_are_refused(text):
     assert limits.hits(limits.SOURCE_ALIASES) == before + 1
 
 
+@pytest.mark.provokes("FileEmpty")
 @pytest.mark.parametrize("path", ["m.yaml", "m.json"])
 def test_an_empty_file_gives_a_warning(path):
     """A failed `kubectl get … > m.yaml` leaves an empty file. A file with only a comment is deliberate."""

@@ -168,6 +168,7 @@ def test_single_values_are_corrected_or_kept(kind, path, written, read):
     assert checked.get(path[-1]) == read
 
 
+@pytest.mark.provokes("SchemaViolated")
 @pytest.mark.parametrize(
     ("text", "field", "fix"),
     [

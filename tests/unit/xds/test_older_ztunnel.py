@@ -111,6 +111,7 @@ async def test_a_service_is_withdrawn_while_it_is_private_and_returns_with_its_e
         assert sorted(await ztunnel.take()) == ["ns/private", "pod"]
 
 
+@pytest.mark.provokes("ZtunnelLacksFeature")
 async def test_a_loss_is_reported_while_the_resource_and_such_a_ztunnel_exist():
     async with running() as service:
         problems = service.ads.older.problems

@@ -1,0 +1,49 @@
+"""The rules for all problems. tests/support/problems.py checks how each provoked problem is shown."""
+
+import re
+from pathlib import Path
+from typing import get_args
+
+import pytest
+
+from peerd.model.problems.catalogue import AREAS, PROBLEMS
+from peerd.observe.page import findings
+from peerd.operate.check.links import peers
+from peerd.peering.core.session import PeerState
+from peerd.publish.gateway_conditions import PeerFacts, _connected
+from tests.support.builders import page_facts
+from tests.support.builders.checked_facts import cluster, mesh, one, peer_row, replica
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_each_problem_has_a_test_that_provokes_it():
+    texts = (path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
+    # A file may also make its markers from a table of codes.
+    marks = (
+        text if re.search(r"provokes\(code", text) else re.findall(r"provokes\([^)]*", text) for text in texts
+    )
+    assert set(PROBLEMS) - set(re.findall(r'"(\w+)"', str([*marks]))) == set()
+
+
+def test_codes_are_unique_and_each_placeholder_has_a_type():
+    assert len(PROBLEMS) == sum(map(len, AREAS.values()))
+    for code, problem in PROBLEMS.items():
+        assert len(get_args(vars(problem)["__orig_class__"])) == len(problem.placeholders), code
+
+
+def test_only_the_catalogue_makes_problems():
+    makers = [path.name for path in (ROOT / "peerd").rglob("*.py") if "Diagnostic(" in path.read_text()]
+    assert sorted(makers) == ["base.py", "diagnostic.py"]
+
+
+@pytest.mark.provokes("PeerUnreachable", "PeerStale", "PeerExpired", "PeerRefused")
+@pytest.mark.parametrize("state", ["connecting", "stale", "expired", "refused"])
+def test_status_dashboard_and_check_judge_a_lost_peer_alike(state):
+    rows = [peer_row("istio-system/west", "west", state, reason="why")]
+    east = cluster("east", "west", replicas=(replica("east", peers=rows),))
+    _, checked = one(peers(east, mesh(east)))
+    (shown,) = findings.peer(page_facts.peer("west", PeerState(state), "why"), page_facts.HEALTHY)
+    status = _connected(PeerFacts(PeerState(state), error="why")).message
+    assert status.endswith(f"[{checked.level.value} {checked.code}]")
+    assert (shown.level, shown.reason) == (checked.level, status)
