@@ -60,7 +60,7 @@ MISTAKES = {
     "a local waypoint without Pods": Case("unguarded", "waypoint", "has no ready Pod"),
     "a remote waypoint without Pods": Case(host("abandoned"), "waypoint", "has no ready Pod"),
     "a port that only our Service has": Case(f"{host('uneven')}:81", "gateway", "has no port 81"),
-    "a selector that matches nothing": Case(host("empty"), "pods", "matches no Pod"),
+    "a selector that matches nothing": Case(host("empty"), "pods", "no running Pod matches"),
     "no ready Pod": Case(host("unready"), "pods", "fails its readiness check"),
     "Pods outside the mesh": Case(host("outside"), "pods", "outside the mesh"),
     "an unknown port name": Case(host("misnamed"), "pods", "targetPort 'web'"),

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterator
 from functools import partial
 
-import msgspec
+from msgspec.structs import replace
 
 from peerd.model.diagnostic import Level
 from peerd.model.key import BareMetadata
@@ -104,10 +104,10 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
         works = _kept(here, link, row) if len(lost) == len(rows) else "the other replicas are connected"
         finding = _disconnected(here, mesh, link, reason, row["since"], works=works)
         if (fault := connection_problem(PeerState(row["state"]), row["reason"])) is not None:
-            finding = msgspec.structs.replace(finding, level=fault.severity, code=fault.code)
+            finding = replace(finding, level=fault.severity, code=fault.code)
         if all(_connects_again(here, link, name, each) for name, each in lost.items()):
             text = f"Connecting to {link.peer} (address: {link.address})"
-            finding = msgspec.structs.replace(finding, level=Level.WARNING, text=text, code="")
+            finding = replace(finding, level=Level.WARNING, text=text, code="")
         yield finding
         return
     row = next(iter(rows.values()))
@@ -227,11 +227,11 @@ def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     if any("drift" not in row for row in here.page("peers")):
         raise UnknownError("peerd is too old to compare addresses; upgrade it")
     outdated = {each.object: each for each in here.diagnostics if each.code == LinkProblem.LinkOutdated.code}
-    findings = [
-        msgspec.structs.replace(finding_of(outdated[link.object]), fix=relink(here, mesh, link))
-        for link in here.links
-        if link.object in outdated
-    ]
+    findings = []
+    for link in here.links:
+        if problem := outdated.get(link.object):
+            text, fix = f"the link to {link.peer} is out of date", relink(here, mesh, link)
+            findings.append(replace(finding_of(problem), text=text, reason=problem.message, fix=fix))
     yield Line(summary(findings, "links use the current addresses of the gateways"), tuple(findings))
 
 
