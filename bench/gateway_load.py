@@ -6,6 +6,7 @@ from a new caller. It is tried while the load lasts, and if it fails then, after
 
 import asyncio
 import resource
+import ssl
 import tempfile
 import time
 from pathlib import Path
@@ -28,6 +29,7 @@ LOADS: dict[str, list[tuple[Any, ...]]] = {
     # Most callers only keep their connection after a call. So the run needs no more than 20,000 open files.
     "20000_callers": [(50, WEB, 1), (450, GONE, 1)] * 40,
 }
+THREADS = 5
 MIB = 1 << 20
 
 
@@ -36,12 +38,16 @@ async def measure(name: str, directory: Path, figures: Figures) -> None:
     web, store = Pod(f"{block}.10", echo), Pod(f"{block}.11", download)
     gateway = StaticEnvoy(directory, {WEB: [web.address], STORE: [store.address]})
     front = material(gateway.ca, "spiffe://cluster.local/ns/web/sa/front")
+    context = client_context(front)
+    context.verify_mode = ssl.CERT_NONE  # saves much of the callers' CPU time
     async with web, store, gateway.running(concurrency=2):
-        with FairShare(gateway.hbone, client_context(front)) as crowd:
+        with FairShare(gateway.hbone, context) as crowd:
             pinged = time.monotonic()
-            for step in LOADS[name]:
-                await asyncio.to_thread(crowd.add, *step)
-                if time.monotonic() - pinged > 5:
+            for callers, *tunnels in LOADS[name]:
+                await asyncio.gather(
+                    *(asyncio.to_thread(crowd.add, callers // THREADS, *tunnels) for _ in range(THREADS))
+                )
+                if time.monotonic() - pinged > 10:
                     await asyncio.to_thread(crowd.ping)
                     pinged = time.monotonic()
             await asyncio.sleep(10)  # the buffers fill
