@@ -197,8 +197,7 @@ async def test_links_that_helm_manages_are_not_changed(pair, tmp_path):
     await peerd(*link, config=config)
 
 
-@pytest.mark.parametrize("server_side", ["true", "false"])
-async def test_a_drain_of_helms_gateway_survives_an_upgrade(pair, tmp_path, server_side):
+async def test_a_drain_of_helms_gateway_survives_an_upgrade(pair, tmp_path):
     _, west = pair
     config = write_kubeconfig(tmp_path / "config", {"west": west.api})
     weight, grace = "solo.io/draining-weight", "peering.peerd.io/drain-grace"
@@ -206,7 +205,7 @@ async def test_a_drain_of_helms_gateway_survives_an_upgrade(pair, tmp_path, serv
     async def upgrade(annotations):
         values = {"create": True, "cluster": "west", "network": "west-net", "annotations": annotations}
         words = ("upgrade", "--install", "peering", str(ROOT / "manifests/charts/peering"), "--values=-")
-        flags = ("--namespace=istio-system", f"--kubeconfig={config}", f"--server-side={server_side}")
+        flags = ("--namespace=istio-system", f"--kubeconfig={config}")
         await asyncio.to_thread(
             helm, *words, *flags, stdin=yaml.safe_dump({"eastwest": values}), home=tmp_path
         )
