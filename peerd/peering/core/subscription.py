@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping
 from enum import Enum
 
 from peerd.limits import PEER_REASON_CHARACTERS, PEER_REFUSED_BYTES, PEER_VERSION_MAP_BYTES, hit
-from peerd.model.record import Record
+from peerd.model.record import Record, shared
 from peerd.model.resource import digest
 from peerd.peering.core.messages import (
     RESERVED,
@@ -30,6 +30,7 @@ from peerd.peering.core.messages import (
 from peerd.xds.core.messages import DeltaResponse, Node, delta_ack, delta_request
 
 _ENTRY_BYTES = 250  # memory overhead of one name and its version, in addition to their characters
+_SHARED_NAME = 128  # characters; many peers send the same names, but the cache must not keep long ones
 
 
 class Phase(Enum):
@@ -115,7 +116,8 @@ class PeerSubscription:
             if resource.name == SYNC_NAME:
                 sync = decode_sync(resource.payload)
             elif not resource.name.startswith(RESERVED):
-                puts.append(Put(resource.name, resource.version, resource.payload))
+                name = shared(resource.name) if len(resource.name) <= _SHARED_NAME else resource.name
+                puts.append(Put(name, resource.version, resource.payload))
         return Delivery(
             type_url=self.type_url,
             nonce=response.nonce,
