@@ -31,6 +31,7 @@ from peerd.transport.tls import (
 _IDLE_SECONDS = 6.0  # longer than the time between two checks, and shorter than a gateway waits for a ping
 _IDLE_CONNECTIONS = 16  # to one gateway address
 _LAST_STREAM = 2_000  # h2 remembers closed streams, so a connection must not live for ever
+_UNFINISHED = 2  # tunnels that may stay half open
 _FRAME_HEAD = 9
 _NO_WORKLOAD = frozenset({b"502", b"503", b"504"})
 
@@ -95,9 +96,10 @@ class Connection:
 
     async def _open(self, authority: str) -> bytes:
         """Return the status of the answer."""
-        if self._stream:
-            with suppress(H2Error):  # usually, both ends have closed the last tunnel
-                self._http.reset_stream(self._stream, ErrorCodes.CANCEL)
+        # End an older tunnel if the workload has not. A reset of the last one could overtake its last bytes.
+        if self._stream > 2 * _UNFINISHED:
+            with suppress(H2Error):
+                self._http.reset_stream(self._stream - 2 * _UNFINISHED, ErrorCodes.CANCEL)
         self._stream, self._frames = self._http.get_next_available_stream_id(), 0
         headers = {":method": "CONNECT", ":authority": authority, "user-agent": "peerd-probe"}
         self._http.send_headers(self._stream, list(headers.items()))
