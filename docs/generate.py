@@ -183,7 +183,7 @@ def _area(area: type[Area]) -> str:
 
 
 def _template(template: str) -> str:
-    parts = Formatter().parse(template.replace("<", "&lt;").replace("*", "\\*"))
+    parts = Formatter().parse(template.replace("<", "&lt;"))
     return "".join(f"{text}‹{name.replace('_', ' ')}›" if name else text for text, name, _, _ in parts)
 
 

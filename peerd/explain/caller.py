@@ -50,7 +50,7 @@ def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, Ho
         text = f"{name} has a sidecar, and istiod decides where its calls go"
         return None, home.hop(Step.CALLER, Result.UNKNOWN, text, "see `istioctl proxy-config`")
     if workload.tunnel_protocol is TunnelProtocol.NONE:
-        text, fix = outside_mesh(workload, home)
+        text, fix = _outside_mesh(workload, home)
         caller = Caller(workload, None, workload.addresses[0])
         return caller, home.hop(Step.CALLER, Result.WARNING, f"{name} {text}", fix)
     if home.lacks_ztunnel(workload.node):
@@ -61,7 +61,7 @@ def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, Ho
     return caller, home.hop(Step.CALLER, Result.OK, f"{name} is in the mesh, as {who}")
 
 
-def outside_mesh(workload: Workload, view: View) -> tuple[str, str]:
+def _outside_mesh(workload: Workload, view: View) -> tuple[str, str]:
     """Return why a workload is outside the mesh, as the end of a sentence, and the fix."""
     pod: Tree | None = view.pod(workload)
     if workload.network_mode is NetworkMode.HOST_NETWORK:

@@ -6,9 +6,6 @@ from peerd.model.record import Record
 
 ANY = "*"
 
-OPEN = "the gateway bridges between sidecars and ambient"
-"""The status of a Service has these words while its bridge is open."""
-
 
 class Way(StrEnum):
     """The direction of a call over the bridge."""

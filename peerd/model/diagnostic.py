@@ -52,8 +52,3 @@ class Diagnostic(Record, frozen=True, order=True):
     def __str__(self) -> str:
         place = f"{self.where}: " if self.where else ""
         return f"{place}{self.object}: {self.field}: {self.message}; {self.fix}"
-
-
-def annotation_field(annotation: str) -> str:
-    """Return the `field` of a problem with an annotation."""
-    return f"metadata.annotations[{annotation}]"

@@ -10,7 +10,7 @@ import msgspec
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.limits import STATUS_NAMES, hit
 from peerd.model import keys
-from peerd.model.bridge import OPEN, Bridge
+from peerd.model.bridge import Bridge
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import FederatedName
 from peerd.model.printable import some
@@ -245,7 +245,7 @@ def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Cond
 def _bridged(bridge: Bridge) -> str:
     callers = some([*map(str, bridge.callers)])
     return (
-        f"{OPEN} for the callers {callers} of our trust domain;"
+        f"the gateway bridges between sidecars and ambient for the callers {callers} of our trust domain;"
         f" on the bridge, policies see {some(bridge.identities)} and not the caller"
     )
 

@@ -260,8 +260,8 @@ tests:
             exp_annotations:
               summary: Some objects have errors that peerd reports
               description: >-
-                Errors in objects that peerd has reported for 15 minutes: 2. The last good state of these objects
-                counts, and all others work. `/debug/diagnostics` names object, field and fix.
+                Errors in objects that peerd has reported for 15 minutes: 2. Other objects are not affected.
+                `/debug/diagnostics` names code, object, field and fix.
               runbook_url: docs/troubleshooting.md#an-object-has-no-effect
 
   - name: Prometheus reads metrics of no replica

@@ -62,7 +62,7 @@ MISTAKES = {
     "a port that only our Service has": Case(f"{host('uneven')}:81", "gateway", "has no port 81"),
     "a selector that matches nothing": Case(host("empty"), "pods", "no running Pod matches"),
     "no ready Pod": Case(host("unready"), "pods", "fails its readiness check"),
-    "Pods outside the mesh": Case(host("outside"), "pods", "outside the mesh"),
+    "Pods outside the mesh": Case(host("outside"), "pods", "outside ambient"),
     "an unknown port name": Case(host("misnamed"), "pods", "targetPort 'web'"),
     "a wrong targetPort": Case(host("misnumbered"), "pods", "nothing listens on port 7000"),
     "a policy that allows another account": Case(f"{host('ruled')}:82", "policy", "no rule of"),

@@ -79,7 +79,5 @@ def _complaints(mesh):
 
 
 def _is_green(condition):
-    if condition["reason"] == "OnlyElsewhere":
-        return True  # east's Service has no Pods on purpose
     good = "False" if condition["type"] in {"Conflict", "peering.peerd.io/Problem"} else "True"
     return condition["status"] == good and condition["reason"] not in {"Moved", "Recovering"}

@@ -128,13 +128,8 @@ class Obstacles:
         missing = [str(each) for _, each in _targets(scoped) if isinstance(each, int) and each not in known]
         if not missing:
             return {}
-        return keyed(
-            [
-                ServiceProblem.TargetPortNotListed(
-                    f"{SERVICE}/{key}", "spec.ports", some(missing), some([*map(str, declared)])
-                )
-            ]
-        )
+        ports = some(missing), some([*map(str, declared)])
+        return keyed([ServiceProblem.TargetPortNotListed(f"{SERVICE}/{key}", "spec.ports", *ports)])
 
     def _other_networks(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
         own = self._mesh.of(ctx).network

@@ -105,13 +105,8 @@ class Policies:
     def _unused_alias(self, ctx: Context, _key: str, domains: TrustDomains) -> dict[str, Diagnostic]:
         if not domains.default_is_peers or DEFAULT_DOMAIN not in domains.aliases:
             return {}
-        return keyed(
-            [
-                PolicyProblem.TrustDomainAliasUnused(
-                    self._mesh.source(ctx), "data.mesh.trustDomainAliases", domains.own
-                )
-            ]
-        )
+        place = self._mesh.source(ctx), "data.mesh.trustDomainAliases"
+        return keyed([PolicyProblem.TrustDomainAliasUnused(*place, domains.own)])
 
     def _authorization(self, ctx: Context, _key: str, policy: AuthorizationPolicy) -> PolicyInfo | None:
         if not self.is_ours(ctx, policy.metadata.namespace, policy.metadata.labels):

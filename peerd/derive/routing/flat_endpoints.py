@@ -206,9 +206,7 @@ class FlatEndpoints:
             return {}
         addresses = ", ".join(map(ip_text, workload.addresses))
         where = f"Gateway/{gateway.gateway}"
-        return keyed(
-            [LinkProblem.GatewayAddressTaken(where, "spec.addresses", addresses)], f"gateway {addresses}"
-        )
+        return keyed([LinkProblem.GatewayAddressTaken(where, "spec.addresses", addresses)], addresses)
 
     def _check_addresses(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> dict[str, Diagnostic]:
         """Report one address conflict per pair of clusters, because thousands of addresses may conflict."""
@@ -222,16 +220,9 @@ class FlatEndpoints:
             claimants = self._owners.claimants(ctx, address)
             other = next((each for each in claimants if each.gateway != own.claimant.gateway), None)
             if other is not None and other.proof is own.claimant.proof is not Proof.WRITTEN:
-                problems.update(
-                    keyed(
-                        [
-                            LinkProblem.PeerAddressesOverlap(
-                                where, field, *theirs, other.cluster, claimants[0].cluster
-                            )
-                        ],
-                        f"flat {other.gateway}",
-                    )
-                )
+                others = other.cluster, claimants[0].cluster
+                problem = LinkProblem.PeerAddressesOverlap(where, field, *theirs, *others)
+                problems |= keyed([problem], other.gateway)
         return problems
 
 

@@ -2,6 +2,11 @@
 
 from peerd.model.problems.base import Area, Error, Info, Warn
 
+_PIN = (
+    "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
+    " peering.peerd.io/importers of the system Namespace"
+)
+
 
 class ReachProblem(Area):
     """Endpoints that other clusters do not reach."""
@@ -134,20 +139,14 @@ class ExportProblem(Area):
         "correct it, or run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the"
         " annotation peering.peerd.io/importers of the system Namespace",
     )
-    ClusterNotPinned = Error[str](
-        "left out, because you have not pinned their CA: {clusters}",
-        "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
-        " peering.peerd.io/importers of the system Namespace",
-    )
+    ClusterNotPinned = Error[str]("left out, because you have not pinned their CA: {clusters}", _PIN)
     ClusterSharesCa = Error[str](
         "left out, because a cluster that is not listed has the same CA: {clusters}",
         "give each cluster its own CA (`peerd certs cluster`), or list all clusters that share one",
     )
     UnpinnedMayCall = Warn[str](
         "these clusters are not pinned, and could call if they had the CA of a listed cluster: {clusters}",
-        "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
-        " peering.peerd.io/importers of the system Namespace; until then, our own machines on other"
-        " networks are refused",
+        f"{_PIN}; until then, our own machines on other networks are refused",
     )
     SameNetworkMayCall = Warn[str](
         "these clusters are on our network, and can call the Pods' addresses without a gateway: {clusters}",
