@@ -1,6 +1,7 @@
 """Checks each cluster's share of a steered name, against the rules of docs/steering.md."""
 
 from collections import Counter
+from dataclasses import replace
 from fractions import Fraction
 
 from tests.simulation.checks import Checks
@@ -40,16 +41,31 @@ class ShareChecks(Checks):
             each for each in truth.exporters(viewer, name) if truth.domain(each) == truth.domain(viewer)
         ]
         pods = {each: count for each in exporters if (count := self._reachable_pods(viewer, each, name))}
-        steering = truth.steering.get((viewer, name)) if name in truth.services[viewer] else None
+        steering = self._steering(viewer, viewer, name) if name in truth.services[viewer] else None
         if steering is None and viewer not in pods:
             # All Services have the same age, so the first cluster in the alphabet counts as the oldest.
-            theirs = (truth.steering.get((each, name)) for each in sorted(exporters))
-            steering = next(filter(None, theirs), None)
+            author = min(
+                (each for each in exporters if each != viewer and (each, name) in truth.steering),
+                default=None,
+            )
+            steering = self._steering(viewer, author, name)
         if steering is None or not pods:
             return {}
         left = {each: 1 - Fraction(truth.draining.get((viewer, each), 0), 100) for each in pods}
         left = {each: part for each, part in left.items() if part} or dict.fromkeys(pods, 1)
         return _share(self._groups(viewer, steering, {each: pods[each] for each in left}), left, steering)
+
+    def _steering(self, viewer, author, name):
+        """Weights for a cluster without a link are ignored, unless they come from a peer and name it."""
+        steering = self.truth.steering.get((author, name))
+        if steering is None or (author != viewer and author in steering.weights):
+            return steering
+        if {each for each, weight in steering.weights.items() if weight} <= {
+            viewer,
+            *self.truth.links[viewer],
+        }:
+            return steering
+        return replace(steering, weights={}) if steering.failover or steering.min_ready else None
 
     def _reachable_pods(self, viewer, cluster, name):
         """The first version of peerd sends no Pods to a cluster on its network."""
@@ -61,7 +77,7 @@ class ShareChecks(Checks):
         """Yield the clusters that are asked together, each with its weight and the Pods that count for it."""
         yield {each: (steering.weights[each], pods[each]) for each in pods if steering.weights.get(each)}
         rest = {each: count for each, count in pods.items() if not steering.weights.get(each)}
-        for each in (viewer, *steering.failover):
+        for each in (viewer, *steering.failover) if steering.weights or steering.failover else ():
             if each in rest:
                 yield {each: (1, rest.pop(each))}
         near = [each for each in rest if self._cluster(each).network == self._cluster(viewer).network]
