@@ -66,8 +66,8 @@ semicolons, spaces or line ends. peerd reads Istio's other keys [as istiod does]
 ## Mistakes
 
 An object reports a problem if it has an invalid value, an unknown key in a domain that ends in `peerd.io`, or
-a key of this page in another domain, on another kind, or as a label in place of an annotation. On Pods and
-Nodes, only peerd's own domains are checked. peerd does not read Deployments.
+a key of this page in another domain, on another kind, or as a label in place of an annotation. On Pods,
+Nodes and ConfigMaps, only peerd's own domains are checked. peerd does not read Deployments.
 
 A **restriction** closes. Its last column also applies if its name is misspelt, or if it stands in a wrong
 place in its object or file. Two mistakes do not close: an invalid entry of `import-namespaces` leaves the

@@ -107,9 +107,8 @@ class Key(Generic[T]):
 
     def check(self, text: str) -> Mistake | None:
         """Return what is wrong with a value."""
-        usable, problem = self._parsed(text)
-        effect = "that entry is ignored" if usable else self.if_invalid
-        return self._invalid(problem, effect) if problem else None
+        _, problem = self._parsed(text)
+        return self._invalid(problem, self.if_invalid) if problem else None
 
     def closing_mistake(self, meta: Metadata) -> Mistake | None:
         """Return the mistake for which this restriction takes its safe value, if *meta* has one."""

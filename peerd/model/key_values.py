@@ -16,9 +16,9 @@ _CALLERS = re.compile(r"([a-z0-9][a-z0-9-]{0,62})/(\*|[a-z0-9][a-z0-9.-]{0,252})
 
 
 class PartlyValidError(ValueError):
-    """A list has an invalid entry, but its other entries are safe to use."""
+    """A value has a mistake, but *valid* is safer to use than the default."""
 
-    def __init__(self, text: str, valid: frozenset[str]) -> None:
+    def __init__(self, text: str, valid: object) -> None:
         super().__init__(text)
         self.valid = valid
 
@@ -53,6 +53,17 @@ def boolean(text: str) -> bool:
 
 def boolean_in_any_case(text: str) -> bool:
     return boolean(text.strip().lower())
+
+
+def identity_part(form: forms.Form) -> Callable[[str], str]:
+    """An invalid value stays, because the default would admit an identity that nobody has named."""
+
+    def parse(text: str) -> str:
+        if not forms.fits(form, text):
+            raise PartlyValidError(f"{text!r:.80} {form.problem}", text)
+        return text
+
+    return parse
 
 
 def set_of(form: forms.Form) -> Callable[[str], frozenset[str]]:

@@ -19,6 +19,7 @@ SERVICES = ("Service", "ServiceEntry", "Namespace")
 DISTRIBUTIONS = ("PreferNetwork", "PreferClose", "PreferRegion", "PreferSameZone", "PreferSameNode", "Any")
 TO_NOBODY = "no other cluster gets the service"
 
+_SKIPPED, _NO_MATCH = "that entry is ignored", "no certificate matches it"
 _EXCUSE = forms.Form("|".join(EXCUSES), f"is not one of {', '.join(EXCUSES)}", "")
 _GO_BOOLEAN = values.one_of("true", "false", "1", "0", "t", "f", any_case=True)
 _SERVICE_TYPE = values.one_of("LoadBalancer", "NodePort", "ClusterIP", any_case=True)
@@ -83,7 +84,8 @@ CLUSTER_NAMES = Key(
     example="true")
 MAY_DIFFER: Key[frozenset[str]] = Key(
     "peering.peerd.io/may-differ", SERVICES, values.set_of(_EXCUSE), frozenset(),
-    "The [differences between clusters](differences.md) that are intended", example="authorization,waypoint")
+    "The [differences between clusters](differences.md) that are intended",
+    example="authorization,waypoint", if_invalid=_SKIPPED)
 POLICY_GAPS = Key(
     "peering.peerd.io/policy-gaps", SERVICES, values.one_of("close", "allow"), "close",
     "`allow`: keep a name open although [it skips a policy](waypoints.md#accept-a-gap). Default: `close`",
@@ -114,17 +116,21 @@ MACHINES = Key(
 # -- gateways --------------------------------------------------------------------------------------------
 
 TRUST_DOMAIN = Key(
-    "gateway.istio.io/trust-domain", (LINK, EAST_WEST), str, "",
-    "The trust domain of the peer and its gateway. Default: ours", example="west.example")
+    "gateway.istio.io/trust-domain", (LINK, EAST_WEST), values.identity_part(forms.TRUST_DOMAIN), "",
+    "The trust domain of the peer and its gateway. Default: ours",
+    example="west.example", if_invalid=_NO_MATCH)
 GATEWAY_ACCOUNT = Key(
-    "gateway.istio.io/service-account", (LINK, EAST_WEST, "Gateway"), str, "",
-    "The service account of the gateway", example="istio-eastwest")
+    "gateway.istio.io/service-account", (LINK, EAST_WEST, "Gateway"), values.identity_part(forms.OBJECT), "",
+    "The service account of the gateway",
+    example="istio-eastwest", if_invalid=_NO_MATCH)
 PEER_NAMESPACE = Key(
-    "peering.peerd.io/system-namespace", (LINK,), str, "",
-    "The namespace of the peer's control plane. Default: ours", example="istio-system")
+    "peering.peerd.io/system-namespace", (LINK,), values.identity_part(forms.NAMESPACE), "",
+    "The namespace of the peer's control plane. Default: ours",
+    example="istio-system", if_invalid=_NO_MATCH)
 PEER_ACCOUNT = Key(
-    "peering.peerd.io/service-account", (LINK,), str, "",
-    "The service account of the peer's control plane. Default: `--peer-service-account`", example="peerd")
+    "peering.peerd.io/service-account", (LINK,), values.identity_part(forms.OBJECT), "",
+    "The service account of the peer's control plane. Default: `--peer-service-account`",
+    example="peerd", if_invalid=_NO_MATCH)
 ISSUER: Key[str | None] = Key(
     "peering.peerd.io/issuer-sha256", (LINK,), values.sha256, "",
     "The SHA-256 of the public key of the peer's CA. Set it if clusters share a trust domain",
@@ -136,11 +142,12 @@ EXPIRE_AFTER = Key(
     " Default: `24h`", example="10m", if_invalid="24h is used")
 IMPORT_NAMESPACES: Key[frozenset[str] | None] = Key(
     "peering.peerd.io/import-namespaces", (LINK,), values.set_of(forms.NAMESPACE), None,
-    "Only the services in these namespaces are imported", example="shop,sales",
+    "Only the services in these namespaces are imported", example="shop,sales", if_invalid=_SKIPPED,
     restriction=Restriction(frozenset(), "nothing is imported", "import|namespaces", harmless=""))
 SEGMENT_DOMAINS: Key[frozenset[str]] = Key(
     "peering.peerd.io/segment-domains", (LINK,), values.set_of(forms.DOMAIN), frozenset(),
-    "Domains for the peer's names, besides `mesh.internal` and those of our Segments", example="mesh.acme")
+    "Domains for the peer's names, besides `mesh.internal` and those of our Segments",
+    example="mesh.acme", if_invalid=_SKIPPED)
 ALLOW_TAKEOVER = Key(
     "peering.peerd.io/allow-takeover", (LINK,), values.boolean, False,
     "The peer's services may also answer under their cluster-local names here", example="true")

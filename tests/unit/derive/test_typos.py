@@ -44,6 +44,7 @@ MISTAKES = {
         ("Service", "annotations: {solo.io/draining-weight: '9'}", "Gateway"),
     ],
     "InvalidKeyValue": [
+        ("link", "annotations: {gateway.istio.io/trust-domain: 'spiffe://west'}", "no certificate matches"),
         ("Service", "labels: {solo.io/service-scope: Global}", "global, global-only"),
         ("Service", "labels: {istio.io/global: 'True'}", "true, false"),
         ("Namespace", "labels: {solo.io/service-takeover: 'yes'}", "means false"),
