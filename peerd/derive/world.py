@@ -387,12 +387,11 @@ class World:
         kinds = self._kinds
         refusals = Refusals(
             engine,
-            mesh=self.mesh,
+            self._named,
             scoped=scoped,
             endpoints=kinds,
             policies=self._policies.wire,
             peers=self._peers.table,
-            trust=self.inputs.trust,
         )
         on_bridges = BridgeRefusals(
             engine,

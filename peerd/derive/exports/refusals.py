@@ -7,8 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from peerd.derive.exports.endpoint_kinds import EndpointKinds, Kind
 from peerd.derive.exports.summaries import waypoints_of
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
-from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.admission import Callers, reads_addresses, refusing
 from peerd.derive.problems import keyed
@@ -40,16 +41,15 @@ class Refusals:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        mesh: Mesh,
         scoped: Collection[str, ScopedService],
         endpoints: EndpointKinds,
         policies: Collection[str, Authorization],
         peers: Collection[str, RemotePeer],
-        trust: Collection[str, Trust],
     ) -> None:
-        self._mesh = mesh
-        self._listed = engine.derive("listed trust domains", trust, _listed)
+        self._mesh = given.mesh
+        self._listed = engine.derive("listed trust domains", given.inputs.trust, _listed)
         self._endpoints = endpoints
         self._policies = policies
         self._unselective = engine.index("policies without a selector", policies, _scopes)
