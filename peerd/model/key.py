@@ -187,7 +187,8 @@ def concerns_peerd(name: str) -> bool:
 @lru_cache(4096)
 def _resembles(name: str, restriction: str, similar: str) -> bool:
     (domain, short), right = split_name(name), split_name(restriction)[1]
-    if key := similar_key(name):
+    key = similar_key(name)
+    if key and (key.meaning or not in_own_domain(name)):  # nobody means to write one of peerd's own marks
         return key.name == restriction or bool(key.restriction and re.fullmatch(similar, short))
     if in_related_domain(name):
         # Other products have keys in solo.io, too.
