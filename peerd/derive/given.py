@@ -4,6 +4,9 @@ from dataclasses import dataclass
 
 from peerd.derive.inputs import Inputs
 from peerd.derive.local.mesh import Mesh
+from peerd.derive.local.own_addresses import OwnAddresses
+from peerd.derive.local.services import Services
+from peerd.derive.local.waypoints import Waypoints
 from peerd.model.mesh import Settings
 
 
@@ -14,3 +17,6 @@ class Given:
     settings: Settings
     inputs: Inputs
     mesh: Mesh
+    waypoints: Waypoints
+    services: Services
+    own_addresses: OwnAddresses

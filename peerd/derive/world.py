@@ -102,12 +102,17 @@ class World:
         self._reported: dict[tuple[str, Any], Exception] = {}
         self._outputs: list[tuple[str, Output[Any, Any]]] = []
         self._read_cluster()
-        self._given = Given(settings, self.inputs, self.mesh)
+        self._given = Given(
+            settings, self.inputs, self.mesh, self._waypoints, self._services, self.own_addresses
+        )
         self._read_links()
         self._read_entries()
         self._combine_services()
         self._named = GivenNames(
-            settings, self.inputs, self.mesh, self.hostnames, self.gateways, self.global_services
+            **vars(self._given),
+            hostnames=self.hostnames,
+            gateways=self.gateways,
+            global_services=self.global_services,
         )
         self._derive_workloads()
         self._export()
@@ -154,7 +159,7 @@ class World:
     def _read_links(self) -> None:
         engine, settings, inputs = self.engine, self._settings, self.inputs
         self.gateways = gateways = NetworkGateways(
-            engine, self._given, own=self.own_addresses, beside=not settings.mode.serves_ztunnels
+            engine, self._given, beside=not settings.mode.serves_ztunnels
         )
         self._peers = peers = Peers(engine, self._given, segments=self._segments, gateways=gateways)
         self._trust = LinkTrust(engine, self._given, links=gateways.remote)
@@ -208,13 +213,11 @@ class World:
             engine,
             self._given,
             segments=self._segments,
-            services=self._services,
             entries=self._entries,
             hostnames=self.hostnames,
             gateways=self.gateways,
             admissions=self._trust.admissions,
             allocations=allocations.table,
-            waypoints=self._waypoints,
             protections=protections,
         )
         self._report(allocations.diagnostics, *names.diagnostics)
@@ -226,26 +229,16 @@ class World:
         engine, settings, inputs, mesh = self.engine, self._settings, self.inputs, self.mesh
         self._policies = policies = Policies(engine, self._named, links=self.gateways.remote)
         outside = RemoteMachines(engine, self._named, info=self._info.table)
-        self.endpoints = Endpoints(
-            engine, self._named, waypoints=self._waypoints, policies=policies, outside=outside
-        )
+        self.endpoints = Endpoints(engine, self._named, policies=policies, outside=outside)
         rights = AddressRights(settings, inputs.namespaces, self.own_addresses)
         slices = Slices(engine, self._named, rights=rights)
-        self.pods = Pods(
-            engine,
-            self._named,
-            endpoints=self.endpoints,
-            slices=slices,
-            own=self.own_addresses,
-            rights=rights,
-        )
+        self.pods = Pods(engine, self._named, endpoints=self.endpoints, slices=slices, rights=rights)
         entries = WorkloadEntries(
             engine, self._named, service_entries=self._entries, endpoints=self.endpoints
         )
         self.ownership = Ownership(
             engine,
-            mesh=mesh,
-            own=self.own_addresses,
+            self._named,
             rights=rights,
             claims=self._claims,
             gateways=self._info.gateways,
@@ -262,18 +255,13 @@ class World:
         self._report(*policies.diagnostics, slices.diagnostics, entries.diagnostics)
 
     def _export(self) -> None:
-        engine, settings, names = self.engine, self._settings, self.global_services
+        engine = self.engine
         self._audiences = audiences = Audiences(
-            engine,
-            self._named,
-            peers=self._peers.table,
-            scoped=names.scoped,
-            sidecar_port=self._info.sidecar_port,
+            engine, self._named, peers=self._peers.table, sidecar_port=self._info.sidecar_port
         )
         self._bridges = Bridges(
             engine,
             self._named,
-            scoped=names.scoped,
             gateways=self._info.gateways,
             sidecar_port=self._info.sidecar_port,
             audiences=audiences,
@@ -289,7 +277,6 @@ class World:
             sidecar_port=self._info.sidecar_port,
             audiences=audiences,
             bridges=self._bridges.table,
-            waypoints_know_names=settings.mode.waypoints_know_names,
         )
         flat = FlatExports(engine, self._named, workloads=self.local_workloads, audiences=audiences)
         self._commit_as("flat_exports", flat.everybody)
@@ -299,8 +286,8 @@ class World:
         self._report(*audiences.diagnostics)
 
     def _offer_hop(self) -> None:
-        engine, inputs, gateways = self.engine, self.inputs, self.gateways
-        self._hop = links = HopLinks(engine, self._named, own=self._info.gateways, links=gateways.remote)
+        engine, inputs = self.engine, self.inputs
+        self._hop = links = HopLinks(engine, self._named, own=self._info.gateways)
         replicas = Replicas(engine, self._named, links=links)
         self._hop_targets = targets = Targets(
             engine, self._named, links=links, replicas=replicas, peers=self._peers.table
@@ -318,9 +305,7 @@ class World:
         engine, settings, names = self.engine, self._settings, self.global_services
         self._placement = Placement(engine, self._named)
         for_machines = self.endpoints.outside.services(engine, names.wire, self._exports.table)
-        self._steering = steering = SteeringPolicies(
-            engine, self._named, entries=self._entries.admitted, links=self.gateways.remote
-        )
+        self._steering = steering = SteeringPolicies(engine, self._named, entries=self._entries.admitted)
         self._calls = calls = Calls(
             engine,
             self._named,
@@ -332,11 +317,7 @@ class World:
             istiod_has_ours=self._placement.selects_ours,
         )
         self.flat = flat = FlatEndpoints(
-            engine,
-            self._named,
-            routing=calls.routing,
-            own=self.own_addresses,
-            entries=(self.ownership.first, self._entries.first),
+            engine, self._named, routing=calls.routing, entries=(self.ownership.first, self._entries.first)
         )
         services = engine.union(
             "all services", calls.detours.services, names.local_wire, for_machines, names.wire
@@ -370,13 +351,7 @@ class World:
         self._report(*steering.diagnostics, calls.routing.diagnostics, calls.conflicts.diagnostics)
 
     def _choose_probes(self) -> None:
-        targets = ProbeTargets(
-            self.engine,
-            self._named,
-            health=self.gateways.health,
-            accepted=self.flat.owned,
-            has_sidecars=self._settings.mode.has_istiod,
-        )
+        targets = ProbeTargets(self.engine, self._named, accepted=self.flat.owned)
         self._commit_as("probed_links", targets.links)
         self._commit_as("probed_services", targets.services)
         self._commit_as("probed_endpoints", targets.endpoints)
@@ -412,7 +387,6 @@ class World:
             bridge_refusals=on_bridges.table,
             sidecar_port=self._info.sidecar_port,
             is_imported=self._calls.routing.ranks.has,
-            waypoints_know_names=self._settings.mode.waypoints_know_names,
         )
         self._commit_as("obstacles", self._obstacles.table)
         self._report(*self._obstacles.diagnostics)
@@ -420,13 +394,7 @@ class World:
     def _compare_policies(self) -> None:
         engine, settings, names = self.engine, self._settings, self.global_services
         groups = Groups(engine, self._named, policies=self._policies)
-        digests = Digests(
-            engine,
-            self._named,
-            groups=groups,
-            scoped=names.scoped,
-            summaries=self._exports,
-        )
+        digests = Digests(engine, self._named, groups=groups, summaries=self._exports)
         offers = self._calls.drained.offers
         self._commit_as("exports", digests.add_to(engine, offers) if settings.sends_digests else offers)
         differences = Differences(
@@ -496,10 +464,8 @@ class World:
         self._commit_as("takeovers", generation.takeovers)
         self._report(*generation.diagnostics)
         if settings.mode.has_istiod:
-            callers = SidecarCallers(
-                engine, workloads=self.local_workloads, imports=names.imports, mode=settings.mode
-            )
-            lost = LostFields(engine, mode=settings.mode, scoped=names.scoped, workloads=self.local_workloads)
+            callers = SidecarCallers(engine, self._named, workloads=self.local_workloads)
+            lost = LostFields(engine, self._named, workloads=self.local_workloads)
             self._report(callers.diagnostics, lost.diagnostics)
             misread = MisreadPolicies(
                 engine, self._named, of_peers=self._trust.in_placeholders, sidecars=callers.by_namespace

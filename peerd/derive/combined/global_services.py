@@ -20,8 +20,7 @@ from peerd.derive.imports.narrow_imports import NarrowImports
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries
-from peerd.derive.local.services import SERVICE, ServiceInfo, Services
-from peerd.derive.local.waypoints import Waypoints
+from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import (
     Definition,
     GlobalName,
@@ -65,25 +64,19 @@ class GlobalServices:
         given: Given,
         *,
         segments: Segments,
-        services: Services,
         entries: ServiceEntries,
         hostnames: Hostnames,
         gateways: NetworkGateways,
         admissions: Collection[str, Admission],
         allocations: Collection[str, Allocation],
-        waypoints: Waypoints,
         protections: Protections,
     ) -> None:
         self._beside_istiod = not given.settings.mode.serves_ztunnels
         self._mesh = given.mesh
         self._hostnames = hostnames
         self._allocations = allocations
-        scoped = ScopedServices(
-            engine, given, segments=segments, services=services, entries=entries, hostnames=hostnames
-        )
-        self.narrow = NarrowNames(
-            engine, given, waypoints=waypoints, entries=entries.admitted, scoped=scoped.table
-        )
+        scoped = ScopedServices(engine, given, segments=segments, entries=entries, hostnames=hostnames)
+        self.narrow = NarrowNames(engine, given, entries=entries.admitted, scoped=scoped.table)
         # By `<namespace>/<name>` of the service.
         self.scoped = engine.union("scoped services and narrow names", scoped.table, self.narrow.scoped)
         self.protections = protections

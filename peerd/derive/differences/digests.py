@@ -54,22 +54,16 @@ def label_hashes(pairs: Iterable[tuple[str, str]]) -> tuple[int, ...]:
 class Digests:
     """`table` has OwnPolicies under the `<namespace>/<name>` of each exported service."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        groups: Groups,
-        scoped: Collection[str, ScopedService],
-        summaries: Summaries,
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, *, groups: Groups, summaries: Summaries) -> None:
         self._mesh = given.mesh
         self._inputs = given.inputs
         self._groups = groups
         self._hostnames = given.hostnames
         self._summaries = summaries
         joined = (given.inputs.services, given.inputs.service_entries)
-        self.table = engine.derive("digests of policies", scoped, self._own, joined=joined)
+        self.table = engine.derive(
+            "digests of policies", given.global_services.scoped, self._own, joined=joined
+        )
 
     def add_to(
         self, engine: Engine, offers: Collection[str, FederatedService]

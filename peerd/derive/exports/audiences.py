@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from peerd.derive.given import Given
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.names.narrow_names import is_narrow
@@ -57,10 +57,9 @@ class Audiences:
     def __init__(
         self,
         engine: Engine,
-        given: Given,
+        given: GivenNames,
         *,
         peers: Collection[str, RemotePeer],
-        scoped: Collection[str, ScopedService],
         sidecar_port: Collection[str, int],
     ) -> None:
         self._settings = given.settings
@@ -75,7 +74,9 @@ class Audiences:
         self._peers = engine.memo("issuers of all peers", self._all_peers)
         self._choices = engine.memo("chosen clusters", self._choose)
         self.importers = engine.derive("importers", self._listed, self._importers)
-        self.restricted = engine.filter("services for chosen clusters", (scoped,), _is_restricted)
+        self.restricted = engine.filter(
+            "services for chosen clusters", (given.global_services.scoped,), _is_restricted
+        )
         self.diagnostics = (
             engine.derive_many("export-to diagnostics", self.restricted, self._check_service),
             engine.derive_many("importers diagnostics", self._listed, self._check_importers),

@@ -5,10 +5,10 @@ stands between a caller and the Service. So the bridge stays closed whenever tha
 whenever another rule depends on the caller's certificate.
 """
 
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridge_policies import BridgePolicies
 from peerd.derive.gateways.gateway_config import is_own
-from peerd.derive.given import Given
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -33,9 +33,8 @@ class Bridges:
     def __init__(
         self,
         engine: Engine,
-        given: Given,
+        given: GivenNames,
         *,
-        scoped: Collection[str, ScopedService],
         gateways: Collection[str, tuple[Gateway, ...]],
         sidecar_port: Collection[str, int],
         audiences: Audiences,
@@ -43,7 +42,7 @@ class Bridges:
     ) -> None:
         self._policies = policies
         self._mesh = given.mesh
-        self._scoped = scoped
+        self._scoped = given.global_services.scoped
         self._gateways = gateways
         self._sidecar_port = sidecar_port
         self._audiences = audiences

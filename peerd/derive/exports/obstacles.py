@@ -51,7 +51,6 @@ class Obstacles:
         bridge_refusals: Collection[str, tuple[Diagnostic, ...]],
         sidecar_port: Collection[str, int],
         is_imported: Callable[[Context, str], bool],
-        waypoints_know_names: bool,
     ) -> None:
         self._mesh = given.mesh
         self._namespaces = given.inputs.namespaces
@@ -62,7 +61,7 @@ class Obstacles:
         self._bridge_refusals = bridge_refusals
         self._sidecar_port = sidecar_port
         self._is_imported = is_imported
-        self._waypoints_know_names = waypoints_know_names
+        self._waypoints_know_names = given.settings.mode.waypoints_know_names
         # Only the rules in `_all` read numbers of endpoints, and so run whenever a Pod changes.
         self._lasting = engine.derive(
             "lasting obstacles", scoped, self._of_kinds, joined=(refusals.table, bridge_refusals)

@@ -84,14 +84,13 @@ class Summaries:
         sidecar_port: Collection[str, int],
         audiences: Audiences,
         bridges: Collection[str, Bridge],
-        waypoints_know_names: bool = True,
     ) -> None:
         self._sidecar_port = sidecar_port
         self._audiences = audiences
         self.ownership = ownership
         self.bridges = bridges
         self._mesh = given.mesh
-        self._waypoints_know_names = waypoints_know_names
+        self._waypoints_know_names = given.settings.mode.waypoints_know_names
         self._global_services = given.global_services
         capacity = engine.derive(
             "capacity", engine.aggregate("capacity sums", workloads, _capacity_of), self._usable

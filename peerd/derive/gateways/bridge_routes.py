@@ -7,9 +7,9 @@ that the caller can reach with its own identity.
 
 from collections.abc import Callable, Iterator
 
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.gateways.gateway_endpoints import Member, places
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.bridge import Bridge, Way
 from peerd.model.federation import FederatedService
@@ -24,15 +24,14 @@ class BridgeRoutes:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        mesh: Mesh,
-        scoped: Collection[str, ScopedService],
         bridges: Collection[str, Bridge],
         exports: Collection[str, FederatedService],
         members: dict[Way, MembersByPort],
     ) -> None:
-        self._mesh = mesh
-        self._scoped = scoped
+        self._mesh = given.mesh
+        self._scoped = given.global_services.scoped
         self._bridges = bridges
         self._members = members
         bridged = engine.filter("exports with a bridge", (exports,), lambda service: bool(service.bridge))

@@ -198,8 +198,7 @@ class GatewayConfig:
         )
         self.bridges = BridgeRoutes(
             engine,
-            mesh=given.mesh,
-            scoped=given.global_services.scoped,
+            given,
             bridges=bridges,
             exports=exports,
             members={Way.TO_SIDECARS: self.sidecars.by_port, Way.FROM_SIDECARS: self._by_port},

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.istiod_flags import needed_flags
 from peerd.derive.given import Given
 from peerd.derive.imports.imported_services import Import
@@ -40,17 +41,14 @@ class LostFields:
     """Reports the fields of a global Service that its ServiceEntry cannot express."""
 
     def __init__(
-        self,
-        engine: Engine,
-        *,
-        mode: RunMode,
-        scoped: Collection[str, ScopedService],
-        workloads: tuple[Collection[str, Workload], ...],
+        self, engine: Engine, given: GivenNames, *, workloads: tuple[Collection[str, Workload], ...]
     ) -> None:
-        self._mode = mode
+        self._mode = given.settings.mode
         sums = engine.aggregate("dual-stack endpoints", workloads, _services_of_dual_stack)
         self._dual_stack = engine.view("services with dual-stack endpoints", sums, lambda _old, _new: True)
-        self.diagnostics = engine.derive_many("fields that istiod loses", scoped, self._check)
+        self.diagnostics = engine.derive_many(
+            "fields that istiod loses", given.global_services.scoped, self._check
+        )
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         if scoped.definition is None or is_narrow(key):
@@ -110,15 +108,12 @@ class SidecarCallers:
     """Reports namespaces with sidecars, while a peer has endpoints that sidecars do not reach."""
 
     def __init__(
-        self,
-        engine: Engine,
-        *,
-        workloads: tuple[Collection[str, Workload], ...],
-        imports: Collection[tuple[str, str], Import],
-        mode: RunMode,
+        self, engine: Engine, given: GivenNames, *, workloads: tuple[Collection[str, Workload], ...]
     ) -> None:
-        self._is_split = mode.istiod_serves_only_envoys
-        count = engine.aggregate("imports that sidecars do not reach", (imports,), self._unreached)
+        self._is_split = given.settings.mode.istiod_serves_only_envoys
+        count = engine.aggregate(
+            "imports that sidecars do not reach", (given.global_services.imports,), self._unreached
+        )
         self._has_any = engine.derive("whether sidecars miss imports", count, lambda _c, _k, _total: True)
         self.by_namespace = sidecars = engine.aggregate(
             "sidecars by namespace", workloads, _namespace_of_sidecar

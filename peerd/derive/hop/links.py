@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.gateways.gateway_config import bind_addresses, exposed_port, is_own
-from peerd.derive.given import Given
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -46,18 +46,13 @@ class HopLinks:
     """
 
     def __init__(
-        self,
-        engine: Engine,
-        given: Given,
-        *,
-        own: Collection[str, tuple[Gateway, ...]],
-        links: Collection[str, Gateway],
+        self, engine: Engine, given: GivenNames, *, own: Collection[str, tuple[Gateway, ...]]
     ) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
         self._inputs = given.inputs
         self._pods = engine.index("Pods with the hop's port", given.inputs.pods, _gateway_of)
-        self._links = engine.index("all links", links, lambda _key, _link: (ONLY,))
+        self._links = engine.index("all links", given.gateways.remote, lambda _key, _link: (ONLY,))
         self.gateways = engine.derive_many("gateways with a hop", own, self._listening)
         self._all = engine.index("all gateways with a hop", self.gateways, lambda _key, _gateway: (ONLY,))
         self.table = engine.derive("links of the hop", self._all, self._choose)
@@ -67,7 +62,7 @@ class HopLinks:
         self.diagnostics = (
             engine.derive_many("gateways that get no hop", own, self._check_gateways),
             engine.derive_many(
-                "links that get no hop", links, self._check_link, joined=(given.inputs.views,)
+                "links that get no hop", given.gateways.remote, self._check_link, joined=(given.inputs.views,)
             ),
         )
 

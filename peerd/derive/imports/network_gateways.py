@@ -13,7 +13,6 @@ from peerd.derive.imports.entrances import Entrances, find_entrances, is_automat
 from peerd.derive.imports.health import LinkHealth, address_text, link_health, with_health
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY, MeshFacts
-from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Workload, WorkloadType
@@ -141,10 +140,10 @@ def gateway_workload(gateway: NetworkGateway) -> Workload:
 class NetworkGateways:
     """NetworkGateway records, keyed by (Gateway namespace, Gateway name, position of the address)."""
 
-    def __init__(self, engine: Engine, given: Given, *, own: OwnAddresses, beside: bool = False) -> None:
+    def __init__(self, engine: Engine, given: Given, *, beside: bool = False) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
-        self._own = own
+        self._own = given.own_addresses
         self._histories = given.inputs.histories
         self._beside_istiod = beside
         # All multicluster classes are checked here, so that no other file has to repeat the check.

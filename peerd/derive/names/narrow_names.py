@@ -13,7 +13,6 @@ from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.pod_facts import PodName, pod_uid
 from peerd.derive.local.services import SERVICE
-from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.alias_templates import LONGEST_HOST, is_label
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.global_names import Definition
@@ -86,14 +85,13 @@ class NarrowNames:
         engine: Engine,
         given: Given,
         *,
-        waypoints: Waypoints,
         entries: Collection[str, ServiceEntry],
         scoped: Collection[str, ScopedService],
     ) -> None:
         self._cluster = given.settings.cluster_id
         self._mode = given.settings.mode
         self._namespaces = given.inputs.namespaces
-        self._waypoints = waypoints
+        self._waypoints = given.waypoints
         self._objects = given.inputs.services
         self._entries = entries
         self._wholes = scoped

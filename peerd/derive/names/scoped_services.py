@@ -13,7 +13,7 @@ from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.export_lists import ExportList, misplaced_list, read_list
 from peerd.derive.local.mesh import NamespaceFacts
 from peerd.derive.local.service_entries import Hostnames, ServiceEntries, resolution_of
-from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo, Services
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.alias_templates import TemplateValues, make_aliases
 from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition, is_distribution
@@ -60,7 +60,6 @@ class ScopedServices:
         given: Given,
         *,
         segments: Segments,
-        services: Services,
         entries: ServiceEntries,
         hostnames: Hostnames,
     ) -> None:
@@ -77,7 +76,7 @@ class ScopedServices:
 
         scoped = engine.derive(
             "scoped services",
-            services.table,
+            given.services.table,
             self._service,
             joined=(given.inputs.services, given.inputs.service_exports),
         )

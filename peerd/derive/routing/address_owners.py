@@ -17,7 +17,6 @@ from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
-from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.model.address import NetworkAddress, NetworkMode, Workload, WorkloadStatus
 from peerd.model.federation import NetworkGateway
 from peerd.model.kube.meta import oldest_first
@@ -69,13 +68,12 @@ class AddressOwners:
         given: GivenNames,
         *,
         candidates: Collection[tuple[str, str], Candidate],
-        own: OwnAddresses,
         entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
     ) -> None:
         self._entries = entries
         self._mesh = given.mesh
         self._services = given.global_services.by_address
-        self._own = own
+        self._own = given.own_addresses
         self._allocated = given.inputs.allocated
         self._gateways = engine.index("configured gateways by address", given.gateways.table, _configured)
         # Equal claims are only counted, so a change has constant cost even if thousands of endpoints share an

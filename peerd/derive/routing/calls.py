@@ -33,13 +33,7 @@ class Calls:
     ) -> None:
         beside = not given.settings.mode.serves_ztunnels
         self.routing = routing = Routing(
-            engine,
-            given,
-            exports=exports,
-            answering=given.gateways.answering,
-            steering=steering,
-            is_usable=istiod_has_ours if beside else None,
-            has_envoys=given.settings.mode.istiod_serves_only_envoys,
+            engine, given, exports=exports, steering=steering, is_usable=istiod_has_ours if beside else None
         )
         self.conflicts = PolicyConflicts(engine, given.global_services)
         self.detours = detours = Detours(

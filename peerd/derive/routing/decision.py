@@ -13,7 +13,7 @@ from functools import partial
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
@@ -61,17 +61,15 @@ class Routing:
         given: GivenNames,
         *,
         exports: Summaries,
-        answering: Collection[str, Total],
         steering: Collection[str, SteeringPolicy],
         is_usable: Callable[[Context, str], bool] | None = None,
-        has_envoys: bool = False,
     ) -> None:
-        self._has_envoys = has_envoys
+        self._has_envoys = given.settings.mode.istiod_serves_only_envoys
         self._cluster = given.settings.cluster_id
         self._global_services = given.global_services
         self._exports = exports
         self._hostnames = given.hostnames
-        self._answering = answering
+        self._answering = given.gateways.answering
         self._is_usable = is_usable
         self.ranks = Ranks(engine, given.global_services, lambda service: service.capacity)
         self._need_callers = engine.aggregate(

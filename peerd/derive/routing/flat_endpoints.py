@@ -18,7 +18,6 @@ from peerd.derive.imports.imported_services import Import, import_key
 from peerd.derive.imports.narrow_imports import narrow_keys
 from peerd.derive.imports.network_gateways import gateway_workload
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.problems import keyed
 from peerd.derive.routing.address_owners import AddressOwners, Candidate, Claimant, Proof
 from peerd.derive.routing.decision import Routing
@@ -58,7 +57,6 @@ class FlatEndpoints:
         given: GivenNames,
         *,
         routing: Routing,
-        own: OwnAddresses,
         entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
     ) -> None:
         self._global_services = given.global_services
@@ -81,7 +79,7 @@ class FlatEndpoints:
         candidates = engine.derive(
             "endpoints on our network", given.inputs.imported_workloads, self._candidate
         )
-        self._owners = AddressOwners(engine, given, candidates=candidates, own=own, entries=entries)
+        self._owners = AddressOwners(engine, given, candidates=candidates, entries=entries)
         self.gateways = engine.union(
             "gateway workloads",
             engine.derive_many("present gateway workloads", given.gateways.table, self._gateway),

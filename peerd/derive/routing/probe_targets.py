@@ -23,23 +23,17 @@ class ProbeTargets:
         has_sidecars: whether this cluster may have callers that use the sidecars of peers.
     """
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        health: Collection[str, LinkHealth],
-        accepted: Collection[_Key, Workload],
-        has_sidecars: bool,
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, *, accepted: Collection[_Key, Workload]) -> None:
         self._taken_over = given.global_services.taken_over
         self._received = given.inputs.imported_workloads
-        self._has_sidecars = has_sidecars
+        self._has_sidecars = given.settings.mode.has_istiod
         self._shared = given.global_services.shared
         self._gateway_users = engine.aggregate(
             "imports through a gateway on our network", (given.global_services.imports,), self._gateway_use
         )
-        self.links = engine.derive("probed links", health, self._link, joined=(self._gateway_users,))
+        self.links = engine.derive(
+            "probed links", given.gateways.health, self._link, joined=(self._gateway_users,)
+        )
         self.services = engine.derive(
             "probed services",
             given.global_services.imports,

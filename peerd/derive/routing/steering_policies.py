@@ -40,14 +40,7 @@ class _Annotated(BareMetadata, frozen=True):
 class SteeringPolicies:
     """`table` has a SteeringPolicy for each name that is steered, by the name's resource name."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        entries: Collection[str, ServiceEntry],
-        links: Collection[str, Gateway],
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, *, entries: Collection[str, ServiceEntry]) -> None:
         self._cluster = given.settings.cluster_id
         self._global_services = given.global_services
         # Few objects have the annotations. The filters keep the changes of all others away from the names.
@@ -70,7 +63,7 @@ class SteeringPolicies:
             lambda _ctx, _key, facts: _annotated("Namespace", facts),
         )
         self._linked = (
-            engine.aggregate("clusters that links name", (links,), _cluster_of_link),
+            engine.aggregate("clusters that links name", (given.gateways.remote,), _cluster_of_link),
             engine.aggregate("clusters that peers name", (given.inputs.views,), _cluster_of_peer),
         )
         self._definitions = given.global_services.definitions

@@ -12,7 +12,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.derive.local.waypoints import HBONE_PORT, Waypoints
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.policy.policies import Policies
 from peerd.derive.workloads.remote_machines import RemoteMachines
 from peerd.model.address import (
@@ -112,18 +112,12 @@ class Endpoints:
     """Look-ups that all kinds of workload need."""
 
     def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        waypoints: Waypoints,
-        policies: Policies,
-        outside: RemoteMachines,
+        self, engine: Engine, given: GivenNames, *, policies: Policies, outside: RemoteMachines
     ) -> None:
         self.mesh = given.mesh
         self.hostnames = given.hostnames
         self.global_services = given.global_services
-        self._waypoints = waypoints
+        self._waypoints = given.waypoints
         self.policies = policies
         self._gateways = given.gateways
         self.outside = outside

@@ -6,11 +6,11 @@ address gets the calls to that address, and only the owner may offer it to other
 
 from msgspec.structs import replace
 
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.address_rights import AddressRights, Right
 from peerd.derive.local.claims import Claims
-from peerd.derive.local.mesh import ONLY, Mesh
-from peerd.derive.local.own_addresses import OwnAddresses
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import Waypoint
 from peerd.derive.workloads.endpoints import takes_names
@@ -29,17 +29,16 @@ class Ownership:
     def __init__(
         self,
         engine: Engine,
+        given: Given,
         *,
-        mesh: Mesh,
-        own: OwnAddresses,
         rights: AddressRights,
         claims: Claims,
         gateways: Collection[str, tuple[Gateway, ...]],
         entries: tuple[Collection[str, Written], ...],
         slices: Collection[str, Workload],
     ) -> None:
-        self._mesh = mesh
-        self._services = own.services
+        self._mesh = given.mesh
+        self._services = given.own_addresses.services
         self._rights = rights
         self._claims = claims
         self._has_gateway = engine.derive("whether peerd configures a gateway", gateways, _has_own)

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.address_rights import AddressRights
-from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.local.pod_facts import PodFacts, pod_uid
 from peerd.derive.local.services import SERVICE, hostname
 from peerd.derive.workloads.endpoints import Endpoints, pod_ports
@@ -26,14 +25,7 @@ class Pods:
     """`wire` has the workloads of Pods by uid. `copies` serve the Services of other namespaces."""
 
     def __init__(
-        self,
-        engine: Engine,
-        given: Given,
-        *,
-        endpoints: Endpoints,
-        slices: Slices,
-        own: OwnAddresses,
-        rights: AddressRights,
+        self, engine: Engine, given: Given, *, endpoints: Endpoints, slices: Slices, rights: AddressRights
     ) -> None:
         self._pods = given.inputs.pods
         self._rights = rights
@@ -43,7 +35,9 @@ class Pods:
         self._endpoints = endpoints
         self._slices = slices
         self._reused = ReusedAddresses(
-            engine, own, lambda pod: pod_uid(given.settings.cluster_id, pod.shape.namespace, pod.name)
+            engine,
+            given.own_addresses,
+            lambda pod: pod_uid(given.settings.cluster_id, pod.shape.namespace, pod.name),
         )
         self._names = endpoints.global_services.narrow.of_pod
         joined = (slices.of_pod, self._reused.lost, self._names)
