@@ -19,15 +19,7 @@ from peerd.model.audience import EVERYBODY
 from peerd.model.changes import Change, PeerChange
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import (
-    Answers,
-    HostPort,
-    Member,
-    PeerInfo,
-    RemotePeer,
-    SharedView,
-    Trust,
-)
+from peerd.model.federation import Answers, HostPort, Member, PeerInfo, RemotePeer, SharedView, Trust
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.traffic import EncodedTotals

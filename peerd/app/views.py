@@ -13,10 +13,7 @@ from peerd.model.printable import printable_json
 from peerd.observe import debug
 from peerd.observe.call import call_page
 from peerd.observe.config_dump import config_dump
-from peerd.observe.debug import (
-    Snapshot,
-    StreamView,
-)
+from peerd.observe.debug import Snapshot, StreamView
 from peerd.observe.differences import differences_page
 from peerd.observe.flows import traffic_page
 from peerd.observe.http import Answer, HttpServer, Query

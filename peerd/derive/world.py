@@ -158,9 +158,7 @@ class World:
 
     def _read_links(self) -> None:
         engine, settings, inputs = self.engine, self._settings, self.inputs
-        self.gateways = gateways = NetworkGateways(
-            engine, self._given, beside=not settings.mode.serves_ztunnels
-        )
+        self.gateways = gateways = NetworkGateways(engine, self._given)
         self._peers = peers = Peers(engine, self._given, segments=self._segments, gateways=gateways)
         self._trust = LinkTrust(engine, self._given, links=gateways.remote)
         self._commit_as("refusals", self._trust.refusals)

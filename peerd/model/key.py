@@ -188,8 +188,10 @@ def concerns_peerd(name: str) -> bool:
 def _resembles(name: str, restriction: str, similar: str) -> bool:
     (domain, short), right = split_name(name), split_name(restriction)[1]
     key = similar_key(name)
-    if key and (key.meaning or not in_own_domain(name)):  # nobody means to write one of peerd's own marks
-        return key.name == restriction or bool(key.restriction and re.fullmatch(similar, short))
+    if key and key.restriction:
+        return key.name == restriction or bool(re.fullmatch(similar, short))
+    if key and (not key.kinds or set(key.kinds) & set(KEYS[restriction].kinds)):
+        return False  # that key may stand on the same object
     if in_related_domain(name):
         # Other products have keys in solo.io, too.
         fits = right in short if "solo.io" in domain else re.search(similar, short)

@@ -1,5 +1,6 @@
 """Settings of the mesh and of this cluster (decision D6)."""
 
+from peerd.model.keys import ISTIO_GLOBAL
 from peerd.model.kube.meta import KubeRecord, LabelSelector
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
@@ -73,7 +74,7 @@ class MeshConfig(KubeRecord, frozen=True):
     root_namespace: str = ""  # empty: the system namespace
     discovery_selectors: tuple[LabelSelector, ...] = ()
     service_scope_configs: tuple[ScopeRule, ...] = (
-        ScopeRule(services_selector=LabelSelector({"istio.io/global": "true"}), scope="GLOBAL"),
+        ScopeRule(services_selector=LabelSelector({ISTIO_GLOBAL: "true"}), scope="GLOBAL"),
     )
     service_entry_visibility: ServiceEntryVisibility = ServiceEntryVisibility()
     default_service_export_to: tuple[str, ...] = ()

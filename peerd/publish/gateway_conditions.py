@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from enum import Enum
 from typing import Any
 
-from peerd.derive.imports.draining import draining_weight
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import GatewayRecord
 from peerd.model.gateway_record import write_record
+from peerd.model.keys import DRAINING_WEIGHT
 from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
 from peerd.model.problems.links import PeerProblem
 from peerd.model.record import Record
@@ -268,7 +268,7 @@ def gateway_status(gateway: Gateway, facts: GatewayFacts) -> dict[str, Any]:
     else:
         programmed = false(PROGRAMMED, "AddressNotAssigned", "its Service has no address yet; see its Events")
         if facts.addresses:
-            text = f"its Service has an address{_draining(draining_weight(gateway))}"
+            text = f"its Service has an address{_draining(DRAINING_WEIGHT.read(gateway.metadata))}"
             programmed = true(PROGRAMMED, "Programmed", text)
         conditions = (true(ACCEPTED, "Accepted", "peerd runs and configures it"), programmed)
     status = {"conditions": conditions_tree(conditions, gateway.metadata.generation)}

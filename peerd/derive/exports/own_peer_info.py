@@ -9,7 +9,6 @@ import msgspec
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.given import Given
-from peerd.derive.imports.draining import draining_weight
 from peerd.derive.imports.entrances import hbone_port, select_addresses, sidecar_port, status_addresses
 from peerd.derive.imports.network_gateways import gateway_service_account, untrusted
 from peerd.derive.incremental.engine import Context, Engine
@@ -21,7 +20,7 @@ from peerd.limits import TOLD_NODES
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DataPlaneAddress, PeerInfo
-from peerd.model.keys import SERVICE_TYPE
+from peerd.model.keys import DRAINING_WEIGHT, SERVICE_TYPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import EAST_WEST_CLASSES, Gateway
 from peerd.model.problems.links import LinkProblem
@@ -57,7 +56,7 @@ class OwnPeerInfo:
         return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None
 
     def _draining(self, ctx: Context, _key: str, _mesh: object) -> int:
-        return max(map(draining_weight, ctx.find(self.gateways, ONLY)), default=0)
+        return max((DRAINING_WEIGHT.read(each.metadata) for each in ctx.find(self.gateways, ONLY)), default=0)
 
     def _sidecar_port(self, ctx: Context, _key: str, _mesh: object) -> int:
         """Return the external port through which other clusters reach our sidecars; 0 if there is none."""

@@ -14,13 +14,7 @@ from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import Ranks
-from peerd.derive.routing.remote_endpoints import (
-    fill_locality,
-    merge_places,
-    remote_ports,
-    remote_uid,
-    split,
-)
+from peerd.derive.routing.remote_endpoints import fill_locality, merge_places, remote_ports, remote_uid, split
 from peerd.limits import PLACES
 from peerd.model.address import NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.bridge import Way

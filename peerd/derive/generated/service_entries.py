@@ -11,13 +11,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.placement import Place, Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
-from peerd.derive.names.generated_names import (
-    LOCAL,
-    alias_label,
-    alias_role,
-    label_value,
-    service_entry_name,
-)
+from peerd.derive.names.generated_names import LOCAL, alias_label, alias_role, label_value, service_entry_name
 from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments

@@ -5,15 +5,7 @@ from peerd.model.keys import DRAINING_WEIGHT
 from peerd.model.kube.gateway import Gateway
 
 
-def draining_weight(gateway: Gateway) -> int:
-    """Return the percentage of traffic to move away, from 0 to 100. An invalid value counts as 0.
-
-    The last valid value is not used, because replicas that start at different times would disagree.
-    """
-    return DRAINING_WEIGHT.read(gateway.metadata)
-
-
 def remaining_share(gateway: Gateway, info: PeerInfo | None) -> int:
     """Return a peer's share of traffic, out of WHOLE. Both the peer and our Gateway can reduce the share."""
     own = 0 if info is None else min(100, info.draining)
-    return (100 - own) * (100 - draining_weight(gateway))
+    return (100 - own) * (100 - DRAINING_WEIGHT.read(gateway.metadata))

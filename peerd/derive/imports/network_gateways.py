@@ -140,12 +140,12 @@ def gateway_workload(gateway: NetworkGateway) -> Workload:
 class NetworkGateways:
     """NetworkGateway records, keyed by (Gateway namespace, Gateway name, position of the address)."""
 
-    def __init__(self, engine: Engine, given: Given, *, beside: bool = False) -> None:
+    def __init__(self, engine: Engine, given: Given) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
         self._own = given.own_addresses
         self._histories = given.inputs.histories
-        self._beside_istiod = beside
+        self._beside_istiod = not given.settings.mode.serves_ztunnels
         # All multicluster classes are checked here, so that no other file has to repeat the check.
         wrong = engine.derive_many("wrong gateways", given.inputs.gateways, self._check)
         self.remote = engine.derive("remote gateways", given.inputs.gateways, self._remote)

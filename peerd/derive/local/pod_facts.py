@@ -9,9 +9,7 @@ from peerd.derive.addresses import parse_address
 from peerd.derive.local.services import valid_port
 from peerd.derive.problems import name_of
 from peerd.model import keys
-from peerd.model.address import (
-    Locality,
-)
+from peerd.model.address import Locality
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import REDIRECTION
 from peerd.model.kube.core import Node, Pod

@@ -36,14 +36,8 @@ class Calls:
             engine, given, exports=exports, steering=steering, is_usable=istiod_has_ours if beside else None
         )
         self.conflicts = PolicyConflicts(engine, given.global_services)
-        self.detours = detours = Detours(
-            engine,
-            global_services=given.global_services,
-            routing=routing,
-            for_machines=for_machines,
-            beside=beside,
-        )
-        self.remote = RemoteEndpoints(engine, given, routing=routing, detours=detours, hop=hop, beside=beside)
+        self.detours = detours = Detours(engine, given, routing=routing, for_machines=for_machines)
+        self.remote = RemoteEndpoints(engine, given, routing=routing, detours=detours, hop=hop)
         self.unusual = UnusualRoutes(engine, given, routing=routing, detours=detours)
         self.drained = DrainedExports(
             engine, given, exports=exports.table, routing=routing, own_draining=own_draining

@@ -158,16 +158,9 @@ class RemoteEndpoints:
     """Remote Workloads under their uid."""
 
     def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        routing: Routing,
-        detours: Detours,
-        hop: HopLinks,
-        beside: bool = False,
+        self, engine: Engine, given: GivenNames, *, routing: Routing, detours: Detours, hop: HopLinks
     ) -> None:
-        self._beside_istiod = beside
+        self._beside_istiod = not given.settings.mode.serves_ztunnels
         self._mesh = given.mesh
         self._global_services = given.global_services
         self._gateways = given.gateways

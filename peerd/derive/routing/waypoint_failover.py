@@ -7,7 +7,7 @@ every moment, so no call reaches a Pod directly (decision D60).
 
 import msgspec
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.routing.decision import Routing
@@ -27,19 +27,18 @@ class Detours:
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
-        global_services: GlobalServices,
         routing: Routing,
         for_machines: Collection[str, Service],
-        beside: bool,
     ) -> None:
-        self._global_services = global_services
+        self._global_services = given.global_services
         self._routing = routing
         self._for_machines = for_machines
-        self._beside_istiod = beside
+        self._beside_istiod = not given.settings.mode.serves_ztunnels
         with_waypoint = engine.filter(
             "services with a waypoint",
-            (global_services.local_wire, global_services.wire),
+            (given.global_services.local_wire, given.global_services.wire),
             lambda service: service.has_waypoint,
         )
         self.down = engine.derive("names whose waypoint is down", with_waypoint, self._down)

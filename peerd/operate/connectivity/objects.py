@@ -7,16 +7,7 @@ from peerd.kube import resources
 from peerd.kube.resources import Resource, resource_of
 from peerd.model.keys import SCOPE, TEST_RUN
 from peerd.model.kube import kinds
-from peerd.operate.connectivity.plan import (
-    CLIENT,
-    GUARDED,
-    NEIGHBOUR,
-    OPEN,
-    ROLES,
-    SERVER,
-    Direction,
-    Member,
-)
+from peerd.operate.connectivity.plan import CLIENT, GUARDED, NEIGHBOUR, OPEN, ROLES, SERVER, Direction, Member
 from peerd.operate.trees import Tree
 
 ORDERS = 8079

@@ -33,15 +33,7 @@ from peerd.model.federation import (
 )
 from peerd.model.protection import UNPROTECTED, Protection
 from peerd.model.record import shared
-from peerd.model.resource import (
-    FEDERATED_SERVICE,
-    MEMBER,
-    PEER_INFO,
-    SEGMENT,
-    VIEW,
-    DecodeError,
-    Resource,
-)
+from peerd.model.resource import FEDERATED_SERVICE, MEMBER, PEER_INFO, SEGMENT, VIEW, DecodeError, Resource
 from peerd.model.steering import parse_steering
 from peerd.peering.core.digests import decode_digests, encode_digests
 from peerd.xds.core.protobuf import any_header, frame, version_of

@@ -16,17 +16,7 @@ from peerd.model.changes import ImportChange, PeerChange
 from peerd.model.federation import FederationScope
 from peerd.model.kube.meta import ObjectKey
 from tests.support.rigs.clusters import Cluster, gone, node, pod, remote_gateway, service, system
-from tests.unit.derive.builders import (
-    GLOBAL,
-    GLOBAL_ONLY,
-    LOCAL,
-    NAME,
-    east,
-    gateway,
-    linked,
-    manifest,
-    west,
-)
+from tests.unit.derive.builders import GLOBAL, GLOBAL_ONLY, LOCAL, NAME, east, gateway, linked, manifest, west
 
 CLUSTER_ONLY = {"solo.io/service-scope": "cluster"}
 ALLOW_TAKEOVER = {"peering.peerd.io/allow-takeover": "true"}

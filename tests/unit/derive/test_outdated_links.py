@@ -8,14 +8,7 @@ import pytest
 from peerd.limits import TOLD_NODES
 from peerd.model.address import NamespacedHostname, NetworkAddress, ip_text
 from peerd.model.changes import GatewayHistoryChange, ImportChange, PeerChange
-from peerd.model.federation import (
-    Answers,
-    DataPlaneAddress,
-    Freshness,
-    GatewayHistory,
-    PeerInfo,
-    PeerView,
-)
+from peerd.model.federation import Answers, DataPlaneAddress, Freshness, GatewayHistory, PeerInfo, PeerView
 from peerd.model.gateway_history import announced_places, remember
 from peerd.model.gateway_record import recorded_history, write_record
 from peerd.model.kube.gateway import GatewayAddressField
