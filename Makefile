@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test test-newest test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs bench lock release clean
+.PHONY: help install demo test quick test-newest test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs bench lock release clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -42,6 +42,9 @@ test:  ## lint, types, layers, generated code, all tests, the simulation's fixed
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync collect lint layers proto-check types
 	@export PEERD_TEST_SKIPS=$$(mktemp); trap '$(BIN)/python -m tests.support.skips; rm $$PEERD_TEST_SKIPS' EXIT; \
 		$(MAKE) --no-print-directory --jobs=2 --output-sync --keep-going test-clusters test-alone simulation
+
+quick: lint  ## lint, unit tests without property tests, and promises: under two minutes
+	$(BIN)/pytest tests/unit tests/promises -q -m "not hypothesis" -n 2 --dist worksteal
 
 lint: $(STAMP)
 	$(BIN)/ruff check .

@@ -241,7 +241,9 @@ class GatewayReplica:
         """Envoy can be ready before peerd has read the Gateway file that lists this replica's address."""
         count = re.compile(r"^envoy_listener_manager_total_listeners_active\S* (\d+)", re.MULTILINE)
         # The two listeners for health and statistics are always there.
-        await until(lambda: asyncio.to_thread(self.stats), lambda stats: int(count.search(stats)[1]) > 2)
+        await until(
+            lambda: asyncio.to_thread(self.stats), lambda stats: int(count.search(stats)[1]) > 2, pause=0.1
+        )
 
     def status(self) -> int:
         """Return the HTTP status of the probe, or 0 if nothing listens."""

@@ -212,7 +212,9 @@ class KubeCluster:
     async def reconnect(self, client: Ztunnel, *, seconds: float = 20.0) -> None:
         """Reconnect as ztunnel does: keep trying, and send the versions of all known resources."""
         seconds *= BUSY
-        await until(lambda: client.connect(seconds), lambda _: True, seconds=seconds, retry=DemoError)
+        await until(
+            lambda: client.connect(seconds), lambda _: True, seconds=seconds, pause=0.1, retry=DemoError
+        )
 
     def forward(self, dead: Replica, other: Replica) -> None:
         """When clients of the replica *dead* reconnect, send them to *other*, as a Service would."""
