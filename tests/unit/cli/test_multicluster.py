@@ -26,7 +26,8 @@ from peerd.cli.main import main
         ("unlink --to west", "--from and --to belong together; give both"),
         ("unlink --cluster west --from a --to b", "leave out --contexts and --cluster"),
         ("drain west --weight 101", "101 is not in the range 0<=x<=100"),
-        ("drain west", "Missing option '--weight'"),
+        ("drain west --grace 10s --from east", "leave out --from and --weight"),
+        ("drain west --grace 10s --weight 50", "leave out --from and --weight"),
     ],
 )
 def test_wrong_usage_ends_with_code_2_and_the_fix(command, message, monkeypatch, tmp_path):
