@@ -306,6 +306,14 @@ def test_facts_from_outside_peerd(facts, expected, words):
     assert words in explanation.verdict
 
 
+def test_pods_that_do_not_answer_behind_a_working_gateway_fail_the_call():
+    mesh = in_west(REVIEWS, server(), east=[REVIEWS])
+    probed = Probed(services={"shop/reviews": Health.FAILING})
+    mesh.clusters["east"].apply([ProbeChange(ObjectKey("istio-system", "west"), probed)])
+    assert outcome(mesh.explain(NAME)) == "failed gateway west"
+    assert "no Pod behind its gateway" in mesh.explain(NAME).verdict
+
+
 def block(mesh, cluster, address):
     probed = Probed((ProbedAddress(f"{address}:15008", Health.FAILING),))
     mesh.clusters["east"].apply([ProbeChange(ObjectKey("istio-system", cluster), probed)])

@@ -38,11 +38,17 @@ def test_moved_calls_are_a_warning_even_if_only_one_replica_moves_them():
     assert (finding.reason, finding.works) == ("north does not answer probes", "the calls, which go to west")
 
 
-def test_names_without_another_way_are_an_error():
+def test_names_without_another_path_are_an_error():
     _, finding = one(lines([name(f"s{number}", Effect.FAILING, north(100)) for number in range(7)]))
     assert (finding.level, finding.object) == (Level.ERROR, "Gateway/istio-system/north")
     assert finding.text.endswith("s4.shop.mesh.internal and 2 more have no path that works")
     assert len(finding.details) == 7
+
+
+def test_dead_pods_behind_a_gateway_have_their_own_fix():
+    silent = msgspec.structs.replace(north(0), reason=Reason.WORKLOADS_UNREACHABLE)
+    _, finding = one(lines([name("a", Effect.MOVED, silent, WEST)]))
+    assert "ztunnels of north" in finding.fix
 
 
 def test_an_older_peerd_is_not_taken_for_healthy():
