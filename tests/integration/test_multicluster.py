@@ -317,7 +317,7 @@ async def test_a_one_way_link_holds_although_the_other_cluster_links_back(pair, 
         annotate(east, entry)
         assert '"west" to "east": connected and in sync' in await run("link", "--from=west", "--to=east")
 
-        annotate(east, "west north")
+        annotate(east, "west?")
         assert "is not a cluster id" in await run("link", "--from=east", "--to=west", "--one-way", code=1)
     finally:
         for cluster in pair:

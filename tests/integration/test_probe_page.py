@@ -62,7 +62,7 @@ async def test_each_probe_is_a_new_dial(pair, certificates, monkeypatch):
         await east.until_peer("west", lambda row: row.status.state is PeerState.LIVE)
         control, data = await east.probe()
         place = f"127.0.0.1:{west.peer_port}"
-        assert control == [{"address": place, "host": "127.0.0.1", "failed": "", "reason": ""}]
+        assert control == [{"address": place, "host": "127.0.0.1", "failed": "", "cause": "", "reason": ""}]
         assert data is not None
         assert [(each["address"], each["failed"]) for each in data] == [(f"127.0.0.1:{hbone}", "")]
     control, data = await east.probe()

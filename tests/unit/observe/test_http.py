@@ -139,8 +139,13 @@ async def test_too_long_headers_are_refused_and_counted(served):
     assert limits.hits(limits.HTTP_HEADER_BYTES) == before + 1
 
 
-async def test_unfinished_request_ends_at_the_limit_and_is_counted(served, monkeypatch):
-    monkeypatch.setattr(limits, "HTTP_SECONDS", limits.HTTP_SECONDS._replace(value=0))
+@pytest.fixture
+def short_limit(monkeypatch):
+    """The server reads this limit when it is made."""
+    monkeypatch.setattr(limits, "HTTP_SECONDS", limits.HTTP_SECONDS._replace(value=0.2))
+
+
+async def test_unfinished_request_ends_at_the_limit_and_is_counted(short_limit, served):
     before = limits.hits(limits.HTTP_SECONDS)
     assert await ask(served, b"GET /ready HTTP/1.1\r\n") == (0, "")
     assert limits.hits(limits.HTTP_SECONDS) == before + 1
