@@ -244,6 +244,7 @@ class ServeConfig(Record, frozen=True):
             "Addresses outside the cluster that all namespaces, or one, may offer through the east-west"
             " gateway. With NS=any, a namespace may also offer nodes and the Pods of other namespaces.",
             kind="list",
+            example="10.20.0.0/16,shop=192.0.2.0/24",
             form=ENDPOINT_RANGE,
             may_be_empty=True,
         ),
