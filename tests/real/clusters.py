@@ -90,7 +90,7 @@ class Cluster:
             yield
         finally:
             text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-            self.kubectl("delete", "--filename=-", "--wait=false", text=text)
+            self.kubectl("delete", "--filename=-", "--wait=false", text=text, namespace="")
 
     # -- what is installed -------------------------------------------------------------------------------
 

@@ -2,12 +2,11 @@
 
 import json
 import re
-import subprocess
-import sys
-from pathlib import Path
 
 import yaml
+from click.testing import CliRunner
 
+from peerd.cli.main import main
 from tests.real.clusters import NAMESPACE, conditions, until
 from tests.real.pods import named, pod_spec
 
@@ -22,7 +21,9 @@ def ordinary(name):
 
 
 def pod(name, answer, labels=None):
-    spec = pod_spec("witness", answer, resources={}) | {"terminationGracePeriodSeconds": 0}
+    spec = pod_spec("witness", answer, resources={}, ports=[{"containerPort": 8080}]) | {
+        "terminationGracePeriodSeconds": 0
+    }
     return named("v1", "Pod", name, {"pod": name} | (labels or {})) | {"spec": spec}
 
 
@@ -35,7 +36,7 @@ def service(name, labels, selector=None):
     return named("v1", "Service", name, labels) | {"spec": spec}
 
 
-def gateway(name, kind, **listener):
+def gateway(name, kind, /, **listener):
     spec = {"gatewayClassName": kind, "listeners": [listener]}
     return named(f"{GATEWAY_API}/v1", "Gateway", name) | {"spec": spec}
 
@@ -96,7 +97,9 @@ def in_status(cluster, name, pattern):
 
 def follow_advice(cluster, name, tree):
     """Add to the object *tree* what the status of the Service *name* asks for."""
-    field, values = in_status(cluster, name, r"add to [a-z ]*(spec\.[\w.\[\]]+)[a-z ]*: ([^;|\n]+)").groups()
+    field, values = in_status(
+        cluster, name, r"add to [a-z ]*(spec\.[\w.\[\]]+)[a-z ]*: ([^;|\[\n]+)"
+    ).groups()
     path = "/" + "/".join(re.findall(r"\w+", field)) + "/-"
     patch = [{"op": "add", "path": path, "value": each} for each in yaml.safe_load(f"[{values}]")]
     cluster.kubectl(
@@ -107,11 +110,10 @@ def follow_advice(cluster, name, tree):
 def explain(clusters, host, path, headers):
     """Explain a request of the client in the first of *clusters*."""
     command = [
-        Path(sys.prefix, "bin/peerd"),
         *("explain", f"http://{host}{path}", f"--from={NAMESPACE}/{CLIENT}", "--output=json", "--no-connect"),
         f"--contexts={','.join(each.context for each in clusters)}",
         *(f"--header={name}: {value}" for name, value in headers.items()),
     ]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
-    assert done.returncode in {0, 1}, done.stderr
+    done = CliRunner().invoke(main, command, catch_exceptions=False)
+    assert done.exit_code in {0, 1}, done.output
     return json.loads(done.stdout)

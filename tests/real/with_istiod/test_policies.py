@@ -207,3 +207,21 @@ def test_an_ingress_gateway_and_a_waypoint_of_the_caller_pass_no_policy(pair):
         shop.follow_advice(west, "front", deny)
         shop.expect(east, requests("global", sample.host("front")), [403, 200] * 2)
         assert "/admin" not in shop.seen(west, "front")
+
+
+def test_a_route_to_the_service_brings_no_policy_and_opens_no_closed_name(pair):
+    _, west = pair
+    host = sample.host("gap")
+    route = named("networking.istio.io/v1", "VirtualService", "gap")
+    mark = {"request": {"set": {"x-route": "routed"}}}
+    route["spec"] = {
+        "hosts": [host],
+        "http": [{"route": [{"destination": {"host": "gap"}}], "headers": mark}],
+    }
+    with west.applied(policy("gap", "DENY", paths=["/admin"]), route), _served(pair, "gap", ["gap"]):
+        annotation = shop.in_status(west, "gap", r"peering.peerd.io/policy-gaps=\w+")[0]
+        assert [shop.ask(each, [(host, "/admin", {})])[0][0] for each in pair] == [CLOSED, CLOSED]
+        west.kubectl("annotate", "service", "gap", annotation)
+        for cluster in pair:
+            shop.expect(cluster, [(host, "/admin", {}), (ordinary("gap"), "/admin", {})], [200, 403])
+            assert shop.ask(cluster, [(host, "/admin", {})]) == [(200, "west routed")]
