@@ -1,4 +1,4 @@
-"""Closes each name of a service under which a policy of the ordinary name would not apply (decision D80).
+"""Closes each name of a service under which a policy of the local name would not apply (decision D80).
 
 A closed name keeps its address, but has no port and no endpoint. Without a port, no proxy has a route for it.
 """
@@ -58,7 +58,7 @@ def closed_service(service: Service) -> Service:
 
 
 class ClosedNames:
-    """`names` has each closed `<namespace>/<host>`, `ordinary` only local ones."""
+    """`names` has each closed `<namespace>/<host>`, and `local` only the cluster-local ones."""
 
     def __init__(
         self,
@@ -71,7 +71,7 @@ class ClosedNames:
         self._policies = protections.policies
         self._narrow = narrow
         self.table = engine.derive("closures", scoped, self._closure, joined=(narrow,))
-        self.ordinary = misread = engine.derive("services that misread callers", protections.table, _misread)
+        self.local = misread = engine.derive("services that misread callers", protections.table, _misread)
         self.names = engine.union(
             "closed names",
             engine.derive_many("closed global names", self.table, _resource_names),
@@ -90,16 +90,16 @@ class ClosedNames:
         if closure is None or scoped.definition is None:
             return told
         hosts = set(closure.hosts)
-        if scoped.definition.host in hosts and not self._keeps_ordinary_name(ctx, scoped.info):
+        if scoped.definition.host in hosts and not self._keeps_local_name(ctx, scoped.info):
             hosts.add(local_host)
         return msgspec.structs.replace(told, closed=tuple(sorted(hosts)))
 
-    def _keeps_ordinary_name(self, ctx: Context, info: ServiceInfo) -> bool:
+    def _keeps_local_name(self, ctx: Context, info: ServiceInfo) -> bool:
         """Without a waypoint, peers reach the cluster-local name through the endpoints of the global one."""
         return info.service.has_waypoint and info.source == SERVICE and not self._skipped(ctx, info)
 
     def _skipped(self, ctx: Context, info: ServiceInfo) -> list[str]:
-        """Callers dial the Pods of a headless Service, so the Pods' waypoints apply to its ordinary name."""
+        """Callers dial the Pods of a headless Service, so the Pods' waypoints apply to its local name."""
         is_headless = info.source == SERVICE and not info.service.addresses
         return sorted(map(str, self._policies.skipped_waypoints(ctx, info))) if is_headless else []
 
@@ -115,7 +115,7 @@ class ClosedNames:
         closes = [is_misread or any(closing for closing, _ in each) for each in gaps]
         # All other names use the endpoints of the global name.
         hosts = tuple(name.host for name, closed in zip(names, closes, strict=True) if closed or closes[0])
-        is_spare = scoped.reach.takeover and self._keeps_ordinary_name(ctx, info)
+        is_spare = scoped.reach.takeover and self._keeps_local_name(ctx, info)
         problems = dict.fromkeys(
             ClosedProblem.AddedNameClosed(each.object, each.field, each.message, each.fix)
             if closing and is_spare

@@ -48,12 +48,12 @@ class TrafficObjects:
         if scoped.definition is None or is_narrow(key):
             return {}
         info, problems = scoped.info, {}
-        ordinary = self.of(ctx, info, info.service.hostname)
-        for host in (scoped.definition.host, *scoped.aliases) if ordinary else ():
+        local = self.of(ctx, info, info.service.hostname)
+        for host in (scoped.definition.host, *scoped.aliases) if local else ():
             present = self.of(ctx, info, host)
-            replaced = {each.kind for each in present if each not in ordinary}
+            replaced = {each.kind for each in present if each not in local}
             missing: dict[str, list[str]] = defaultdict(list)
-            for each in ordinary:
+            for each in local:
                 if each not in present and each.kind not in replaced:
                     missing[each.field].append(str(each))
             for field, names in missing.items():

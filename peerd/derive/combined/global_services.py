@@ -122,7 +122,7 @@ class GlobalServices:
             "global services", self.names, self._service, joined=(hostnames.table, self.closed.names)
         )
         self.local_wire = engine.derive(
-            "local services", hostnames.table, self._local, joined=(self.closed.ordinary,)
+            "local services", hostnames.table, self._local, joined=(self.closed.local,)
         )
         # Thousands of remote endpoints depend on the ports. The ports have their own tables, so that these
         # endpoints are not derived again when only the identities change.
@@ -267,7 +267,7 @@ class GlobalServices:
         """Return a local Service. If its name is taken over, the peers' identities are added (§3.4)."""
         name = ctx.get(self.names, key)
         service = info.service
-        if ctx.same(self.closed.ordinary) is not None:
+        if ctx.same(self.closed.local) is not None:
             return closed_service(service)
         if info.source != SERVICE:
             shared = self._of_other_namespace(ctx, service)

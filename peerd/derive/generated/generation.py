@@ -5,7 +5,7 @@ from typing import Any
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.istiod_limits import check_flags, check_takeover
 from peerd.derive.generated.istiod_weights import IstiodWeights
-from peerd.derive.generated.ordinary_entries import OrdinaryEntries
+from peerd.derive.generated.local_name_entries import LocalNameEntries
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
 from peerd.derive.generated.service_entries import GeneratedServices
@@ -53,10 +53,10 @@ class Generation:
         entries: Collection[str, GeneratedServiceEntry] = services.table
         targets = services.targets
         if given.settings.mode.istiod_serves_only_envoys:
-            ordinary = OrdinaryEntries(engine, given.global_services, given.hostnames, placement, routing)
-            entries = engine.union("all generated service entries", entries, ordinary.table)
-            targets = engine.union("all generated targets", targets, ordinary.targets)
-            self.diagnostics.append(ordinary.diagnostics)
+            local = LocalNameEntries(engine, given.global_services, given.hostnames, placement, routing)
+            entries = engine.union("all generated service entries", entries, local.table)
+            targets = engine.union("all generated targets", targets, local.targets)
+            self.diagnostics.append(local.diagnostics)
         self.tables: list[Collection[str, Any]] = [entries, imports.table]
         if mode.has_istiod:
             weighted = IstiodWeights(

@@ -1,4 +1,4 @@
-"""Lets waypoints and ingress gateways reach other clusters by a Service's ordinary name (`--mode=split`).
+"""Lets waypoints and ingress gateways reach other clusters by a Service's local name (`--mode=split`).
 
 If a ServiceEntry has the host of a Service, istiod keeps the Service with all that is attached to it, and
 adds the entry's endpoints. It cannot be told to prefer the Service's own. So the entry exists only while
@@ -24,7 +24,7 @@ from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.routing import Reason
 
 
-class OrdinaryEntries:
+class LocalNameEntries:
     """`table` and `targets` are keyed like those of `GeneratedServices`."""
 
     def __init__(
