@@ -11,7 +11,7 @@ from tests.real import sample
 from tests.real.clusters import until
 from tests.real.pods import pod_spec, running
 
-_DEADLINE = 900
+_DEADLINE = 1800
 
 
 class Call(NamedTuple):

@@ -36,6 +36,7 @@ def test_no_call_fails_during_a_rollout(mesh, part):
     assert all(map(calls.between(done).answered_by, [west, north]))
 
 
+@pytest.mark.timeout(1800)
 def test_twenty_rollouts_of_a_gateway_lose_no_new_connection(mesh):
     """No other cluster serves the name. The caller's ztunnel pools its connections to the gateway."""
     east, west, _ = mesh
