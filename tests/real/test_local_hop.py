@@ -30,16 +30,16 @@ def _switch(mesh, value):
     with calling(mesh.east, sample.SHARED, [mesh.west, mesh.north]) as caller:
         _set_hop(mesh.east, value)
     print(f"\nwhile the hop was turned {'on' if value else 'off'}: {caller.calls()}")
-    assert not caller.calls().failed()
+    return caller.calls().failed()
 
 
 @pytest.fixture(scope="module")
 def with_hop(mesh):
     """No call may fail while the hop is turned on or off."""
     try:
-        _switch(mesh, "true")
+        failed = _switch(mesh, "true")
         yield mesh
-        _switch(mesh, "")
+        assert not failed + _switch(mesh, "")
     finally:
         _set_hop(mesh.east, "")
 
