@@ -68,6 +68,8 @@ def modes():
 def test_the_written_objects_match_the_recording(modes, folder):
     """If this fails, record istiod's answer to the new objects before you update `entries.yaml`."""
     written = manifests(modes[folder][0].generated)
+    for meta in (tree["metadata"] for tree in written.values()):  # istiod does not read those for Argo CD
+        meta["annotations"] = {key: text for key, text in meta["annotations"].items() if "argocd" not in key}
     recorded = {}
     for tree in yaml.safe_load_all((HERE / folder / "entries.yaml").read_text("utf-8")):
         meta = tree["metadata"]
