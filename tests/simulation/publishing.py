@@ -171,7 +171,10 @@ class Rig:
             self.west.apply(objects.gone("Service", "shop", name))
             return
         block = sum(map(ord, name)) % 250
-        members = [objects.pod(f"{name}-{each}", name, f"10.2.{block}.{each + 1}") for each in range(pods)]
+        members = [
+            objects.pod(f"{name}-{each}", name, f"10.2.{block}.{each + 1}", account=f"{name}-west")
+            for each in range(pods)
+        ]
         self.west.apply(objects.service(name, GLOBAL), *members)
 
     # -- what there is -----------------------------------------------------------------------------------
