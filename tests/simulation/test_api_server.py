@@ -19,6 +19,7 @@ _SEEDS = range(1, 9)
 class Brisk(Chaos):
     """Faults that last only seconds, because the guarantees allow no time for a slow API server."""
 
+    rarer = 1  # the watches of a seed carry only about a hundred lines
     requests = ("unreachable", "500", "503", "504", "410", "401", "html", "cut")
     lines = ("cut", "garbage", "twice", "again", "swapped", "broken", "ended", "410", "500", "unknown")
 

@@ -22,7 +22,7 @@ from peerd.peering.core.steady import SteadyExports
 from peerd.peering.core.subscription import PeerSubscription, Settled
 from peerd.peering.exports import PeerExports
 from peerd.peering.persistence import ImportJournal
-from peerd.probes import prober, results
+from peerd.probes import checks, prober
 from peerd.publish import allocator
 from peerd.publish.allocator import DiskAllocator
 from peerd.state.keyed_log import KeyedLog
@@ -71,7 +71,7 @@ def a_failing_cluster_is_always_dropped(patch):
 
 @breaks(HEALTHY_PATHS, LIVENESS, in_scenario=calls.blocked_port)
 def a_cluster_returns_too_late(patch):
-    patch.setattr(results, "STABLE_SECONDS", (90.0,))
+    patch.setattr(checks, "STABLE_SECONDS", (90.0,))
 
 
 # -- what ztunnels receive -------------------------------------------------------------------------------

@@ -74,9 +74,10 @@ class Scripted(Faults):
 class Chaos(Faults):
     """Injects random faults of all kinds, until `calm` is set.
 
-    A request fails with probability *rate*. A line of a watch fails with probability *rate* / 5.
+    A request fails with probability *rate*. A line of a watch fails with probability *rate* / `rarer`.
     """
 
+    rarer = 5
     requests: tuple[str, ...] = (
         "slow", "unreachable", "late", "429", "500", "503", "504", "410", "401", "403", "html", "cut"
     )  # fmt: skip
@@ -124,7 +125,7 @@ class Chaos(Faults):
             if held is not None and ends:
                 yield held  # the end of a list must come after its items
                 held = None
-            if ends or self.calm or self._random.random() >= self.rate / 5:
+            if ends or self.calm or self._random.random() >= self.rate / self.rarer:
                 yield line
                 sent = [*sent[-3:], line]
                 if held is not None:
