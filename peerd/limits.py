@@ -620,7 +620,8 @@ GATEWAY_SOCKET_BYTES = Limit("gateway_socket_bytes", 131_072, "bytes",
     "none: flow control")
 GATEWAY_BUFFER_BYTES = Limit("gateway_buffer_bytes", 65_536, "bytes",
     "The sender waits.",
-    "Unread data of one TCP connection in Envoy, for each direction. A tunnel also buffers its window.",
+    "Unread data of one TCP connection in Envoy, for each direction. A tunnel also buffers up to"
+    " two windows.",
     "`envoy_http_downstream_flow_control_paused_reading_total`")
 # fmt: on
 

@@ -260,11 +260,11 @@ async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
         for writer in accepted:
             writer.close()
         await asyncio.gather(*(each.wait_closed() for each in accepted), return_exceptions=True)
-    # The upper bound includes Envoy's buffers, the kernel's, and those of the far end.
+    # Envoy takes up to two windows. Its TCP buffers, the kernel's and those of the far end come on top.
     assert (
         1024 * 1024
         < sent
-        < limits.GATEWAY_WINDOW_BYTES.value
+        < 2 * limits.GATEWAY_WINDOW_BYTES.value
         + 4 * limits.GATEWAY_BUFFER_BYTES.value
         + 4 * limits.GATEWAY_SOCKET_BYTES.value
         + (2 << 20)
