@@ -83,11 +83,20 @@ async def test_the_exit_code_shows_the_result_of_the_checks(pair, tmp_path):
     assert (code, "has no context nobody" in output) == (2, True), output
 
 
-@pytest.mark.parametrize("variant", [host_names, flat_network])
-async def test_other_valid_links_are_fine(pair, variant):
-    async with variant(pair):
+async def test_links_with_host_names_are_fine(pair):
+    async with host_names(pair):
         checked = await pair.until_fine()
         assert checked.count(Level.UNKNOWN) == 0
+
+
+async def test_a_flat_network_is_fine_except_that_both_clusters_have_the_same_pod_addresses(pair):
+    def only_overlaps(checked):
+        text = " ".join(report.text(checked, symbols=False, short=True))
+        counts = [checked.count(level) for level in (Level.ERROR, Level.WARNING, Level.UNKNOWN)]
+        return counts == [0, 2, 0] and text.count("code: PodAddressesOverlap") == 2
+
+    async with flat_network(pair):
+        await pair.until(only_overlaps)
 
 
 async def test_a_user_with_few_rights_gets_no_errors(pair):
