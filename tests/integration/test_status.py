@@ -98,9 +98,10 @@ async def test_a_developers_mistakes_are_told_by_a_condition_and_an_event(east):
         assert conditions(east, manifest)[type_][1] == reason
 
 
-async def test_a_bridge_says_that_a_revocation_shuts_out_sidecars_with_the_default_envoy(api_server, mesh):
+async def test_a_bridge_says_that_a_revocation_shuts_out_sidecars_with_an_old_envoy(api_server, mesh):
     files = {"ca-crl.pem": revocations(mesh.issuer, 7)}
-    east = await mesh.add("east", api_server, flags=("--gateway-image=peerd:test",), ca_files=files)
+    flags = ("--gateway-image=peerd:test", "--envoy-image=envoyproxy/envoy:distroless-v1.36-latest")
+    east = await mesh.add("east", api_server, flags=flags, ca_files=files)
     gateway = a_gateway("istio-eastwest")
     for_sidecars = {"name": "tls", "port": 15443, "protocol": "TLS", "tls": {"mode": "Passthrough"}}
     gateway["spec"]["listeners"].append(for_sidecars)
