@@ -43,7 +43,7 @@ test:  ## lint, types, layers, generated code, all tests, the simulation's fixed
 	@export PEERD_TEST_SKIPS=$$(mktemp); trap '$(BIN)/python -m tests.support.skips; rm $$PEERD_TEST_SKIPS' EXIT; \
 		$(MAKE) --no-print-directory --jobs=2 --output-sync --keep-going test-clusters test-alone simulation
 
-quick: lint  ## lint, unit tests without property tests, and promises: under two minutes
+quick: lint  ## lint, unit tests without property tests, and promises
 	$(BIN)/pytest tests/unit tests/promises -q -m "not hypothesis" -n 2 --dist worksteal
 
 lint: $(STAMP)
