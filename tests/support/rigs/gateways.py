@@ -240,9 +240,11 @@ class GatewayReplica:
     async def until_listening(self) -> None:
         """Envoy can be ready before peerd has read the Gateway file that lists this replica's address."""
         count = re.compile(r"^envoy_listener_manager_total_listeners_active\S* (\d+)", re.MULTILINE)
-        # The two listeners for health and statistics are always there.
+        static = len(json.loads((self.directory / "envoy.json").read_text())["static_resources"]["listeners"])
         await until(
-            lambda: asyncio.to_thread(self.stats), lambda stats: int(count.search(stats)[1]) > 2, pause=0.1
+            lambda: asyncio.to_thread(self.stats),
+            lambda stats: int(count.search(stats)[1]) > static,
+            pause=0.1,
         )
 
     def status(self) -> int:
