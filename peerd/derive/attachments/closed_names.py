@@ -95,7 +95,8 @@ class ClosedNames:
         return msgspec.structs.replace(told, closed=tuple(sorted(hosts)))
 
     def _keeps_local_name(self, ctx: Context, info: ServiceInfo) -> bool:
-        """Without a waypoint, peers reach the cluster-local name through the endpoints of the global one."""
+        """Whether peers still reach the cluster-local name when the global name is closed."""
+        # Without a waypoint, both names use the same endpoints.
         return info.service.has_waypoint and info.source == SERVICE and not self._skipped(ctx, info)
 
     def _skipped(self, ctx: Context, info: ServiceInfo) -> list[str]:

@@ -129,7 +129,7 @@ class Protections:
 
 
 def _admits_by_name(condition: Condition) -> bool:
-    """Such a list admits another cluster's waypoint only if its author has named that waypoint."""
+    """Whether *condition* admits only exact identities. It then admits no waypoint by accident."""
     is_exact = condition.attribute in {PRINCIPAL, ACCOUNT}
     has_wildcard = any("*" in value.removesuffix(",*") for value in condition.values)
     return not condition.refuses and is_exact and not has_wildcard

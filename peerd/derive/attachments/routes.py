@@ -37,7 +37,7 @@ class Backend(Record, frozen=True):
 
 
 class RouteRule(Record, frozen=True):
-    """It takes the requests that meet all `matches`."""
+    """One rule of a route. It applies to the requests that meet all `matches`."""
 
     matches: tuple[HeaderMatch, ...]
     backends: tuple[Backend, ...]
