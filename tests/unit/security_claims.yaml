@@ -1,432 +1,432 @@
 # The tests that would fail if a statement of SECURITY.md were untrue, or the reason why it needs none.
-# A key is the first words of one paragraph, list item or table row, without Markdown.
+# Each paragraph, list item and table row there ends with its id, as in <!-- ca-key -->.
 # If you change a statement, check its tests.
-Please report problems privately, through the: advice, or how to report
-tests/unit/security_claims.yaml names the tests for each:
+reporting: advice, or how to report
+claims-file:
   - tests/unit/test_security_page.py::test_each_statement_is_covered_by_a_test
-the CA's signing key --ca-dir (ca-key.pem):
+ca-key:
   - tests/unit/identity/test_ca_bundle.py::test_the_cacerts_layout_is_read
   - tests/unit/identity/test_ca_create.py::test_only_the_owner_can_read_it
-the root's key only where peerd:
+root-key:
   - tests/unit/cli/test_certs.py::test_two_clusters_under_one_root
-the key of peerd's own identity:
+own-key:
   - tests/unit/identity/test_own_certificate.py::test_the_certificate_is_reused_for_half_its_lifetime
   - tests/unit/transport/test_tls.py::test_a_key_is_never_printed
-Port 15007 of a gateway admits:
-  - tests/e2e/test_local_hop.py::test_the_hop_gives_no_caller_a_right_that_it_lacks_without
-An earlier key of our CA:
-  - tests/unit/derive/test_hop.py::test_the_hop_admits_the_recent_keys_of_our_ca
-  - tests/unit/gateway/test_controller.py::test_the_service_keeps_an_old_key_of_our_ca_for_a_day_although_peerd_restarts
-The peer's gateway sees our gateway's:
-  - tests/e2e/test_local_hop.py::test_the_hop_gives_no_caller_a_right_that_it_lacks_without
-an east-west gateway's key its own:
+gateway-key:
   - tests/unit/gateway/test_envoy_secrets.py::test_a_file_is_replaced_by_rename_and_readable_by_its_owner_alone
   - tests/unit/gateway/test_companion.py::test_it_is_renewed_at_half_its_life_with_a_new_key
-callers' tokens memory, while they are:
+tokens:
   - tests/unit/identity/test_authentication.py::test_a_token_is_in_no_log_line
   - tests/unit/identity/test_token_review.py::test_no_answer_outlives_the_token
-the user, password and query in:
+source-url:
   - tests/unit/sources/test_secret_urls.py::test_a_faulty_answer_is_reported_without_the_url
   - tests/unit/sources/test_secret_urls.py::test_a_wrong_setting_is_reported_without_the_secrets_of_its_url
   - tests/unit/operate/test_bug_report.py::test_the_report_has_no_secrets
-exports of peers, allocated addresses --state-dir:
+aws-credentials:
+  - tests/integration/test_aws.py::test_workloads_come_and_go_and_no_failure_removes_one
+state-dir:
   - tests/unit/state/test_directory.py::test_the_directory_is_private_and_created_with_its_parents
   - tests/unit/state/test_journal.py::test_the_file_is_for_its_owner_only
-the snapshot of imports the ConfigMap:
+snapshot:
   - tests/unit/publish/test_import_snapshots.py::test_forged_resources_get_the_checks_and_quotas_of_fresh_ones
   - tests/unit/publish/test_import_snapshots.py::test_imports_are_restored_only_if_the_link_would_accept_their_sender
   - tests/unit/publish/test_import_snapshots.py::test_the_peer_must_confirm_everything_that_came_from_a_snapshot
-"--xds-addr (15012), TLS 1.2 or 1.3":
+role-ztunnel:
   - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
   - tests/unit/identity/test_certificate_rules.py::test_a_ztunnel_may_request_identities_of_pods_on_its_node
   - tests/unit/transport/test_tls.py::test_tls_1_2_is_refused
-"operator: another account of the system":
+role-operator:
   - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
   - tests/unit/identity/test_certificate_service.py::test_the_caller_gets_its_own_identity
-"machine: an account that a WorkloadEntry":
+role-machine:
   - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
   - tests/unit/identity/test_machines.py::test_only_the_account_that_an_entry_names_is_a_machine
   - tests/unit/identity/test_machines.py::test_a_machine_gets_a_new_token_for_its_own_account
-"workload: any other account get a":
+role-workload:
   - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
   - tests/unit/identity/test_certificate_rules.py::test_without_trusted_accounts_every_caller_is_refused
-"--peer-addr, mutual TLS 1.3 a control":
+peer-port:
   - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
   - tests/integration/test_peer_identity.py::test_a_client_that_is_no_peer_is_refused_by_the_server
   - tests/unit/peering/test_peer_acceptance.py::test_everybody_else_is_refused_with_the_reason
-"--gateway-addr, mutual TLS 1.3, off by":
+gateway-port:
   - tests/unit/gateway/test_envoy_xds.py::test_the_port_admits_nobody_else
   - tests/unit/gateway/test_envoy_xds.py::test_each_gateway_is_given_its_own_listeners
   - tests/unit/gateway/test_envoy_xds.py::test_without_a_port_nothing_is_encoded
-"--http-addr everybody read /ready, /metrics, /version":
+http-public:
   - tests/unit/observe/test_http.py::test_metrics_need_no_token
-an operator with a valid token:
+http-operator:
   - tests/unit/observe/test_http.py::test_debug_needs_a_token_for_each_path
   - tests/unit/identity/test_access.py::test_a_node_proxy_and_a_workload_are_refused_with_the_reason
-every process of this host or:
+http-loopback:
   - tests/unit/identity/test_access.py::test_loopback_needs_no_token_if_the_setting_allows_it
   - tests/integration/test_serve_cli.py::test_debug_needs_no_token_over_loopback
   - tests/integration/test_serve_cli.py::test_debug_is_refused_without_a_token
-"--kiali-addr, off by default; the chart":
+kiali-port:
   - tests/integration/test_observers.py::test_kiali_and_the_page_have_what_they_need
-"--insecure-plaintext-addr, off by default, loopback only":
+plaintext-port:
   - tests/unit/cli/test_config.py::test_loopback_addresses_may_be_plaintext
   - tests/unit/identity/test_certificate_service.py::test_a_caller_without_an_identity_gets_no_certificate
-Everything else is refused. peerd/identity/authorisation.py has:
+default-deny:
   - tests/unit/identity/test_authorisation.py::test_each_identity_may_read_only_its_types
-A token is valid if this:
+valid-token:
   - tests/unit/identity/test_tokens.py::test_an_invalid_claim_is_named
   - tests/unit/identity/test_tokens.py::test_tokens_of_other_issuers_are_refused
-peerd makes tokens only for the:
+token-creation:
   - tests/unit/operate/test_machines.py::test_peerd_may_renew_the_token_of_this_account_only
   - tests/integration/test_rbac.py::test_every_right_is_used_and_nothing_is_refused
-peerd never serves private keys:
+no-keys-served:
   - tests/unit/identity/test_authorisation.py::test_no_caller_may_read_secrets
-A refused caller receives authentication failure:
+refusal-text:
   - tests/unit/identity/test_authentication.py::test_a_caller_without_a_valid_token_is_refused
-Sidecars and other containers of the: says what is not protected
-A request that a proxy forwards:
+loopback-callers: says what is not protected
+forwarded-requests:
   - tests/unit/identity/test_access.py::test_a_proxy_in_our_pod_does_not_open_the_page_to_others
   - tests/unit/identity/test_access.py::test_everybody_else_needs_a_token
-Over loopback, a page of another:
+cross-site:
   - tests/unit/identity/test_access.py::test_a_foreign_host_name_is_refused
   - tests/unit/identity/test_access.py::test_a_request_by_a_page_of_another_site_is_refused
   - tests/unit/identity/test_access.py::test_a_typed_address_and_our_own_links_are_answered
-When peerd refuses a control plane:
+peer-refusal-text:
   - tests/integration/test_peering.py::test_a_refusal_names_the_presented_identity
-A ztunnel gets a certificate for:
+impersonation:
   - tests/unit/identity/test_certificate_rules.py::test_each_condition_has_its_refusal
-The ztunnel's account is trusted, and:
+ztunnel-account:
   - tests/unit/identity/test_certificate_rules.py::test_each_condition_has_its_refusal
-A Pod of the requested account:
+same-node:
   - tests/unit/identity/test_certificate_rules.py::test_each_condition_has_its_refusal
-The requested identity is in our:
+own-trust-domain:
   - tests/unit/identity/test_certificate_rules.py::test_each_condition_has_its_refusal
-So a stolen ztunnel token gives: says what is not protected
-peerd takes only the public key:
+stolen-ztunnel-token: says what is not protected
+key-possession:
   - tests/unit/identity/test_certificate_signer.py::test_nothing_of_the_request_but_its_key_is_taken
   - tests/unit/identity/test_certificate_signer.py::test_a_bad_request_is_refused_with_its_reason
-A certificate is never a CA:
+pod-lifetime:
   - tests/unit/identity/test_certificate_signer.py::test_lifetime_follows_the_request
   - tests/unit/identity/test_certificate_signer.py::test_more_than_ninety_days_are_refused
   - tests/unit/identity/test_certificate_signer.py::test_every_chain_passes_ztunnel_and_openssl
-A machine, or any other caller:
+machine-lifetime:
   - tests/unit/identity/test_certificate_service.py::test_a_token_without_a_pod_buys_a_day_unless_the_operator_allows_more
-A certificate for an account other:
+delegated-lifetime:
   - tests/unit/identity/test_certificate_service.py::test_a_certificate_for_another_lives_a_day_at_most
-peerd does not revoke certificates itself:
+revocation:
   - tests/integration/test_ended_trust.py::test_links_end_in_both_directions_and_stay_refused
   - tests/integration/test_ended_trust.py::test_without_an_api_server_the_list_of_the_ca_reaches_a_connected_gateway
-Open links to peers and open:
+open-streams:
   - tests/integration/test_ended_trust.py::test_links_end_in_both_directions_and_stay_refused
   - tests/integration/test_ended_trust.py::test_a_link_is_made_again_without_an_error_when_its_certificate_expires
   - tests/integration/test_ended_trust.py::test_a_gateway_loses_its_stream_and_is_served_again_with_a_new_certificate
   - tests/unit/transport/test_ztunnel_port.py::test_a_connection_past_its_age_is_ended_after_its_grace
-This is not protected. An open tunnel: says what is not protected
-A user with write access to:
+certificate-gaps: says what is not protected
+outage-admission:
+  - tests/unit/identity/test_token_review.py::test_in_an_outage_admitted_ztunnels_get_back_in_for_twelve_hours
+  - tests/unit/identity/test_token_review.py::test_an_outage_does_not_bring_back_a_refused_or_expired_token
+  - tests/unit/app/test_outage_tokens.py::test_only_a_ztunnel_whose_pod_exists_gets_back_in
+outage-cost: says what is not protected
+tenant-isolation:
   - tests/unit/derive/test_tenants.py::test_nothing_that_a_tenant_writes_changes_what_others_have
-Gateways of the classes istio-remote and:
+gateway-namespaces:
   - tests/unit/derive/test_gateway_trust.py::test_a_tenants_gateway_does_nothing_and_says_which_setting_it_needs
   - tests/unit/publish/test_status_publisher.py::test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs
-If a ServiceEntry names another namespace's:
+scoped-entries:
   - tests/unit/derive/test_claims.py::test_an_entry_with_a_host_or_address_of_others_serves_only_its_own_namespace
-A ztunnel that cannot limit an:
+old-ztunnel-entries:
   - tests/unit/xds/test_older_ztunnel.py::test_a_ztunnel_gets_nothing_that_it_would_misread
   - tests/unit/xds/test_older_ztunnel.py::test_assumed_features_are_sent_to_every_ztunnel
   - tests/e2e/test_real_older_ztunnel.py::test_a_tenant_cannot_capture_an_address_through_an_older_ztunnel
-If a WorkloadEntry or an endpoint:
+foreign-addresses:
   - tests/unit/derive/test_claims.py::test_a_workload_with_an_address_of_others_is_only_reached_through_services
   - tests/unit/derive/test_ownership.py::test_a_slice_may_lead_local_callers_to_a_foreign_pod_but_does_not_change_it
-Gateways and peers get only the:
+exported-addresses:
   - tests/unit/derive/test_ownership.py::test_the_gateway_leads_to_an_address_of_others_only_with_the_setting_that_status_names
   - tests/unit/derive/test_ownership.py::test_an_address_outside_the_cluster_needs_an_operator
-No entry or EndpointSlice, here or:
+endpoint-removal:
   - tests/unit/derive/test_ownership.py::test_a_written_address_does_not_remove_a_peers_pod_from_its_name
   - tests/unit/derive/test_ownership.py::test_only_a_ready_pod_keeps_its_address_against_a_peers_ready_pod
-This is not protected. A tenant can write: a limit, not a promise
-ztunnels that peerd serves refuse a:
-  - tests/unit/derive/test_trust_domains.py::test_ztunnels_refuse_a_trust_domain_that_is_no_longer_listed
-A ServiceEntry cannot capture a waypoint's:
+waypoint-capture:
   - tests/unit/derive/test_claims.py::test_a_service_entry_at_a_waypoints_address_gets_none_of_its_requests
-peerd multicluster test copies:
-  - tests/integration/test_multicluster_test.py::test_a_one_way_link_passes_and_only_the_own_namespace_is_written
-  - tests/unit/operate/connectivity/test_program.py::test_orders_are_not_taken_at_the_address_for_calls
-The commands take a Pod for:
+copied-components:
   - tests/unit/operate/test_namespaces.py::test_peerd_is_in_istio_system_unless_an_administrator_says_otherwise
   - tests/unit/operate/test_namespaces.py::test_the_binding_of_the_chart_or_of_kustomize_names_the_namespace
   - tests/unit/operate/test_namespaces.py::test_checks_leave_out_a_tenants_copy_of_anything_that_they_find_by_label_or_name
   - tests/unit/operate/test_namespaces.py::test_only_a_namespace_that_allows_machines_has_any
-A tenant can copy a generated:
+test-secrets:
+  - tests/integration/test_multicluster_test.py::test_a_one_way_link_passes_and_only_the_own_namespace_is_written
+  - tests/unit/operate/connectivity/test_program.py::test_orders_are_not_taken_at_the_address_for_calls
+copied-objects:
   - tests/unit/publish/test_generated_entries.py::test_a_copy_of_our_object_cannot_record_addresses_or_takeovers_of_others
   - tests/unit/publish/test_generated_entries.py::test_a_copy_does_not_choose_the_address_of_a_name_that_comes_later
   - tests/unit/publish/test_generated_entries.py::test_a_copy_does_not_move_a_name_by_recording_its_address
-A WorkloadEntry lets a machine read:
+machine-namespaces:
   - tests/unit/identity/test_machines.py::test_an_entry_counts_only_where_an_operator_allows_machines
   - tests/unit/derive/test_outside.py::test_a_workload_entry_changes_nothing_where_no_operator_allows_machines
-credentials for AWS, and the URLs in:
-  - tests/integration/test_aws.py::test_workloads_come_and_go_and_no_failure_removes_one
-An inventory in --inventories writes only:
+inventory-scope:
   - tests/unit/inventories/test_keeper.py::test_an_entry_that_would_take_something_is_refused_and_the_others_work
   - tests/unit/inventories/test_aws_answers.py::test_a_bad_tag_is_named_and_harms_nothing
-Host names and addresses outside the:
+oldest-entry:
   - tests/unit/derive/test_export_to.py::test_an_export_to_that_differs_from_what_ztunnels_do_is_reported
-A mistake in a file or:
+tenant-gaps: a limit, not a promise
+added-names:
+  - tests/unit/derive/test_closed_names.py::test_a_later_policy_closes_the_global_name_until_it_has_the_second_target
+  - tests/unit/derive/test_closed_names.py::test_a_rule_that_refuses_only_the_ordinary_name_closes_the_global_one
+  - tests/real/with_istiod/test_policies.py::test_each_kind_of_policy_holds_for_each_caller_and_name
+remote-waypoint:
+  - tests/unit/derive/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
+  - tests/unit/derive/test_two_waypoints.py::test_our_waypoint_does_not_hide_a_caller_from_the_policy_of_a_peer
+late-policy:
+  - tests/real/with_istiod/test_policies.py::test_a_policy_that_comes_later_closes_the_name
+last-good-policy:
   - tests/unit/sources/test_malformed.py::test_malformed_input_keeps_the_last_good_policy_and_blocks_the_next_start
   - tests/unit/sources/test_malformed.py::test_an_incomplete_answer_of_a_feed_deletes_nothing_and_blocks_a_start
-After a start, peerd serves no:
+wait-for-policies:
   - tests/integration/test_unreadable_policies.py::test_peerd_is_ready_only_when_the_input_is_corrected
-No ztunnel enforces a dry-run policy:
+old-ztunnel-policies:
   - tests/unit/xds/test_older_ztunnel.py::test_a_ztunnel_gets_nothing_that_it_would_misread
   - tests/unit/xds/test_older_ztunnel.py::test_service_accounts_are_repeated_as_principals
-A DENY for cluster.local/… also refuses:
+cluster-local-principals:
   - tests/unit/derive/test_trust_domains.py::test_cluster_local_refuses_callers_of_our_trust_domain
   - tests/unit/derive/test_trust_domains.py::test_cluster_local_admits_callers_only_if_it_is_an_alias
   - tests/unit/derive/test_trust_domains.py::test_cluster_local_is_no_alias_while_a_peer_has_it
-Each control plane verifies the certificate:
+peer-certificate:
   - tests/integration/test_peer_identity.py::test_the_dialler_refuses_a_server_with_an_unexpected_identity
   - tests/integration/test_peer_identity.py::test_a_client_that_is_no_peer_is_refused_by_the_server
-A root is trusted only for:
+root-scope:
   - tests/integration/test_peer_identity.py::test_a_root_is_trusted_only_for_its_own_trust_domain
-Every handshake verifies the whole certificate:
+whole-chain:
   - tests/unit/transport/test_tls.py::test_a_session_is_not_resumed_past_a_removed_root
-If you pin an issuer, or:
+ended-admission:
   - tests/unit/peering/test_serve_peers.py::test_an_edit_of_a_link_ends_the_streams_that_it_no_longer_admits
-peerd never forwards one peer's exports:
+no-transit:
   - tests/unit/derive/test_global_services.py::test_nothing_imported_is_exported_again
-A peer cannot name hosts of:
+takeover:
   - tests/unit/peering/test_validation.py::test_the_system_namespace_is_never_imported_into
   - tests/unit/derive/test_global_services.py::test_an_exporter_cannot_take_over_a_local_name
-A peer names services as <name>.<namespace>.<domain>:
+peer-names:
   - tests/unit/peering/test_validation.py::test_names_are_single_labels
   - tests/unit/derive/test_segments.py::test_a_peers_domain_counts_only_if_this_cluster_lists_it
-A peer gets an alias only:
+peer-aliases:
   - tests/unit/derive/test_aliases.py::test_a_peers_alias_is_accepted_only_if_one_of_our_templates_can_make_it
   - tests/unit/derive/test_peers_claims.py::test_a_peer_with_an_older_service_gets_no_alias_of_ours
-A peer's annotations steer:
+peer-steering:
   - tests/unit/derive/test_steering.py::test_a_peer_takes_no_calls_from_our_ready_pods
   - tests/unit/derive/test_steering.py::test_our_service_namespace_or_link_may_allow_it
   - tests/unit/derive/test_steering.py::test_a_link_allows_only_its_own_peer
-A peer can export only identities:
+peer-identities:
   - tests/unit/derive/test_global_services.py::test_identities_outside_the_peers_trust_domain_are_refused
-The creation time that a peer:
+peer-creation-time:
   - tests/unit/derive/test_peers_claims.py::test_a_peer_with_an_older_service_gets_no_alias_of_ours
   - tests/unit/derive/test_hostile_peer.py::test_a_peer_changes_nothing_but_the_names_that_it_owns
-A peer cannot claim an address:
+peer-addresses:
   - tests/unit/derive/test_peers_claims.py::test_a_peers_workload_cannot_have_an_address_of_this_cluster
   - tests/unit/derive/test_outdated_links.py::test_a_peer_cannot_announce_addresses_of_this_cluster
   - tests/unit/derive/test_hostile_peer.py::test_a_peer_changes_nothing_but_the_names_that_it_owns
-peerd limits the number and size:
+peer-quotas:
   - tests/unit/peering/test_imports.py::test_one_resource_too_many_is_refused_and_an_update_of_a_held_one_is_not
   - tests/unit/peering/test_imports.py::test_a_resource_too_large_is_refused_and_counted
-A new connection can replace the:
+replaced-connection:
   - tests/integration/test_peering.py::test_an_instance_is_not_displaced_by_a_certificate_of_another_issuer
-A peer does not receive services:
+segment-scope:
   - tests/integration/test_peering.py::test_a_peer_cannot_see_another_segment_by_claiming_it
-An automatic link leads only to:
+linking-allow:
   - tests/unit/peering/test_linking.py::test_clusters_outside_the_allow_list_are_not_linked
-A member gains nothing by lying:
+lying-member:
   - tests/simulation/test_linked.py::test_members_link_to_each_other_and_to_no_others
   - tests/unit/linking/test_linker.py::test_a_link_requires_the_announced_issuer
   - tests/unit/peering/test_peer_acceptance.py::test_an_automatic_link_adds_a_control_plane_only_once_that_one_has_answered_there
-peerd accepts each issuer for only:
+one-issuer:
   - tests/unit/peering/test_linking.py::test_a_member_cannot_invent_clusters_under_its_own_ca
   - tests/simulation/test_linked.py::test_a_lying_member_is_noticed
-When a cluster connects, it announces:
+own-announcement:
   - tests/unit/peering/test_linking.py::test_a_false_address_is_corrected_when_the_cluster_connects
-An automatic link carries no traffic:
+unanswered-link:
   - tests/unit/derive/test_automatic_links.py::test_a_link_whose_cluster_never_answered_changes_nothing
   - tests/unit/derive/test_automatic_links.py::test_a_member_does_not_become_the_gateway_of_our_network_or_of_a_written_links
   - tests/unit/derive/test_automatic_links.py::test_a_member_cannot_claim_the_address_of_a_written_link
   - tests/unit/linking/test_linker.py::test_a_link_gets_its_hbone_listener_only_when_its_cluster_has_answered
-A member that has answered keeps:
+member-id:
   - tests/unit/peering/test_linking.py::test_another_ca_cannot_take_or_remove_the_link_of_a_silent_member
   - tests/unit/peering/test_linking.py::test_a_member_gets_another_ca_at_its_address_or_by_the_allow_list_or_after_its_expiry
   - tests/unit/peering/test_linking.py::test_a_reported_address_of_a_silent_member_is_dialled_but_not_written
-peerd never links automatically to an:
+link-addresses:
   - tests/unit/linking/test_linker.py::test_a_peer_cannot_make_peerd_dial_its_own_addresses
   - tests/unit/peering/test_linking.py::test_links_are_limited_and_working_ones_come_first
-With shared views a peer sees:
+shared-views:
   - tests/unit/peering/test_shared_view.py::test_broken_links_come_first_and_the_view_is_limited
-The same peers see our traffic:
+traffic-totals:
   - tests/unit/peering/test_shared_traffic.py::test_only_totals_by_pair_leave_the_cluster
   - tests/integration/test_shared_traffic.py::test_east_sees_the_calls_from_west_to_north_while_west_shares_its_view
   - tests/unit/observe/test_own_traffic.py::test_totals_are_shared_only_if_the_view_is_and_they_are_counted
-A peer can report only flows:
+peer-flows:
   - tests/unit/peering/test_shared_traffic.py::test_a_peer_is_one_end_of_each_flow_that_it_reports
   - tests/unit/observe/test_flows.py::test_a_peer_can_neither_hide_nor_invent_failures_that_we_count
-To count traffic, peerd connects only:
+traffic-sources:
   - tests/unit/observe/test_ztunnel_counters.py::test_only_ready_ztunnels_of_trusted_accounts_are_read
-A peer that gets a service also gets digests:
+policy-digests:
   - tests/unit/derive/test_differences.py::test_no_name_or_text_of_a_policy_is_sent
   - tests/unit/derive/test_differences.py::test_only_the_setting_off_withholds_digests
   - tests/unit/derive/test_differences.py::test_a_peers_policy_changes_nothing_that_is_pushed_or_written
   - tests/unit/peering/test_digests.py::test_unusable_digests_are_dropped
-Our pages show data from other:
+peer-text:
   - tests/unit/observe/test_mesh.py::test_the_page_shows_links_of_other_clusters_and_escapes_their_text
-This is not protected. With automatic: says what is not protected
-A gateway admits workloads of accepted:
+peering-gaps: says what is not protected
+gateway-callers:
   - tests/integration/test_gateway_refusals.py::test_callers_of_another_root_or_trust_domain_are_refused_by_tls
   - tests/unit/gateway/test_envoy_secrets.py::test_each_trust_domain_is_admitted_under_its_own_roots_alone
-Callers reach only the Pods and waypoints:
+gateway-targets:
   - tests/integration/test_gateway_refusals.py::test_a_service_that_is_not_exported_is_unknown
-An open tunnel:
+open-tunnels:
   - tests/e2e/test_gateway_open_tunnels.py::test_a_withdrawn_right_ends_exactly_the_connections_that_had_it
-A gateway sees the caller's identity:
+inner-tunnel:
   - tests/integration/test_gateway_refusals.py::test_the_caller_verifies_the_inner_identity
-The Pod's ztunnel checks the caller's:
+destination-policies:
   - tests/integration/test_gateway_refusals.py::test_an_inner_tunnel_without_a_certificate_is_refused_by_the_pod
-Port 15443, if you open it:
+sidecar-port:
   - tests/e2e/test_gateway_traffic.py::test_mutual_tls_is_passed_on_to_a_sidecar_by_its_sni
-A bridge is the exception:
+bridge:
   - tests/e2e/test_gateway_bridge.py::test_a_bridge_admits_only_listed_callers_and_leads_only_to_its_namespace
   - tests/unit/derive/test_bridges.py::test_a_bridge_in_doubt_stays_closed_and_the_service_says_why
   - tests/unit/derive/test_bridges.py::test_no_way_over_the_bridge_bypasses_a_waypoint
-Policies behind a bridge do not:
+bridge-policies:
   - tests/unit/derive/test_bridges.py::test_a_bridge_is_closed_while_it_would_let_a_caller_past_a_policy
-The ConfigMap with a Gateway's parameters:
+gateway-parameters:
   - tests/unit/gateway/test_parameters.py::test_settings_that_reach_beyond_a_gateway_are_refused
-This is not protected. A gateway: says what is not protected
-For example, west pins its links:
+gateway-gaps: says what is not protected
+hop-callers:
+  - tests/e2e/test_local_hop.py::test_the_hop_gives_no_caller_a_right_that_it_lacks_without
+hop-old-key:
+  - tests/unit/derive/test_hop.py::test_the_hop_admits_the_recent_keys_of_our_ca
+  - tests/unit/gateway/test_controller.py::test_the_service_keeps_an_old_key_of_our_ca_for_a_day_although_peerd_restarts
+hop-revocation:
+  - tests/e2e/test_local_hop.py::test_the_hop_gives_no_caller_a_right_that_it_lacks_without
+export-example:
   - tests/real/test_chosen_clusters.py::test_an_export_to_east_is_closed_to_north
   - tests/integration/test_gateway_audiences.py::test_only_the_key_that_signed_a_certificate_counts
-A peer gets no export that does not:
+export-audience:
   - tests/unit/peering/test_chosen_exports.py::test_a_peer_gets_exactly_the_exports_that_name_it
-A cluster is known by the key:
+cluster-key:
   - tests/integration/test_gateway_audiences.py::test_only_the_key_that_signed_a_certificate_counts
-Only an operator says which key:
+operator-pins:
   - tests/unit/derive/test_audiences.py::test_a_cluster_that_cannot_be_verified_is_left_out_and_the_others_stay
-The gateway applies the list:
+export-names:
   - tests/unit/derive/test_audiences.py::test_every_way_through_the_gateway_has_the_audience
   - tests/unit/derive/test_audiences.py::test_the_names_of_a_cluster_and_of_a_pod_have_the_audience
-A listed cluster is left out:
+unpinned-cluster:
   - tests/unit/derive/test_audiences.py::test_a_cluster_that_cannot_be_verified_is_left_out_and_the_others_stay
-A mistake in the annotation:
+export-mistake:
   - tests/unit/derive/test_audiences.py::test_a_mistake_exports_to_nobody_and_leaves_the_name_to_our_own_callers
-A wider export is a way round:
+wider-export:
   - tests/e2e/test_real_exports.py::test_an_inner_tunnel_reaches_only_the_pod_that_the_gateway_chose
   - tests/unit/derive/test_audiences.py::test_a_wider_export_with_the_same_waypoint_is_a_way_round
   - tests/unit/derive/test_audiences.py::test_a_cluster_that_the_gateway_may_not_stop_is_named
-This is not enforced by the annotation: says what is not protected
-For example, peerd multicluster link --from:
+export-gaps: says what is not protected
+one-way-example:
   - tests/integration/test_multicluster.py::test_a_one_way_link_holds_although_the_other_cluster_links_back
-With that annotation, only listed:
+importers-peer-port:
   - tests/unit/peering/test_chosen_exports.py::test_a_peer_gets_exactly_the_exports_that_name_it
-The gateway refuses the calls of all:
+importers-gateway:
   - tests/integration/test_gateway_audiences.py::test_a_cluster_that_may_not_import_cannot_call
-Port 15443 and a flat network stay open:
+one-way-gaps:
   - tests/unit/derive/test_audiences.py::test_every_way_through_the_gateway_has_the_audience
-By default all clusters share one: says what is not protected
-An attacker with one cluster's signing: says what is not protected
-Two accounts in different clusters have: says what is not protected
-Control planes of all clusters have: says what is not protected
-If a Gateway pins that key:
+shared-domain: says what is not protected
+shared-signing: says what is not protected
+shared-accounts: says what is not protected
+shared-control-plane: says what is not protected
+pinned-issuer:
   - tests/integration/test_peer_identity.py::test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart
-The pin alone does not protect traffic: says what is not protected
-For example, west lists east.example.com:
+pin-gaps: says what is not protected
+domains-example:
   - tests/real/test_trust_domains.py::test_all_clusters_call_each_other_and_a_policy_tells_them_apart
-A certificate that a ztunnel holds:
+placeholders:
   - tests/unit/identity/test_trusted_domains.py::test_only_ztunnels_get_placeholders_and_approved_roots
-Only ConfigMaps in the system namespace:
+domain-list:
   - tests/unit/identity/test_trusted_domains.py::test_only_labelled_config_maps_of_the_system_namespace_count
   - tests/unit/derive/test_trust_domains_of_peers.py::test_what_a_peer_announces_does_not_extend_our_list
-No workload can own a placeholder:
+unlisted-domain:
+  - tests/unit/derive/test_trust_domains.py::test_ztunnels_refuse_a_trust_domain_that_is_no_longer_listed
+placeholder-owner:
   - tests/unit/identity/test_trusted_domains.py::test_nobody_owns_a_placeholder
-A placeholder does not pass for:
+placeholder-caller:
   - tests/e2e/test_real_trust_domains.py::test_a_placeholder_does_not_pass_for_a_caller_at_a_waypoint_or_sidecar
-A gateway verifies a caller against:
+placeholder-gateway:
   - tests/integration/test_gateway_refusals.py::test_a_placeholder_does_not_let_a_caller_in
-This is not protected. Under a common root: says what is not protected
-For example, east runs peerd multicluster link --peer:
+domain-gaps: says what is not protected
+roots-example:
   - tests/e2e/test_real_trust_domains.py::test_clusters_without_a_common_root_call_each_other_once_both_approve
-A root in a peer file is:
+root-approval:
   - tests/unit/operate/test_trust.py::test_another_root_must_be_approved_by_its_key
   - tests/unit/operate/test_trust.py::test_a_card_cannot_pass_another_root_for_the_approved_one
-peerd and its gateways accept an approved:
+approved-root-scope:
   - tests/unit/identity/test_trusted_domains.py::test_control_planes_accept_a_root_only_for_the_trust_domain_that_it_is_listed_for
   - tests/unit/gateway/test_envoy_secrets.py::test_each_trust_domain_is_admitted_under_its_own_roots_alone
-An approved root can sign any: says what is not protected
-Treat the token of peerd's account: advice
-read the mesh's objects, write status:
+approved-root-gaps: says what is not protected
+no-signing-key:
+  - tests/integration/test_charts.py::test_with_an_external_ca_peerd_has_no_right_on_secrets_or_roots
+  - tests/integration/test_external_ca.py::test_peerd_signs_nothing_and_reports_a_ztunnel_that_asks
+external-ca-example:
+  - tests/integration/test_external_ca.py::test_peerd_waits_for_its_ca_and_outlives_it
+  - tests/e2e/test_real_external_ca.py::test_clusters_call_each_other_without_a_key_in_peerd
+external-roots:
+  - tests/unit/identity/test_external_ca.py::test_damaged_roots_are_reported_and_the_last_good_ones_stay
+  - tests/unit/identity/test_external_ca.py::test_a_removed_root_loses_its_trust_at_once
+external-ca-gaps: says what is not protected
+stolen-token: advice
+rbac-read:
   - tests/integration/test_rbac.py::test_every_right_is_used_and_nothing_is_refused
-write ServiceEntries, and next to an:
+rbac-entries:
   - tests/integration/test_rbac.py::test_every_right_is_used_and_nothing_is_refused
-read the Secrets cacerts and istio-ca-secret:
+rbac-ca:
   - tests/integration/test_rbac.py::test_every_right_is_used_and_nothing_is_refused
-create Secrets in the system namespace:
+rbac-create-secrets:
   - tests/integration/test_charts.py::test_the_roles_grant_only_what_the_chosen_features_need
-list Secrets in the system namespace:
+rbac-list-secrets:
   - tests/integration/test_charts.py::test_the_roles_grant_only_what_the_chosen_features_need
-write Deployments, Services and ServiceAccounts in:
+rbac-deployments:
   - tests/integration/test_charts.py::test_the_roles_grant_only_what_the_chosen_features_need
-write Gateways in the same namespaces:
+rbac-links:
   - tests/integration/test_linking.py::test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves
-make tokens for a machine's account: it follows from the statement about the tokens of machines
-The right to create Secrets goes:
+rbac-tokens: it follows from the statement about the tokens of machines
+rbac-upgrade:
   - tests/integration/test_charts.py::test_peerd_may_create_no_secret_once_there_is_a_ca
-Everything that can grow has a:
+limits:
   - tests/unit/test_limits.py::test_limit_is_used_and_tested
-A caller must authenticate before it:
+authenticate-first:
   - tests/unit/xds/test_ads.py::test_an_unauthorized_caller_takes_no_place_from_others
   - tests/unit/identity/test_certificate_service.py::test_an_unauthenticated_caller_takes_no_place_in_the_queue
-A request is refused as soon:
+request-size:
   - tests/integration/test_request_sizes.py::test_a_large_request_is_refused_before_it_is_sent
   - tests/integration/test_request_sizes.py::test_a_large_subscription_of_an_account_without_rights_is_refused_with_the_real_reason
   - tests/integration/test_request_sizes.py::test_a_peers_heartbeat_must_be_small
-Unfinished requests have a budget for:
+request-budget:
   - tests/unit/transport/test_budgets.py::test_a_caller_has_one_budget_for_all_its_connections_and_addresses
   - tests/unit/transport/test_budgets.py::test_callers_who_never_authenticate_share_the_budget_of_the_server
   - tests/unit/transport/test_budgets.py::test_large_requests_beyond_the_budget_wait_and_all_arrive
-A connection is closed 20 s:
+idle-connection:
   - tests/unit/transport/test_budgets.py::test_a_connection_stays_only_if_a_caller_with_rights_uses_it
   - tests/integration/test_request_sizes.py::test_a_tenants_token_does_not_keep_a_connection_open
-When a port is full, the:
+full-port:
   - tests/unit/observe/test_http_floods.py::test_a_probe_is_answered_in_the_middle_of_a_flood
   - tests/unit/observe/test_http_floods.py::test_a_flood_does_not_push_out_a_slow_probe_from_another_address
-TLS handshakes have a rate, and:
+handshake-rate:
   - tests/unit/transport/test_handshakes.py::test_handshakes_have_a_rate_and_addresses_take_turns
   - tests/unit/transport/test_handshakes.py::test_a_peer_connects_and_stays_during_a_flood_from_its_own_address
-Failed handshakes and refused callers are:
+log-rate:
   - tests/unit/transport/test_handshakes.py::test_failed_handshakes_are_logged_with_their_address_and_only_a_few
   - tests/unit/transport/test_handshakes.py::test_many_addresses_together_cannot_flood_the_log
-One reader serves manifests, peer files, install files:
+document-limits:
   - tests/unit/model/test_document_limits.py::test_deep_nesting_is_refused
   - tests/unit/model/test_document_limits.py::test_aliases_that_expand_too_far_are_refused
   - tests/unit/model/test_document_limits.py::test_no_other_code_loads_yaml
-peerd serves certificate requests round-robin by:
+fair-signing:
   - tests/unit/identity/test_fair_queue.py::test_a_frequent_caller_waits_only_behind_its_own_requests
-When all streams for peers are:
+fair-streams:
   - tests/unit/peering/test_serve_peers.py::test_a_peer_that_holds_all_streams_makes_room_for_another
-When peerd sends tokens to the:
+fair-reviews:
   - tests/unit/identity/test_token_review.py::test_many_bad_tokens_of_one_host_do_not_delay_others
-An attacker who copies a machine's: says what is not protected
-With --jwks-file, the token of a: says what is not protected
-If a flood through a gateway: says what is not protected
-The number of connections of a: says what is not protected
-"/debug on --http-addr takes a token": says what is not protected
-Without --token-issuer peerd accepts any issuer: says what is not protected
-The signing key is in the: says what is not protected
-Without a CA of your own: says what is not protected
-With --ca-addr, peerd has no signing:
-  - tests/integration/test_charts.py::test_with_an_external_ca_peerd_has_no_right_on_secrets_or_roots
-  - tests/integration/test_external_ca.py::test_peerd_signs_nothing_and_reports_a_ztunnel_that_asks
-For example, east has caAddress:
-  - tests/integration/test_external_ca.py::test_peerd_waits_for_its_ca_and_outlives_it
-  - tests/e2e/test_real_external_ca.py::test_clusters_call_each_other_without_a_key_in_peerd
-If the CA's roots become unreadable:
-  - tests/unit/identity/test_external_ca.py::test_damaged_roots_are_reported_and_the_last_good_ones_stay
-  - tests/unit/identity/test_external_ca.py::test_a_removed_root_loses_its_trust_at_once
-This is not protected. peerd still tells: says what is not protected
-If a token's review fails or:
-  - tests/unit/identity/test_token_review.py::test_in_an_outage_admitted_ztunnels_get_back_in_for_twelve_hours
-  - tests/unit/identity/test_token_review.py::test_an_outage_does_not_bring_back_a_refused_or_expired_token
-  - tests/unit/app/test_outage_tokens.py::test_only_a_ztunnel_whose_pod_exists_gets_back_in
-"The cost: during these hours, a": says what is not protected
-A call that the cluster-local name:
-  - tests/unit/derive/test_closed_names.py::test_a_later_policy_closes_the_global_name_until_it_has_the_second_target
-  - tests/unit/derive/test_closed_names.py::test_a_rule_that_refuses_only_the_ordinary_name_closes_the_global_one
-  - tests/real/with_istiod/test_policies.py::test_each_kind_of_policy_holds_for_each_caller_and_name
-Another cluster's waypoint neither replaces:
-  - tests/unit/derive/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
-  - tests/unit/derive/test_two_waypoints.py::test_our_waypoint_does_not_hide_a_caller_from_the_policy_of_a_peer
-A policy that comes later closes:
-  - tests/real/with_istiod/test_policies.py::test_a_policy_that_comes_later_closes_the_name
+copied-machine-token: says what is not protected
+deleted-account: says what is not protected
+gateway-flood: says what is not protected
+connection-count: says what is not protected
+plain-http: says what is not protected
+any-issuer: says what is not protected
+key-in-memory: says what is not protected
+self-made-root: says what is not protected

@@ -48,17 +48,17 @@ TESTS = {name for tests in CLAIMS.values() if isinstance(tests, list) for name i
 
 
 def _statements():
-    """Yield each list item, table row and paragraph as one line, without Markdown."""
+    """Yield each list item, table row and paragraph."""
     for block in re.split(r"\n\s*\n", PAGE):
         if not block.startswith("#"):
             parts = block.splitlines()[2:] if block.startswith("|") else re.split(r"(?m)^- ", block)
-            yield from (" ".join(re.sub(r"\]\([^)]*\)|[|`*\[]", "", part).split()) for part in parts if part)
+            yield from filter(None, parts)
 
 
 def test_each_statement_is_covered_by_a_test():
-    keys = {text: [key for key in CLAIMS if text.startswith(key)] for text in _statements()}
-    assert {text: found for text, found in keys.items() if len(found) != 1} == {}
-    assert sorted(key for (key,) in keys.values()) == sorted(CLAIMS), "a key must match exactly one statement"
+    ids = {text: re.findall(r"<!-- ([a-z0-9-]+) -->", text) for text in _statements()}
+    assert [text for text, found in ids.items() if len(found) != 1] == [], "each statement needs one id"
+    assert sorted(key for (key,) in ids.values()) == sorted(CLAIMS)
     assert [key for key, tests in CLAIMS.items() if not tests] == []
 
 
