@@ -149,7 +149,7 @@ manifests: $(STAMP) helm  ## copy roles and CRDs into the chart, and render mani
 fields: $(STAMP) apiserver  ## names and types of objects' fields, from a real API server
 	$(BIN)/python manifests/fields.py
 
-docs: $(STAMP)  ## write docs/settings.md and docs/limits.md from the code
+docs: $(STAMP)  ## write docs/reference/settings.md and docs/reference/limits.md from the code
 	$(BIN)/python docs/generate.py
 
 bench: $(STAMP)  ## `make bench` lists the benchmarks, `make bench NAME=x` runs one
@@ -162,7 +162,7 @@ lock:  ## write the versions and hashes that the image installs
 	$(LOCK) pyproject.toml --extra aws --constraint requirements.txt --output-file image/requirements.txt && \
 	echo setuptools | $(LOCK) - --output-file image/build-requirements.txt
 
-release:  ## build wheel, sdist, charts, the list of dependencies and checksums into dist/ (docs/releasing.md)
+release:  ## build wheel, sdist, charts, the list of dependencies and checksums into dist/ (docs/internals/releasing.md)
 	@command -v helm >/dev/null || $(MAKE) --no-print-directory install helm
 	@HELM=$$(command -v helm || $(BIN)/python -c 'from tests.support.helm import built; print(built() / "helm")') \
 		PYTHON=$(PYTHON) .ci/release

@@ -1,6 +1,6 @@
 """All limits of peerd. A limit is a bound on something that could otherwise grow.
 
-`/metrics` and docs/limits.md (`make docs`) list all constants of this module. Call `hit` where a limit
+`/metrics` and docs/reference/limits.md list all constants of this module. Call `hit` where a limit
 refuses, cuts or delays something.
 """
 

@@ -1,4 +1,4 @@
-# Checked with actionlint. It has not run on GitHub yet. docs/releasing.md describes it.
+# Checked with actionlint. It has not run on GitHub yet. docs/internals/releasing.md describes it.
 name: release
 
 on:

@@ -211,7 +211,7 @@ def verify(directories: tuple[Path, ...], trust_domain: str) -> None:
     epilog="""\b
 A new signing key under the same root:
   peerd certs rotate certs/east --issuer certs
-A new root, step by step, with a day between the steps (docs/install.md#rotate-certificates):
+A new root, step by step, with a day between the steps (docs/platform/certificates.md#rotate-certificates):
   peerd certs root --dir new
   peerd certs rotate certs/east certs/west --add-root new
   peerd certs rotate certs/east certs/west --issuer new --contexts east,west

@@ -32,7 +32,7 @@ Examples:
 
 \b
 Exit code: 0 no errors; 1 errors; 2 wrong usage; 3 a cluster could not be reached, and no errors elsewhere.
-docs/checks.md explains each check.
+docs/reference/checks.md explains each check.
 """
 _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at most once in that time
 

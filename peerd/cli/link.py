@@ -66,7 +66,7 @@ Examples:
     "--add-trust-domains",
     is_flag=True,
     help="Let clusters with one root and different trust domains call each other. This changes what some"
-    " policies mean: see docs/identity.md.",
+    " policies mean: see docs/optional/trust-domains.md.",
 )
 @click.option(
     "--approve-root",

@@ -1,4 +1,4 @@
-"""Finds the labels and annotations of an object whose name, place or value is wrong (docs/annotations.md)."""
+"""Finds labels and annotations whose name, place or value is wrong (docs/reference/annotations.md)."""
 
 import difflib
 from collections.abc import Iterator

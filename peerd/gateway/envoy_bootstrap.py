@@ -1,4 +1,4 @@
-"""Envoy's bootstrap: its identity, peerd's address, and ports that need no xDS (docs/gateway.md).
+"""Envoy's bootstrap: its identity, peerd's address, and ports that need no xDS (docs/reference/gateway.md).
 
 The configuration of services comes over xDS. Until listeners and clusters have arrived, Envoy accepts no
 traffic and is not ready.

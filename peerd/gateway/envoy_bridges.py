@@ -1,4 +1,4 @@
-"""The ways over a bridge, as Envoy's internal listeners (docs/sidecars.md).
+"""The ways over a bridge, as Envoy's internal listeners (docs/optional/sidecars.md).
 
 Each way ends the caller's TLS, and calls the Service with the gateway's certificate. The handshake fails
 unless the caller is on the Service's list.

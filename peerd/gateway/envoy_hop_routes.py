@@ -1,4 +1,4 @@
-"""The routes of the local hop: whom it admits, and where it sends each name (docs/local-hop.md).
+"""The routes of the local hop: whom it admits, and where it sends each name (docs/optional/local-hop.md).
 
 A header, not the authority, selects the virtual host. Each request starts in one that only refuses. If our CA
 has signed the caller's certificate, admit_caller.lua changes that header. So the checks are written once,

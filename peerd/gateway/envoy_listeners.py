@@ -1,4 +1,4 @@
-"""The listeners of an east-west gateway, as Envoy's messages (docs/gateway.md).
+"""The listeners of an east-west gateway, as Envoy's messages (docs/reference/gateway.md).
 
 The listener `hbone` terminates TLS 1.3. Callers must belong to a trust domain in the gateway's trust file.
 Its requests take the routes of envoy_routes.py.

@@ -1,4 +1,4 @@
-"""What Envoy does when its memory runs out, or when it is about to stop (docs/gateway.md)."""
+"""What Envoy does when its memory runs out, or when it is about to stop (docs/reference/gateway.md)."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The routes of an east-west gateway: which requests it forwards, and for whom (docs/gateway.md).
+"""The routes of an east-west gateway: which requests it forwards, and for whom (docs/reference/gateway.md).
 
 A CONNECT request with a valid authority goes to the Envoy cluster that the authority names. So the routes
 list only the names that not every cluster may call. For those, admit_caller.lua checks the caller's CA.

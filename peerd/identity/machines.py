@@ -1,4 +1,4 @@
-"""Recognise callers that are machines outside Kubernetes, and renew their tokens (docs/machines.md)."""
+"""Recognise machines outside Kubernetes, and renew their tokens (docs/optional/machines.md)."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence

@@ -1,4 +1,4 @@
-"""Add the workloads of other inventories to the cluster's own objects (docs/inventories.md).
+"""Add the workloads of other inventories to the cluster's own objects (docs/optional/inventories.md).
 
 1. `settings.py` reads the file that `--inventories` names.
 2. A reader (`readers.py`, or `aws/`) says which entries an inventory has, and which it no longer has.

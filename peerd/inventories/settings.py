@@ -14,7 +14,7 @@ from peerd.model.record import Record
 
 _FLAG = "--inventories"
 _CHART_KEY = "inventories"
-_EXAMPLE = "see the example in docs/inventories.md"
+_EXAMPLE = "see the example in docs/optional/inventories.md"
 _NAME = Form(forms.NAMESPACE.pattern, "is not a name", "use lower-case letters, digits and hyphens", 63)
 _REGION = Form(
     r"[a-z]+(-[a-z0-9]+)+(?<!\d[a-z])",

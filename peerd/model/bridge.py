@@ -1,4 +1,4 @@
-"""The gateway's bridge between HBONE and the older mutual TLS of sidecars (docs/sidecars.md)."""
+"""The gateway's bridge between HBONE and the older mutual TLS of sidecars (docs/optional/sidecars.md)."""
 
 from enum import StrEnum
 

@@ -1,4 +1,4 @@
-"""Digests of the policies of a global service, and how clusters differ in them (docs/differences.md)."""
+"""Digests of a global service's policies, and how clusters differ (docs/reference/differences.md)."""
 
 from enum import StrEnum
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""The configuration of the local hop, through which our ztunnels call other clusters (docs/local-hop.md)."""
+"""The configuration of the local hop to other clusters (docs/optional/local-hop.md)."""
 
 import xxhash
 

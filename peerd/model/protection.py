@@ -1,4 +1,4 @@
-"""What a cluster must know to call a service without passing its policies (docs/waypoints.md)."""
+"""What a cluster must know to call a service without passing its policies (docs/apps/waypoints.md)."""
 
 from peerd.model.record import Record
 

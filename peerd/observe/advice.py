@@ -1,8 +1,8 @@
-"""The first steps to fix each problem that the page at `/` shows. docs/checks.md has the details."""
+"""The first steps to fix each problem on the dashboard. docs/reference/checks.md has the details."""
 
 from typing import NamedTuple
 
-PAGE = "docs/checks.md"
+PAGE = "docs/reference/checks.md"
 
 
 class Advice(NamedTuple):

@@ -126,7 +126,8 @@ def _what_is_missing(side: Side, other: Stranger, *, shares_root: bool) -> str:
     if shares_root:
         return (
             f'cluster "{other.cluster}" has the trust domain {other.trust_domain}, which cluster'
-            f' "{side.name}" does not list; add --add-trust-domains (docs/identity.md says what that changes)'
+            f' "{side.name}" does not list; add --add-trust-domains'
+            " (docs/optional/trust-domains.md says what that changes)"
         )
     problem = f'cluster "{side.name}" does not trust the root of cluster "{other.cluster}"'
     if address := side.overview.ca_address:

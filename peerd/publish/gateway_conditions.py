@@ -1,6 +1,6 @@
 """Conditions and statuses of Gateways and GatewayClasses: pure functions of what peerd knows (decision D33).
 
-docs/status.md has a table that maps peer states to conditions. A test compares that table with this file.
+docs/reference/status.md maps peer states to conditions. A test compares that table with this file.
 """
 
 from collections.abc import Mapping, Sequence

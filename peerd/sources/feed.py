@@ -1,4 +1,4 @@
-"""Read objects from an inventory other than an API server or a directory (docs/inventories.md).
+"""Read objects from an inventory other than an API server or a directory (docs/optional/inventories.md).
 
 A *feed* yields all manifests of the inventory, and does so again after each change. This source finds what
 has changed since the previous list, and checks the objects in the same way as objects from files.

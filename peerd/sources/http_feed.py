@@ -1,4 +1,4 @@
-"""Manifests from an HTTP endpoint, as `kubectl get --output json` prints them (docs/inventories.md)."""
+"""Manifests from an HTTP endpoint, as `kubectl get -o json` prints them (docs/optional/inventories.md)."""
 
 import asyncio
 from collections.abc import AsyncIterator

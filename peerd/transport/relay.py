@@ -1,4 +1,4 @@
-"""Opens peerd's own connections to some peers through a proxy: the local hop (docs/local-hop.md).
+"""Opens peerd's own connections to some peers through a proxy: the local hop (docs/optional/local-hop.md).
 
 So probes take the same path as calls, and only gateways need to reach other clusters. The proxy gets a
 CONNECT request over mutual TLS. The TLS with the peer runs inside that, from end to end.

@@ -1,4 +1,4 @@
-"""Checks each row of the waypoint table in docs/global-services.md against the model of ztunnel (D30)."""
+"""Checks each row of the waypoint table in docs/reference/names.md against the model of ztunnel (D30)."""
 
 import re
 from itertools import product
@@ -10,7 +10,7 @@ from tests.support.oracles.paths import answers, words
 from tests.support.oracles.ztunnel_choice import Client
 from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
 
-PAGE = Path(__file__).parents[2] / "docs" / "global-services.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/names.md"
 _ROW = re.compile(r"\| (none|local|remote|both) \| (yes|no) \| `([^`]+)` \|")
 TABLE = {(row[1], row[2]): row[3] for row in _ROW.finditer(PAGE.read_text("utf-8"))}
 

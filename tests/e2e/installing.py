@@ -62,7 +62,9 @@ def section(page, heading):
     return text.partition("\n## ")[0]
 
 
-WITH_HELM = re.split(r"^\*\*", section("docs/install.md", "Install with helm alone"), flags=re.MULTILINE)
+WITH_HELM = re.split(
+    r"^\*\*", section("docs/platform/install.md", "Install with helm alone"), flags=re.MULTILINE
+)
 """The manual's parts about certificates, the control plane, links, and global services."""
 
 

@@ -1,4 +1,4 @@
-"""Running the commands of docs/by-hand.md results in two linked clusters."""
+"""Running the commands of docs/internals/by-hand.md results in two linked clusters."""
 
 import contextlib
 import json
@@ -18,7 +18,7 @@ PORTS = ("16012", "16013", "16014", "26012", "26013", "26014")
 
 def commands(ports):
     """Return the code blocks of the page's first part. The ports in them are replaced by unused ports."""
-    section = (ROOT / "docs" / "by-hand.md").read_text("utf-8").partition("\n## ")[0]
+    section = (ROOT / "docs/internals/by-hand.md").read_text("utf-8").partition("\n## ")[0]
     assert all(port in section for port in ports)
     return re.findall(r"^```\n(.*?)^```", replaced(section, ports), re.MULTILINE | re.DOTALL)
 

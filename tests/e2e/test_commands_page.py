@@ -1,4 +1,4 @@
-"""All commands of docs/commands.md, on two installed clusters."""
+"""All commands of docs/platform/link.md, on two installed clusters."""
 
 import asyncio
 import re
@@ -17,7 +17,7 @@ from tests.support.rigs.installed.controllers import NODE
 from tests.support.rigs.operated import write_kubeconfig
 
 pytestmark = pytest.mark.timeout(900)
-PAGE = "docs/commands.md"
+PAGE = "docs/platform/link.md"
 GLOBAL = "kubectl --context {} label service {} --namespace shop solo.io/service-scope=global"
 
 __all__ = ["clusters"]
@@ -32,7 +32,7 @@ def steps():
 
 
 async def test_page_shows_what_the_commands_print(two_api_servers, clusters, tmp_path):
-    """The clusters are installed as README says. After that, only commands from docs/commands.md run."""
+    """The clusters are installed as README says. After that, only commands from docs/platform/link.md run."""
     (east, in_east), (west, there) = map(clusters.add, ADDRESSES, two_api_servers)
     config = write_kubeconfig(tmp_path / "config", {"east": east.api, "west": west.api})
     shell = Shell(east, tmp_path / "operator", config)
@@ -40,7 +40,9 @@ async def test_page_shows_what_the_commands_print(two_api_servers, clusters, tmp
     shell.run(certificates)
     for each in (in_east, there):
         (each.directory / "certs").symlink_to(shell.directory / "certs")
-    install = re.split(r"^\*\*", section("docs/install.md", "Install with helm alone"), flags=re.MULTILINE)[1]
+    install = re.split(
+        r"^\*\*", section("docs/platform/install.md", "Install with helm alone"), flags=re.MULTILINE
+    )[1]
     await asyncio.gather(
         asyncio.to_thread(in_east.run, commands(install)),
         asyncio.to_thread(there.run, in_west(commands(install))),

@@ -1,4 +1,4 @@
-"""Installs clusters with the commands of docs/install.md, and tests how the clusters behave.
+"""Installs clusters with the commands of docs/platform/install.md, and tests how the clusters behave.
 
 The tests add nothing to the objects that the charts render (see tests/support/rigs/installed).
 """
@@ -143,9 +143,9 @@ async def move_node_port(east, in_east, west, there):
 
 
 def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
-    """Run all commands of docs/install.md. Afterwards, only the objects listed on that page may remain."""
+    """Install, upgrade and uninstall. Only the objects that docs/platform/upgrade.md lists may remain."""
     east, shell = clusters.add("east", api_server)
-    install = section("docs/install.md", "Install")
+    install = section("docs/platform/install.md", "Install")
     for name in ("base", "cni", "ztunnel"):
         stand_in(shell.directory / "istio" / name)
     files(install, shell)
@@ -166,13 +166,13 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
 
     description.write_text(description.read_text() + "mode: split\n")
     output = shell.run("! peerd install east.yaml")
-    assert "peerd runs in another mode here; first follow docs/migration.md" in output
+    assert "peerd runs in another mode here; first follow docs/platform/migration.md" in output
 
     description.write_text(description.read_text().replace("mode: split\n", ""))
-    shell.run(commands(section("docs/install.md", "Upgrade and roll back")))
+    shell.run(commands(section("docs/platform/upgrade.md", "Upgrade and roll back")))
     east.until(partial(east.ready, "peerd"), "peerd is ready again")
 
-    shell.run(commands(section("docs/install.md", "Uninstall")))
+    shell.run(commands(section("docs/platform/upgrade.md", "Uninstall")))
     deadline = time.monotonic() + 30  # Kubernetes deletes the Pods of a deleted Job a little later
     while (left := ours(api_server)) != {"configmaps/istio-ca-root-cert"} and time.monotonic() < deadline:
         time.sleep(0.2)
@@ -180,19 +180,19 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
 
 
 def test_the_manifests_install_and_uninstall_without_helm(api_server, clusters):
-    """Apply `manifests/crds` and `manifests/base` unchanged, then uninstall as docs/install.md says."""
+    """Apply `manifests/crds` and `manifests/base` unchanged, then uninstall as the manual says."""
     cluster, shell = clusters.add("east", api_server)
-    apply = re.findall(r"`(kubectl apply -k [^`]+)`", section("docs/install.md", "Install"))
+    apply = re.findall(r"`(kubectl apply -k [^`]+)`", section("docs/platform/install.md", "Install"))
     shell.run("\n".join(["kubectl create namespace istio-system", *apply]))
     cluster.until(partial(cluster.ready, "peerd"), "peerd is ready")
-    words = " ".join(section("docs/install.md", "Uninstall").split())
+    words = " ".join(section("docs/platform/upgrade.md", "Uninstall").split())
     uninstall, delete = re.findall(r"`(peerd uninstall [^`]+|kubectl delete -k [^`]+)`", words)
     shell.run(f"{uninstall.replace('FILE', '$KUBECONFIG')}\n{delete}")
     assert ours(api_server) == {"configmaps/istio-ca-root-cert", "secrets/istio-ca-secret"}
 
 
 def test_migration_removes_istiod_and_its_webhook(api_server, clusters):
-    """Install Istio as its own documentation says, then run the commands of docs/migration.md."""
+    """Install Istio as its own documentation says, then run the commands of docs/platform/migration.md."""
     cluster, shell = clusters.add("east", api_server)
     for name in ("base", "istiod"):
         stand_in(shell.directory / "istio" / name)
@@ -203,7 +203,7 @@ def test_migration_removes_istiod_and_its_webhook(api_server, clusters):
     )
     kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
     webhook = cluster.api.admin.create({**kind, "metadata": {"name": "istiod-default-validator"}})
-    shell.run(commands(section("docs/migration.md", "Uninstall istiod")))
+    shell.run(commands(section("docs/platform/migration.md", "Uninstall istiod")))
     assert cluster.api.admin.get(webhook) is None
     assert "istiod" not in shell.run("helm list --namespace istio-system --short")
 

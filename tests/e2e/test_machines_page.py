@@ -1,4 +1,4 @@
-"""The commands of docs/machines.md add a machine to the mesh, and remove it again.
+"""The commands of docs/optional/machines.md add a machine to the mesh, and remove it again.
 
 By default, the machine has a fake ztunnel that sends recorded requests. `make test-ztunnel` uses a real
 ztunnel. With the real one, the machine also calls services of both clusters, and receives calls.
@@ -33,7 +33,7 @@ from tests.support.rigs.installed.controllers import NODE
 
 __all__ = ["clusters"]
 
-PAGE = "docs/machines.md"
+PAGE = "docs/optional/machines.md"
 ZTUNNEL = os.environ.get("PEERD_TEST_ZTUNNEL", "")
 GLOBAL = {"solo.io/service-scope": "global"}
 HOST = "reviews.shop.mesh.internal"

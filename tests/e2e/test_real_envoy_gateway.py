@@ -1,4 +1,4 @@
-"""Tests the Envoy Gateway recipe in docs/global-services.md with a real Envoy Gateway, Envoy and ztunnel.
+"""Tests the Envoy Gateway recipe in docs/reference/names.md with a real Envoy Gateway, Envoy and ztunnel.
 
     make test-envoy-gateway ZTUNNEL=/path/to/ztunnel ENVOY_GATEWAY=/path/to/checkout
 
@@ -104,7 +104,7 @@ def _call(meshes, installed):
 
     recipe = next(
         words
-        for _, words in BLOCK.findall(section("docs/global-services.md", "Ingress"))
+        for _, words in BLOCK.findall(section("docs/apps/ingress.md", "Ingress"))
         if "EnvoyProxy" in words
     )
     pod = "pod: {labels: {istio.io/dataplane-mode: ambient}"

@@ -1,4 +1,4 @@
-"""Waypoints and ingress gateways leave a cluster whose ready Pods answer 503, as docs/failover.md says.
+"""Waypoints and ingress gateways leave a cluster whose ready Pods answer 503 (docs/apps/http-failover.md).
 
     make test-istiod ZTUNNEL=/path/to/ztunnel ISTIO=/path/to/checkout
 
@@ -43,7 +43,7 @@ REQUESTS = 40
 
 def documented(kind, name):
     """Return the page's object of this kind, for the Service *name*."""
-    blocks = BLOCK.findall(section("docs/failover.md", "When ready Pods answer with errors"))
+    blocks = BLOCK.findall(section("docs/apps/http-failover.md", "When ready Pods answer with errors"))
     (text,) = (text for _, text in blocks if f"\nkind: {kind}\n" in text)
     return yaml.safe_load(text.replace("reviews", name))
 

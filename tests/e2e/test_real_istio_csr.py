@@ -39,7 +39,7 @@ pytestmark = [
     pytest.mark.skipif(Path() == ISTIO_CSR, reason="make test-istiod ISTIO_CSR=/path/to/checkout"),
 ]
 
-MANUAL = section("docs/identity.md", "No signing key in peerd")
+MANUAL = section("docs/optional/external-ca.md", "No signing key in peerd")
 (ADDRESS,) = re.findall(r"^caAddress: (\S+)", MANUAL, flags=re.MULTILINE)
 NAME, NAMESPACE, _ = ADDRESS.split(".")
 HELM = f"helm upgrade --install {NAME} {ISTIO_CSR}/deploy/charts/istio-csr --namespace {NAMESPACE}"

@@ -37,7 +37,7 @@ from tests.support.waiting import eventually
 __all__ = ["clusters", "pytestmark"]
 
 
-# West's Services for each column of the table in docs/beside-istiod.md. `old` has a sidecar that does not
+# West's Services for each column of the table in docs/reference/modes.md. `old` has a sidecar that does not
 # accept HBONE.
 CALLEES = {
     "ambient": ("plain",),
@@ -63,8 +63,8 @@ Call = Callable[[str], str]  # takes the name of a Service, calls it, and return
 
 
 def table(mode):
-    """Return the expected result for each caller and callee, from docs/beside-istiod.md."""
-    text = section("docs/beside-istiod.md", "Who reaches whom")
+    """Return the expected result for each caller and callee, from docs/reference/modes.md."""
+    text = section("docs/reference/modes.md", "Who reaches whom")
     lines = text.partition(f"\n| `{mode}` |")[2].partition("\n\n")[0].splitlines()
     head, _, *rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
     assert head == list(CALLEES)
@@ -164,7 +164,7 @@ def _call(mode, meshes, installed):
 
 
 def _check_narrow_names(mode, meshes, installed):
-    """Check the calls of ztunnels in the table of docs/stateful-services.md."""
+    """Check the calls of ztunnels in the table of docs/apps/stateful-services.md."""
     east, west = meshes
     here = east.pod("data", "db", says="east", subdomain="db")
     members = {says: west.pod("data", "db", says=says, subdomain="db") for says in ("first", "second")}
@@ -228,7 +228,7 @@ def _check_policies(there, west, front):
         print(answers)  # pytest shows it if the test fails
         return sum(count for answer, count in answers.items() if "403" in answer)
 
-    # istiod does not tell a running canary about its new Service (docs/beside-istiod.md).
+    # istiod does not tell a running canary about its new Service (docs/reference/modes.md).
     there.run("kubectl wait gateway/canary --namespace shop --for condition=Programmed --timeout 90s")
     there.run("kubectl delete pod --namespace shop --selector gateway.networking.k8s.io/gateway-name=canary")
     for weight, expected in ((50, range(11, 50)), (100, range(60, 61)), (0, range(1))):

@@ -178,9 +178,9 @@ def test_a_renewed_token_goes_on_without_a_dropped_connection(site, tmp_path):
 
 
 def test_an_instance_of_an_inventory_runs_a_ztunnel_as_the_page_says(site, tmp_path):
-    """docs/aws.md. `other` becomes the instance, and a directory stands in for EC2."""
+    """docs/optional/aws.md. `other` becomes the instance, and a directory stands in for EC2."""
     legacy, instance = site.machines["legacy"], site.machines["other"]
-    page = (Path(__file__).parents[2] / "docs/aws.md").read_text("utf-8")
+    page = (Path(__file__).parents[2] / "docs/optional/aws.md").read_text("utf-8")
     (lines,) = re.findall(r"```ini\n(.*?)```", page, re.DOTALL)
     with (instance.root / "etc/ztunnel/ztunnel.env").open("a") as file:
         file.write(lines.replace("10.0.1.5", "203.0.113.6").replace("/legacy", "/other"))

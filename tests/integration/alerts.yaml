@@ -103,7 +103,7 @@ tests:
               description: >-
                 For 5 minutes no replica of peerd was ready, or Prometheus could not read its metrics. ztunnels go on
                 with what they have. They learn of no new Pod or change, and get no new certificates.
-              runbook_url: docs/checks.md#pods
+              runbook_url: docs/reference/checks.md#pods
       - alertname: PeerdPeerDown
         eval_time: 2h
         exp_alerts:
@@ -114,7 +114,7 @@ tests:
                 No replica of peerd is connected to the peer of Gateway mesh/north, at least since 1970-01-01 00:01:00
                 +0000 UTC. Its services stay, and requests to them work if its gateway does. Changes in that cluster
                 do not arrive.
-              runbook_url: docs/checks.md#peers
+              runbook_url: docs/reference/checks.md#peers
           - exp_labels: {gateway: mesh/west, severity: warning}
             exp_annotations:
               summary: The peer of Gateway mesh/west is not connected
@@ -122,7 +122,7 @@ tests:
                 No replica of peerd is connected to the peer of Gateway mesh/west, at least since 1970-01-01 00:01:00
                 +0000 UTC. Its services stay, and requests to them work if its gateway does. Changes in that cluster
                 do not arrive.
-              runbook_url: docs/checks.md#peers
+              runbook_url: docs/reference/checks.md#peers
       - alertname: PeerdPeerStale
         eval_time: 2h
         exp_alerts:
@@ -132,7 +132,7 @@ tests:
               description: >-
                 The peer of Gateway mesh/north has sent no heartbeat since 1970-01-01 00:01:00 +0000 UTC. Its services
                 stay until they expire. Requests still go to it while its gateway answers.
-              runbook_url: docs/checks.md#peers
+              runbook_url: docs/reference/checks.md#peers
       - alertname: PeerdPeerExpired
         eval_time: 2h
         exp_alerts:
@@ -143,7 +143,7 @@ tests:
                 The peer of Gateway mesh/south was silent for too long. Its services were removed at 1970-01-01
                 00:01:00 +0000 UTC. Names that this or another cluster serves still work. The next connection brings
                 the others back.
-              runbook_url: docs/checks.md#peers
+              runbook_url: docs/reference/checks.md#peers
       - alertname: PeerdPeerRefused
         eval_time: 2h
         exp_alerts:
@@ -154,7 +154,7 @@ tests:
                 Since 1970-01-01 00:01:00 +0000 UTC the peer of Gateway mesh/islands refuses peerd, or peerd refuses
                 the peer. Condition PeerConnected of the Gateway says why. Services that were imported before stay
                 until they expire.
-              runbook_url: docs/checks.md#peers
+              runbook_url: docs/reference/checks.md#peers
       - alertname: PeerdDataPlaneUnreachable
         eval_time: 2h
         exp_alerts:
@@ -165,7 +165,7 @@ tests:
                 For 5 minutes the east-west gateway of the peer of Gateway mesh/east has not answered on its port for
                 requests, while the control planes are connected. Names that this or another cluster serves still
                 work.
-              runbook_url: docs/checks.md#data
+              runbook_url: docs/reference/checks.md#data
       - alertname: PeerdCallsFail
         eval_time: 2h
         exp_alerts:
@@ -175,7 +175,7 @@ tests:
               description: >-
                 The peer of Gateway mesh/east cannot be reached, and no working cluster serves 3 of its global names.
                 `peerd multicluster check` lists them.
-              runbook_url: docs/checks.md#calls
+              runbook_url: docs/reference/checks.md#calls
       - alertname: PeerdAddressDrift
         eval_time: 2h
         exp_alerts:
@@ -185,7 +185,7 @@ tests:
               description: >-
                 For 10 minutes Gateway mesh/east has named an address or port that its peer does not have any more.
                 peerd uses the new one. Next to an istiod that serves the ztunnels, only open connections go on.
-              runbook_url: docs/checks.md#drift
+              runbook_url: docs/reference/checks.md#drift
       - alertname: PeerdRootMissing
         eval_time: 2h
         exp_alerts:
@@ -195,7 +195,7 @@ tests:
               description: >-
                 For 5 minutes cluster east has lacked a root certificate under which another cluster signs. New
                 connections between the two fail. Open ones go on.
-              runbook_url: docs/checks.md#roots
+              runbook_url: docs/reference/checks.md#roots
       - alertname: PeerdNamesWithheld
         eval_time: 2h
         exp_alerts:
@@ -205,7 +205,7 @@ tests:
               description: >-
                 peerd was restarted, and for 10 minutes the peer of Gateway mesh/west has not connected again.
                 ztunnels keep the names that it may serve as they are. Changes of these names do not arrive.
-              runbook_url: docs/checks.md#peers
+              runbook_url: docs/reference/checks.md#peers
       - alertname: PeerdNoWriter
         eval_time: 2h
         exp_alerts:
@@ -215,7 +215,7 @@ tests:
               description: >-
                 For 2 minutes no replica of peerd has held the Lease. ztunnels are served. Conditions, Events and
                 generated objects stay as they are, and new global names get no address.
-              runbook_url: docs/checks.md#writer
+              runbook_url: docs/reference/checks.md#writer
       - alertname: PeerdRejects
         eval_time: 2h
         exp_alerts:
@@ -225,7 +225,7 @@ tests:
               description: >-
                 In the last 10 minutes a ztunnel or gateway rejected resources of type wds. It keeps the last state
                 that it accepted, and takes all other resources.
-              runbook_url: docs/troubleshooting.md#a-ztunnel-is-not-ready-or-its-pods-have-no-certificates
+              runbook_url: docs/platform/troubleshooting.md#a-ztunnel-is-not-ready-or-its-pods-have-no-certificates
       - alertname: PeerdCertificateEnds
         eval_time: 2h
         exp_alerts:
@@ -235,14 +235,14 @@ tests:
               description: >-
                 The root or the signing certificate of peerd ends in 2d 0h 0m 0s. Everything works until then. After
                 that, no connection between Pods does.
-              runbook_url: docs/checks.md#certs
+              runbook_url: docs/reference/checks.md#certs
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: The certificate authority of peerd ends in 2d 0h 0m 0s
               description: >-
                 The root or the signing certificate of peerd ends in 2d 0h 0m 0s. Everything works until then. After
                 that, no connection between Pods does.
-              runbook_url: docs/checks.md#certs
+              runbook_url: docs/reference/checks.md#certs
       - alertname: PeerdLimit
         eval_time: 2h
         exp_alerts:
@@ -252,7 +252,7 @@ tests:
               description: >-
                 For 10 minutes limit kube_writes has refused, cut or delayed something. Only the peer, client or
                 object that reaches it is affected.
-              runbook_url: docs/limits.md#limits-of-peerd
+              runbook_url: docs/reference/limits.md#limits-of-peerd
       - alertname: PeerdProblems
         eval_time: 2h
         exp_alerts:
@@ -262,7 +262,7 @@ tests:
               description: >-
                 Errors in objects that peerd has reported for 15 minutes: 2. Other objects are not affected.
                 `/debug/diagnostics` names code, object, field and fix.
-              runbook_url: docs/troubleshooting.md#an-object-has-no-effect
+              runbook_url: docs/platform/troubleshooting.md#an-object-has-no-effect
 
   - name: Prometheus reads metrics of no replica
     interval: 1m
@@ -277,4 +277,4 @@ tests:
               description: >-
                 For 5 minutes no replica of peerd was ready, or Prometheus could not read its metrics. ztunnels go on
                 with what they have. They learn of no new Pod or change, and get no new certificates.
-              runbook_url: docs/checks.md#pods
+              runbook_url: docs/reference/checks.md#pods

@@ -1,4 +1,4 @@
-"""A standalone cluster gets an istiod by the commands of docs/install.md, on a real API server.
+"""A standalone cluster gets an istiod by the commands of docs/platform/install.md, on a real API server.
 
 No Pod runs. In place of `peerd install`, helm installs the two objects of istiod's chart that peerd had.
 """
@@ -59,7 +59,7 @@ def test_istiod_takes_over_the_names_and_the_mesh_configuration_never_lapses(api
     api_server.admin.create(ZTUNNEL)
     run(f"helm install peerd {CHARTS}/peerd --namespace {SYSTEM} --set clusterId=east")
     before = get("ConfigMap", "istio")
-    (text,) = commands("docs/install.md", "Add an istiod later")
+    (text,) = commands("docs/platform/migration.md", "Add an istiod later")
     run(
         text.replace("$(peerd charts)", str(CHARTS))
         .replace("kubectl rollout", "#")

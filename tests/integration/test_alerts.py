@@ -29,5 +29,5 @@ def test_alerts_name_pages_where_the_project_is_published():
         rendered = template("peerd", values, namespace="istio-system")
         (rule,) = (each for each in rendered if each["kind"] == "PrometheusRule")
         links = {each["annotations"]["runbook_url"] for each in rule["spec"]["groups"][0]["rules"]}
-        assert f"{start}checks.md#peers" in links
+        assert f"{start}reference/checks.md#peers" in links
         assert all(link.startswith(start) for link in links)

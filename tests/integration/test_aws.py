@@ -1,4 +1,4 @@
-"""docs/aws.md: AWS's SDK against moto's server, and a whole peerd on a real API server."""
+"""docs/optional/aws.md: AWS's SDK against moto's server, and a whole peerd on a real API server."""
 
 import base64
 import json
@@ -25,7 +25,7 @@ from tests.support.helm import template
 from tests.support.oracles import rbac
 from tests.support.rigs.ports import unused_ports
 
-PAGE = (Path(__file__).parents[2] / "docs/aws.md").read_text("utf-8")
+PAGE = (Path(__file__).parents[2] / "docs/optional/aws.md").read_text("utf-8")
 VALUES, SERVICE_ENTRY = map(yaml.safe_load, re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL))
 _numbers = count(1)
 

@@ -19,7 +19,7 @@ from tests.support.helm.made import by_name, dry_run
 from tests.support.helm.values import OTHER, PEERD, with_values
 
 SYSTEM = "istio-system"
-SIZING = CHARTS.parents[1] / "docs" / "sizing.md"
+SIZING = CHARTS.parents[1] / "docs/platform/sizing.md"
 
 NEEDS = {
     "aws.existingSecret": {"inventories": OTHER["inventories"]},

@@ -23,8 +23,8 @@ from tests.support.helm.made import by_name, dry_run
 from tests.support.rigs import documented
 from tests.support.rigs.documented import ROOT, blocks, command_lines
 
-PAGES = ("README.md", *sorted(str(path.relative_to(ROOT)) for path in (ROOT / "docs").glob("*.md")))
-INSTALL = "docs/install.md"
+PAGES = ("README.md", *sorted(str(path.relative_to(ROOT)) for path in (ROOT / "docs").rglob("*.md")))
+INSTALL = "docs/platform/install.md"
 SYSTEM = "istio-system"
 _GATEWAYS = "gateways.gateway.networking.k8s.io"  # Istio has Gateways, too
 

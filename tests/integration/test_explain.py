@@ -87,10 +87,10 @@ async def test_an_operator_follows_the_call_as_far_as_the_contexts_reach(pair):
 
 async def test_the_example_of_the_manual(pair):
     """The addresses differ, and this Pod declares no port."""
-    (command,) = commands("docs/explain.md", "Follow a call")
+    (command,) = commands("docs/apps/explain.md", "Follow a call")
     await explain(pair, WEST_ONLY, "--contexts", "east,west", says="denies", code=1)
     output = (await peerd(*command.split()[1:], config=pair.kubeconfig, code=1)).output
-    page = (ROOT / "docs/explain.md").read_text()
+    page = (ROOT / "docs/apps/explain.md").read_text()
     assert [line.split()[1] for line in output.splitlines() if line not in page] == [
         "name",
         "gateway",

@@ -1,4 +1,4 @@
-"""The tests reach each limit of a gateway's Envoy, and check the metric that docs/operations.md names."""
+"""The tests reach each limit of a gateway's Envoy, and check the metric that the manual names."""
 
 import asyncio
 import contextlib

@@ -17,13 +17,13 @@ from tests.support.rigs.documented import blocks, command_lines
 from tests.support.rigs.operated import operated
 from tests.support.waiting import until
 
-(DESCRIPTION,) = [text for language, text in blocks("docs/gitops.md") if language == "yaml"]
-CLOUDS = [text for _, text in blocks("docs/load-balancers.md")]
+(DESCRIPTION,) = [text for language, text in blocks("docs/platform/gitops.md") if language == "yaml"]
+CLOUDS = [text for _, text in blocks("docs/platform/load-balancers.md")]
 
 
 def documented_values(tool):
     """Run the page's command for *tool*, and return the values of each release."""
-    (words,) = [words for words in command_lines("docs/gitops.md") if tool in words]
+    (words,) = [words for words in command_lines("docs/platform/gitops.md") if tool in words]
     result = CliRunner().invoke(
         main, ["install", "-", *words[3 : words.index(">")]], input=DESCRIPTION + CLOUDS[0]
     )

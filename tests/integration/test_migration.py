@@ -1,4 +1,4 @@
-"""Every step of docs/migration.md on real API servers, and what ztunnels receive at each step.
+"""Every step of docs/platform/migration.md on real API servers, and what ztunnels receive at each step.
 
 East migrates, and west is its peer. peerd's ztunnels are real clients. istiod's ztunnels are modelled from
 the objects in the API server.

@@ -1,4 +1,4 @@
-"""Three clusters get a new root by the commands of docs/install.md, while their workloads call each other."""
+"""Three clusters get a new root under traffic, by the commands of docs/platform/certificates.md."""
 
 import asyncio
 import os
@@ -27,7 +27,7 @@ from tests.support.rigs.rotating import Workload, traffic
 from tests.support.waiting import until
 
 DAY = 86_400.0
-ADD, SIGN, REMOVE = commands("docs/install.md", "Rotate certificates")
+ADD, SIGN, REMOVE = commands("docs/platform/certificates.md", "Rotate certificates")
 UPLOAD = ADD.partition("\n}\n")[0] + "\n}\n"
 KUBECTL = f"""#!{sys.executable}
 import base64, os, pathlib, sys, yaml

@@ -17,7 +17,7 @@ PLACES = Path(_PLACES).read_text() if _PLACES else ""
 
 
 def tutorial(heading):
-    return "".join(commands("docs/tutorial.md", heading))
+    return "".join(commands("docs/start/tutorial.md", heading))
 
 
 class Operator:

@@ -1,4 +1,4 @@
-"""An EC2 instance is called from east (docs/aws.md). moto stands in for AWS.
+"""An EC2 instance is called from east (docs/optional/aws.md). moto stands in for AWS.
 
 moto and the instance's server run on this computer, so east's Pods must be able to connect to it.
 """

@@ -1,4 +1,4 @@
-"""Installs, upgrades and removes peerd in two empty clusters, with the commands of docs/tutorial.md."""
+"""Installs, upgrades and removes peerd in two empty clusters, with the commands of docs/start/tutorial.md."""
 
 import os
 import re

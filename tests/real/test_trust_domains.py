@@ -29,7 +29,7 @@ def domains(mesh):
     """The trust domain of each cluster."""
     names = dict(zip(mesh, at_once(lambda cluster: cluster.trust_domain(), mesh), strict=True))
     if len(set(names.values())) < len(mesh):
-        pytest.skip(f"needs a trust domain for each cluster, as in docs/identity.md, but they have {names}")
+        pytest.skip(f"needs a trust domain for each cluster, but they have {names}")
     return names
 
 

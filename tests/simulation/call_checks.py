@@ -1,4 +1,4 @@
-"""Checks where ztunnels would send new connections, against the paths that work (docs/guarantees.md)."""
+"""Checks where ztunnels would send new connections, against the paths that work."""
 
 from peerd.model.address import Workload, WorkloadStatus, ip_text
 from peerd.model.resource import ADDRESS

@@ -1,4 +1,4 @@
-"""Compares what ztunnels receive with the truth (docs/guarantees.md)."""
+"""Compares what ztunnels receive with the truth (docs/reference/guarantees.md)."""
 
 from peerd.model.address import Service, Workload
 from peerd.model.resource import ADDRESS

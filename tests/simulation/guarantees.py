@@ -1,4 +1,4 @@
-"""The names of the guarantees in docs/guarantees.md. Violations report these names."""
+"""The names of the guarantees in docs/reference/guarantees.md. Violations report these names."""
 
 ORIGIN = "Origin"
 COMPLETE = "Complete"

@@ -5,7 +5,7 @@ from collections import Counter
 
 
 class Violation(AssertionError):  # noqa: N818 (the usual term for a broken guarantee)
-    """A broken guarantee; `guarantee` is its name in docs/guarantees.md."""
+    """A broken guarantee; `guarantee` is its name in docs/reference/guarantees.md."""
 
     def __init__(self, guarantee, problem):
         super().__init__(f"{guarantee}: {problem}")

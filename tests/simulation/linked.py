@@ -1,6 +1,6 @@
 """Clusters with automatic links. They join, leave, get other names, lose their network, and lie.
 
-This module checks the guarantee Membership (docs/guarantees.md). The ordinary simulation checks the other
+This module checks the guarantee Membership. The ordinary simulation checks the other
 guarantees, which apply to every kind of link.
 """
 

@@ -1,4 +1,4 @@
-"""Checks a peerd's imports and peer states against the truth (truth.py), as docs/guarantees.md requires.
+"""Checks a peerd's imports and peer states against the truth (truth.py).
 
 The dictionary key *way* is a pair: a replica, and the cluster from which it imports. Times are virtual
 seconds.

@@ -1,4 +1,4 @@
-"""Checks each cluster's share of a steered name, against the rules of docs/steering.md."""
+"""Checks each cluster's share of a steered name, against the rules of docs/reference/routing.md."""
 
 from collections import Counter
 from dataclasses import replace

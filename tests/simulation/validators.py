@@ -1,4 +1,4 @@
-"""The guarantees of docs/guarantees.md as code. The guarantees are checked at each step.
+"""The guarantees of docs/reference/guarantees.md as code. The guarantees are checked at each step.
 
 A *quiet moment* is a time when all clients are up to date. The checks look at what users have done (truth.py)
 since the last quiet moment. If nobody has changed a name since then, clients must keep that name, whatever

@@ -1,4 +1,4 @@
-"""docs/architecture.md mentions only files and functions that exist."""
+"""docs/internals/architecture.md mentions only files and functions that exist."""
 
 import ast
 import re
@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "architecture.md").read_text("utf-8")
+PAGE = (ROOT / "docs/internals/architecture.md").read_text("utf-8")
 STAGES = re.findall(r"^\|.*\| `(\S+)` \| `(\S+)` \|$", PAGE, re.MULTILINE)
 
 

@@ -26,5 +26,5 @@ def test_make_has_the_two_commands_of_readme():
 
 def test_readme_installs_as_the_tutorial_does():
     """`make test-real` runs the tutorial."""
-    tutorial = [text for page, _, text in with_commands() if page == "docs/tutorial.md"]
+    tutorial = [text for page, _, text in with_commands() if page == "docs/start/tutorial.md"]
     assert "".join(tutorial).startswith("".join(commands("README.md", "Install")))

@@ -15,7 +15,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def test_generated_pages_are_up_to_date():
-    """After a change of a setting or a limit, `make docs` writes docs/settings.md and docs/limits.md."""
+    """After a change of a setting or a limit, `make docs` writes the pages again."""
     check = subprocess.run(
         [sys.executable, ROOT / "docs/generate.py", "--check"], capture_output=True, text=True, check=False
     )
@@ -23,7 +23,7 @@ def test_generated_pages_are_up_to_date():
 
 
 def test_operations_page_describes_each_metric():
-    page = (ROOT / "docs/operations.md").read_text("utf-8")
+    page = (ROOT / "docs/reference/metrics.md").read_text("utf-8")
     publishing = PublishingView(True, "me", 0, (("Service", "apply", "ok", 1),), (("written", 1),))
     ca = CaView(1, 0, 0, 3.0, 4.0)
     snapshot = Snapshot(
@@ -53,7 +53,7 @@ def test_alerts_lead_to_headings():
     for rule in group["rules"]:
         target, _, heading = rule["annotations"]["runbook_url"].partition("#")
         page = ROOT / target
-        assert page == ROOT / "docs/checks.md" or page.exists(), target
+        assert page == ROOT / "docs/reference/checks.md" or page.exists(), target
         assert not page.exists() or heading in anchors(page), f"{rule['alert']}: {target}#{heading}"
 
 

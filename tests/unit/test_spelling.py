@@ -24,6 +24,6 @@ def test_log_events_are_lower_case_words_with_underscores():
 
 
 def test_the_pages_for_users_cite_no_decision_numbers():
-    pages = [ROOT / "README.md", ROOT / "SECURITY.md", *(ROOT / "docs").glob("*.md")]
+    pages = [ROOT / "README.md", ROOT / "SECURITY.md", *(ROOT / "docs").rglob("*.md")]
     citing = {page.name for page in pages if re.search(r"\bD\d+\b", page.read_text("utf-8"))}
     assert citing == FOR_DEVELOPERS

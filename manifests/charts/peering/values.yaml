@@ -10,7 +10,7 @@ eastwest:
   fixedUser: true
   # loadbalancer or nodeport. Peers receive the addresses of the first type in the list.
   dataplaneServiceTypes: [loadbalancer]
-  # Also pass on calls between Pods with sidecars, on port 15443 (docs/gateway.md), and allow bridges (docs/sidecars.md).
+  # Also pass on calls between Pods with sidecars, on port 15443 (docs/reference/gateway.md), and allow bridges (docs/optional/sidecars.md).
   sidecars: false
   # More annotations of the Gateway.
   annotations: {}
@@ -34,4 +34,4 @@ remote:
   #   region: us-west1
   #   zone: us-west1-a
   #   serviceAccount: istio-eastwest
-  #   annotations: {peering.peerd.io/import-namespaces: "shop,sales"} # docs/peering.md lists them
+  #   annotations: {peering.peerd.io/import-namespaces: "shop,sales"} # docs/reference/links.md lists them

@@ -1,4 +1,4 @@
-"""The two ways over the bridge of each port of a Service, as our gateways get them (docs/sidecars.md).
+"""The two ways over the bridge of each port of a Service, for our gateways (docs/optional/sidecars.md).
 
 A way is a listener inside Envoy with one cluster behind it. It has its own Service and port, so the name that
 a caller writes into its tunnel does not matter. Calls enter a way only while the Service has no ready Pod

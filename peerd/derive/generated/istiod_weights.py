@@ -1,4 +1,4 @@
-"""The parts of a weighted name for the proxies of an istiod, and what they cannot do (docs/steering.md).
+"""The parts of a weighted name for the proxies of an istiod, and what they cannot do (docs/apps/steering.md).
 
 istiod gives each of our Pods the weight 1. So the weights of the WorkloadEntries are chosen relative to ours.
 """

@@ -1,4 +1,4 @@
-"""Choose the namespace and the selector of generated objects (D38, D41; docs/beside-istiod.md).
+"""Choose the namespace and the selector of generated objects (D38, D41; docs/reference/modes.md).
 
 A ServiceEntry selects only Pods of its own namespace. So an entry with local endpoints gets the namespace and
 the selector of its Service. The entry's WorkloadEntries get labels that match this selector. If using the

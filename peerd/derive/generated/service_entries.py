@@ -1,4 +1,4 @@
-"""ServiceEntries of global names (decisions D25, D26, D28, D38; docs/beside-istiod.md).
+"""ServiceEntries of global names (decisions D25, D26, D28, D38; docs/reference/modes.md).
 
 If several host names of a service lead to the same endpoints, they share one ServiceEntry. If only some peers
 may serve a local host name, it gets a separate ServiceEntry (D23). A name of another segment gets one too.

@@ -1,4 +1,4 @@
-"""WorkloadEntries of remote endpoints (decisions D27, D38; docs/beside-istiod.md).
+"""WorkloadEntries of remote endpoints (decisions D27, D38; docs/reference/modes.md).
 
 There is one WorkloadEntry for each remote Workload, so ztunnels get the same endpoints from istiod as they
 would from peerd. An entry for endpoints behind a gateway has no address, and its weight is the Workload's

@@ -1,1 +1,1 @@
-"""The local hop: ztunnels call other clusters through our own gateway, which retries (docs/local-hop.md)."""
+"""The local hop: our own gateway retries the calls to other clusters (docs/optional/local-hop.md)."""

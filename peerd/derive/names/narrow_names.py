@@ -1,4 +1,4 @@
-"""Narrow names: the names of one cluster or one Pod of a global service (docs/stateful-services.md).
+"""Narrow names: the names of one cluster or one Pod of a global service (docs/apps/stateful-services.md).
 
 ztunnel resolves only Services, and crosses networks only by a Service's name. So each narrow name is a global
 service of its own, which one cluster serves. Its name is `<cluster>.<service>` or

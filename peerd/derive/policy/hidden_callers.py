@@ -1,4 +1,4 @@
-"""Whether a policy may refuse a caller that it admits when it sees the gateway instead (docs/sidecars.md).
+"""Whether a policy may refuse a caller that it admits when it sees the gateway instead.
 
 Only the conditions on the caller's identity are read. All others, such as ports and paths, may hold.
 """

@@ -1,4 +1,4 @@
-"""How the annotations of a service share its calls among the clusters that could get them (docs/steering.md).
+"""How the annotations of a service share its calls among the healthy clusters (docs/reference/routing.md).
 
 The clusters stand in groups, one behind the other. All calls are offered to the first group. A cluster that
 is drained or has too few Pods keeps only some of the calls that it is offered. The rest goes to the others of

@@ -1,4 +1,4 @@
-"""Whose annotations steer the calls of a name, and what is wrong with ours (docs/steering.md)."""
+"""Whose annotations steer the calls of a name, and what is wrong with ours (docs/apps/steering.md)."""
 
 from collections.abc import Iterable, Iterator
 from functools import partial

@@ -1,4 +1,4 @@
-"""Machines in other networks, which can reach global names only through gateways (docs/machines.md).
+"""Machines in other networks, which can reach global names only through gateways (docs/optional/machines.md).
 
 A ztunnel resolves a name only if the name's Service has an address on the caller's network. A ztunnel reaches
 endpoints of another network only through their gateway. It also accepts only the identities that the Service

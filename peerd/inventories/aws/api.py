@@ -24,7 +24,7 @@ _IDS_PER_REQUEST = 100  # the most that DescribeTasks takes; a filter of EC2 tak
 _THROTTLED = re.compile("Throttl|RequestLimitExceeded|TooManyRequests")
 _DENIED = re.compile("UnauthorizedOperation|AccessDenied")
 _CREDENTIALS = re.compile("Expired|AuthFailure|(Client|Identity|Invalid)Token|UnrecognizedClient|Signature")
-_SEE_CREDENTIALS = "see docs/aws.md#credentials"
+_SEE_CREDENTIALS = "see docs/optional/aws.md#credentials"
 
 
 class _TooManyPagesError(Exception):

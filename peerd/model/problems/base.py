@@ -9,7 +9,7 @@ Arguments = TypeVarTuple("Arguments")
 
 
 class Area:
-    """A group of problems. Its docstring is its heading in docs/problems.md."""
+    """A group of problems. Its docstring is its heading in docs/reference/problems.md."""
 
     guide: ClassVar[str]
     """The page of the manual that explains the area, with or without an anchor."""

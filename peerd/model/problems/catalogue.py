@@ -18,4 +18,4 @@ PROBLEMS = {problem.code: problem for declared in AREAS.values() for problem in 
 
 
 def manual_of(code: str) -> str:
-    return f"docs/problems.md#{code.lower()}"
+    return f"docs/reference/problems.md#{code.lower()}"

@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class HopProblem(Area):
     """The local hop."""
 
-    guide = "local-hop.md"
+    guide = "optional/local-hop.md"
 
     HopBesideIstiod = Error[()](
         "there is no local hop, because istiod serves the ztunnels and sends them straight to other clusters",

@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class IstiodProblem(Area):
     """With istiod."""
 
-    guide = "beside-istiod.md"
+    guide = "reference/modes.md"
 
     IstiodFlagsWrong = Error[str, str](
         "{cause}", "set {flags} on istiod; until then, global names have no endpoints of this cluster"

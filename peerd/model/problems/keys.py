@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class KeyProblem(Area):
     """Labels and annotations."""
 
-    guide = "annotations.md#mistakes"
+    guide = "reference/annotations.md#mistakes"
 
     UnknownKey = Warn[str]("is not a name that peerd reads", "write {key}, if you mean that")
     KeyInWrongField = Warn[str]("has no effect here", "move it to metadata.{place}")

@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class LinkProblem(Area):
     """Links and east-west gateways."""
 
-    guide = "peering.md"
+    guide = "reference/links.md"
 
     GatewayNetworkDiffers = Error[str, str, str](
         "is {label!r}, but this cluster's network is {network!r} (label topology.istio.io/network of"
@@ -87,7 +87,7 @@ class LinkProblem(Area):
 class PeerProblem(Area):
     """Connections to peers."""
 
-    guide = "status.md#states-of-a-peer"
+    guide = "reference/status.md#states-of-a-peer"
 
     PeerUnreachable = Error[str](
         "{error}", "`peerd multicluster check` says which step of a connection fails"

@@ -7,7 +7,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class NameProblem(Area):
     """Global names."""
 
-    guide = "global-services.md"
+    guide = "reference/names.md"
 
     RecordedAddressTaken = Error[str](
         "{host} is not served: its recorded address belongs to a Pod, a node or a Service",
@@ -82,7 +82,7 @@ class NameProblem(Area):
 class NarrowNameProblem(Area):
     """Missing names of one cluster or Pod."""
 
-    guide = "stateful-services.md"
+    guide = "apps/stateful-services.md"
 
     PeerIdNoDnsLabel = Warn[str](
         "the cluster id {cluster!r} is not a DNS label (lower-case letters, digits and dashes), so there"
@@ -124,7 +124,7 @@ class NarrowNameProblem(Area):
 class ConflictProblem(Area):
     """Conflicts between clusters."""
 
-    guide = "status.md#conditions-of-a-global-service"
+    guide = "reference/status.md#conditions-of-a-global-service"
 
     DefinitionsDiffer = Error[str, str, str, str](
         "Conflict: {host} has {value} in cluster {cluster} (the oldest definition), but {others}",
@@ -140,7 +140,7 @@ class ConflictProblem(Area):
 class ServiceExportProblem(Area):
     """ServiceExports."""
 
-    guide = "global-services.md#kubernetes-multi-cluster-services-api"
+    guide = "optional/service-exports.md#kubernetes-multi-cluster-services-api"
 
     NoService = Error[()](
         "this cluster has no Service of that name", "create it, or delete the ServiceExport"

@@ -8,7 +8,7 @@ _USE_A_WAYPOINT = "name the Service or Gateway in targetRefs and let a waypoint 
 class PolicyProblem(Area):
     """Policies."""
 
-    guide = "identity.md#what-changes-for-policies"
+    guide = "optional/trust-domains.md#what-changes-for-policies"
 
     PrincipalNeedsSecondForm = Warn[str, str](
         "at a waypoint or sidecar, {principal!r} does not match a caller whose cluster lists other trust"

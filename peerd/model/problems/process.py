@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class ProcessProblem(Area):
     """Running in a cluster."""
 
-    guide = "operations.md"
+    guide = "reference/server.md"
 
     ClusterRecreated = Error[str](
         "was {uid} when peerd started; the cluster was created again, but peers still treat it as the old"
@@ -35,7 +35,7 @@ class ProcessProblem(Area):
 class SnapshotProblem(Area):
     """The snapshot of imports."""
 
-    guide = "operations.md#the-snapshot-of-imports"
+    guide = "reference/server.md#the-snapshot-of-imports"
 
     SnapshotNotSaved = Warn[Exception, str](
         "{error}. A new Pod of peerd may lack the services of peers that it cannot reach", "{fix}"

@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Warn
 class RenewalProblem(Area):
     """Renewal of certificates."""
 
-    guide = "identity.md#no-signing-key-in-peerd"
+    guide = "optional/external-ca.md#no-signing-key-in-peerd"
 
     CertificateDueOnArrival = Warn[str, str, str](
         "the CA at {address} signed a certificate from {start} to {end}, so half of its lifetime was over"

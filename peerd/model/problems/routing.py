@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Warn
 class SteeringProblem(Area):
     """Steering."""
 
-    guide = "steering.md"
+    guide = "apps/steering.md"
 
     SteeringSharesSelector = Warn[str, str](
         "istiod cannot steer {callers} so: {text}",

@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class ServiceProblem(Area):
     """Services and workloads."""
 
-    guide = "troubleshooting.md#an-object-has-no-effect"
+    guide = "platform/troubleshooting.md#an-object-has-no-effect"
 
     TargetPortNotListed = Warn[str, str](
         "no Pod lists the targetPort {ports}; they list {others}",
@@ -89,7 +89,7 @@ class ServiceProblem(Area):
 class MeshProblem(Area):
     """Mesh configuration."""
 
-    guide = "troubleshooting.md#an-object-has-no-effect"
+    guide = "platform/troubleshooting.md#an-object-has-no-effect"
 
     MeshFieldInvalid = Error[str]("{error}", "see Istio's MeshConfig reference; the default is used")
     MeshConfigUnreadable = Error[str]("{error}", "fix it; the last good configuration stays in force")

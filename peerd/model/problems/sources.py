@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class SourceProblem(Area):
     """Files and other sources."""
 
-    guide = "operations.md#objects-from-a-directory"
+    guide = "reference/sources.md#objects-from-a-directory"
 
     WaitingForPolicies = Error[str, str](
         "{cause}; a policy may be missing, so peerd is not ready",
@@ -71,7 +71,7 @@ class SourceProblem(Area):
 class InventoryProblem(Area):
     """Inventories."""
 
-    guide = "inventories.md#next-to-a-cluster"
+    guide = "optional/inventories.md#next-to-a-cluster"
 
     InventoryFails = Error[str, str, str]("{name} {error}; no entry is removed", "{fix}")
     InventorySilent = Warn[str]("{name} has not answered yet", "wait")

@@ -8,7 +8,7 @@ _RESTORE = "; or accept the gap with the annotation peering.peerd.io/policy-gaps
 class ClosedProblem(Area):
     """Names that are closed, because they would skip a policy."""
 
-    guide = "waypoints.md#policies"
+    guide = "apps/waypoints.md#policies"
 
     PolicyMissesName = Error[str, str, str](
         "{hosts} is closed, because its calls would skip {policies}",
@@ -45,7 +45,7 @@ class ClosedProblem(Area):
 class WaypointProblem(Area):
     """Waypoints and routes."""
 
-    guide = "waypoints.md"
+    guide = "apps/waypoints.md"
 
     AllowMissesName = Warn[str, str, str, str](
         "{hosts} refuses requests that {policy} allows by the cluster-local name",
@@ -59,7 +59,8 @@ class WaypointProblem(Area):
         "while its Pods here are ready, {host} does not lead to other clusters' waypoints: because"
         " of {cause},"
         " they could send a request back",
-        "add the route that marks each request (docs/failover.md#retries-and-waypoints-in-several-clusters)",
+        "add the route that marks each request"
+        " (docs/apps/http-failover.md#retries-and-waypoints-in-several-clusters)",
     )
     PeerMissesCallers = Warn[str, str](
         "calls to {service} do not go to {clusters}: a policy there refuses a whole principal, and would"

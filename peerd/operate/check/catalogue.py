@@ -1,4 +1,4 @@
-"""All checks, in the order of the report. docs/checks.md has a section for each."""
+"""All checks, in the order of the report. docs/reference/checks.md has a section for each."""
 
 from collections.abc import Callable, Iterable
 

@@ -1,4 +1,4 @@
-"""The releases of an install file as objects of Flux or Argo CD (docs/gitops.md)."""
+"""The releases of an install file as objects of Flux or Argo CD (docs/platform/gitops.md)."""
 
 import shlex
 from collections.abc import Iterator, Sequence
@@ -50,7 +50,8 @@ def _header(wanted: InstallFile, planned: Sequence[Release]) -> Iterator[str]:
         yield f"  kubectl create namespace {name}"
     yield f"  kubectl label namespace {namespace} {keys.NETWORK}={wanted.network}"
     if wanted.ca_address:
-        yield f"  the CA at {wanted.ca_address}, and a certificate for peerd's Service (docs/identity.md)"
+        yield f"  the CA at {wanted.ca_address}, and a certificate for peerd's Service"
+        yield "    (docs/optional/external-ca.md)"
     if wanted.certificates:
         folder = shlex.quote(wanted.certificates)
         yield f"  kubectl create secret generic cacerts --namespace {namespace} --from-file={folder}"

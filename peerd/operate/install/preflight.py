@@ -133,7 +133,9 @@ class Preflight:
             )
         for what, fix in needs.items():
             if _error_of(f"{self._tools.kubectl} get {what} --namespace {wanted.namespace}"):
-                yield f"caAddress: needs the {what} in {wanted.namespace}; {fix} (docs/identity.md)"
+                yield (
+                    f"caAddress: needs the {what} in {wanted.namespace}; {fix} (docs/optional/external-ca.md)"
+                )
 
     def _has_external_ca(self) -> bool:
         return not self.wanted.ca_address and "--ca-addr=" in ask(running_arguments(self.wanted, self._tools))

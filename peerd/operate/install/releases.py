@@ -95,7 +95,7 @@ class _Plan:
         return self._upstream("istio-base", "base", "Istio's CustomResourceDefinitions", values)
 
     def istiod(self) -> Release:
-        """docs/beside-istiod.md describes the flags that are set here."""
+        """docs/reference/modes.md describes the flags that are set here."""
         wanted = self._wanted
         shared: Values = {
             "tag": wanted.version,

@@ -98,7 +98,7 @@ def mode_guard(wanted: InstallFile, tools: Tools) -> str:
     return (
         f'case "$({running_arguments(wanted, tools)})" in\n'
         f"  '' | *--mode={wanted.mode}*) ;;\n"
-        "  *) echo 'peerd runs in another mode here; first follow docs/migration.md' >&2\n"
+        "  *) echo 'peerd runs in another mode here; first follow docs/platform/migration.md' >&2\n"
         "     exit 1 ;;\n"
         "esac\n"
     )

@@ -1,4 +1,4 @@
-"""The folder that sets up a machine. Users copy it to the machine's `/etc/ztunnel` (docs/machines.md)."""
+"""The folder that sets up a machine, as its `/etc/ztunnel` (docs/optional/machines.md)."""
 
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The objects of a machine in the cluster (docs/machines.md)."""
+"""The objects of a machine in the cluster (docs/optional/machines.md)."""
 
 from collections.abc import Iterator
 

@@ -76,7 +76,7 @@ def test_our_waypoint_routes_the_ordinary_name_to_a_cluster_without_one(pair):
 
 
 def _documented(kind):
-    page = (Path(__file__).parents[3] / "docs/failover.md").read_text().replace("shop", NAMESPACE)
+    page = (Path(__file__).parents[3] / "docs/apps/http-failover.md").read_text().replace("shop", NAMESPACE)
     return yaml.safe_load(
         next(each for each in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL) if kind in each)
     )

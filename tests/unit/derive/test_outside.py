@@ -1,4 +1,4 @@
-"""A machine in another network reaches global names only through gateways (docs/machines.md)."""
+"""A machine in another network reaches global names only through gateways (docs/optional/machines.md)."""
 
 import pytest
 

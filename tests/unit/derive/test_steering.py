@@ -256,7 +256,7 @@ _EXAMPLE = re.compile(r"(?m)^\| (`.*`) \| (\d+), (\d+), (\d+) \| (.*) \|$")
 
 
 def test_the_examples_of_the_manual_are_right():
-    examples = _EXAMPLE.findall((ROOT / "docs/steering.md").read_text("utf-8"))
+    examples = _EXAMPLE.findall((ROOT / "docs/reference/routing.md").read_text("utf-8"))
     assert examples
     for annotations, *ready, expected in examples:
         mesh = three(**dict(re.findall(r"`([a-z-]+): ([^`]+)`", annotations)))

@@ -26,7 +26,7 @@ from tests.support.builders.kube_objects import pod, service
 from tests.support.rigs.clusters import put
 from tests.support.rigs.explained import Mesh
 
-_PAGE = (Path(__file__).parents[3] / "docs/failover.md").read_text()
+_PAGE = (Path(__file__).parents[3] / "docs/apps/http-failover.md").read_text()
 DOCUMENTED = {
     each.get("kind"): each for each in map(yaml.safe_load, re.findall(r"(?s)```yaml\n(.*?)```", _PAGE))
 }

@@ -80,7 +80,7 @@ def test_a_problem_has_its_reason_and_what_to_do():
     assert "the certificate has expired" in peers.text
     details = next(show(snapshot(not_ready="starting")).all("details"))
     assert next(details.all("summary")).text.startswith("What to do about ")
-    assert "docs/checks.md#rights" in [each.text for each in details.all("code")]
+    assert "docs/reference/checks.md#rights" in [each.text for each in details.all("code")]
     assert "is wrong To do: correct it" in document.find(id="problems").text
 
 

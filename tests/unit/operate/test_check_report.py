@@ -18,7 +18,7 @@ def test_the_report_keeps_the_lines_that_scripts_match():
     assert lines[0] == "=== Cluster: east ==="
     assert "❌ Peers Check: not connected to 1 of 1 peers" in lines
     assert "     ❌ Disconnected from west (address: 203.0.113.7)" in lines
-    assert "     more: docs/checks.md#peers" in lines
+    assert "     more: docs/reference/checks.md#peers" in lines
     assert lines[-1].startswith("1 error, 0 warnings")
 
 
@@ -41,7 +41,7 @@ def test_json_has_linkerds_fields_and_says_what_to_do():
     assert category["categoryName"] == "east"
     assert (check["id"], check["description"], check["result"]) == ("peers", "Peers Check", "error")
     assert check["error"] == "Disconnected from west (address: 203.0.113.7); no heartbeat"
-    assert check["hint"] == "docs/checks.md#peers"
+    assert check["hint"] == "docs/reference/checks.md#peers"
     assert {"object", "since", "works", "fix"} <= check.keys()
 
 

@@ -224,7 +224,7 @@ async def test_an_event_is_not_written_after_the_lease_is_lost():
 
 
 def test_every_event_is_in_the_documentation():
-    page = (Path(__file__).parents[3] / "docs" / "status.md").read_text("utf-8")
+    page = (Path(__file__).parents[3] / "docs/reference/status.md").read_text("utf-8")
     table = page[page.index("| Event | type |") :].split("\n\n")[0]
     listed = dict(re.findall(r"^\| `(\w+)` \| (\w+) \|", table, re.MULTILINE))
     types = {each.reason: each.type for each in TRANSITION_REASONS.values()}

@@ -1,4 +1,4 @@
-"""A peer's state determines the conditions, as the table in docs/status.md says."""
+"""A peer's state determines the conditions, as the table in docs/reference/status.md says."""
 
 import re
 from pathlib import Path as FilePath
@@ -13,7 +13,7 @@ from peerd.publish import gateway_conditions as gw
 from peerd.publish.conditions import PROBLEM, conditions_tree, shorten, true
 from peerd.publish.gateway_conditions import Path, PathFacts, PeerFacts
 
-PAGE = (FilePath(__file__).parents[3] / "docs" / "status.md").read_text("utf-8")
+PAGE = (FilePath(__file__).parents[3] / "docs/reference/status.md").read_text("utf-8")
 
 
 def rows(head):

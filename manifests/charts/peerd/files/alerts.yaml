@@ -15,7 +15,7 @@ groups:
           description: >-
             For 5 minutes no replica of peerd was ready, or Prometheus could not read its metrics. ztunnels go on with
             what they have. They learn of no new Pod or change, and get no new certificates.
-          runbook_url: docs/checks.md#pods
+          runbook_url: docs/reference/checks.md#pods
 
       - alert: PeerdPeerDown
         expr: |-
@@ -31,7 +31,7 @@ groups:
             No replica of peerd is connected to the peer of Gateway {{ $labels.gateway }}, at least since
             {{ $value | humanizeTimestamp }}. Its services stay, and requests to them work if its gateway does. Changes
             in that cluster do not arrive.
-          runbook_url: docs/checks.md#peers
+          runbook_url: docs/reference/checks.md#peers
 
       - alert: PeerdPeerStale
         expr: |-
@@ -46,7 +46,7 @@ groups:
           description: >-
             The peer of Gateway {{ $labels.gateway }} has sent no heartbeat since {{ $value | humanizeTimestamp }}. Its
             services stay until they expire. Requests still go to it while its gateway answers.
-          runbook_url: docs/checks.md#peers
+          runbook_url: docs/reference/checks.md#peers
 
       - alert: PeerdPeerExpired
         expr: |-
@@ -61,7 +61,7 @@ groups:
             The peer of Gateway {{ $labels.gateway }} was silent for too long. Its services were removed at
             {{ $value | humanizeTimestamp }}. Names that this or another cluster serves still work. The next connection
             brings the others back.
-          runbook_url: docs/checks.md#peers
+          runbook_url: docs/reference/checks.md#peers
 
       - alert: PeerdPeerRefused
         expr: |-
@@ -77,7 +77,7 @@ groups:
             Since {{ $value | humanizeTimestamp }} the peer of Gateway {{ $labels.gateway }} refuses peerd, or peerd
             refuses the peer. Condition PeerConnected of the Gateway says why. Services that were imported before stay
             until they expire.
-          runbook_url: docs/checks.md#peers
+          runbook_url: docs/reference/checks.md#peers
 
       - alert: PeerdDataPlaneUnreachable
         expr: |-
@@ -90,7 +90,7 @@ groups:
           description: >-
             For 5 minutes the east-west gateway of the peer of Gateway {{ $labels.gateway }} has not answered on its port
             for requests, while the control planes are connected. Names that this or another cluster serves still work.
-          runbook_url: docs/checks.md#data
+          runbook_url: docs/reference/checks.md#data
 
       - alert: PeerdCallsFail
         expr: max by (cluster, gateway) (peerd_peer_failing_names) > 0
@@ -101,7 +101,7 @@ groups:
           description: >-
             The peer of Gateway {{ $labels.gateway }} cannot be reached, and no working cluster serves {{ $value }} of its
             global names. `peerd multicluster check` lists them.
-          runbook_url: docs/checks.md#calls
+          runbook_url: docs/reference/checks.md#calls
 
       - alert: PeerdAddressDrift
         expr: max by (cluster, gateway) (peerd_peer_address_drift) == 1
@@ -112,7 +112,7 @@ groups:
           description: >-
             For 10 minutes Gateway {{ $labels.gateway }} has named an address or port that its peer does not have any
             more. peerd uses the new one. Next to an istiod that serves the ztunnels, only open connections go on.
-          runbook_url: docs/checks.md#drift
+          runbook_url: docs/reference/checks.md#drift
 
       - alert: PeerdNamesWithheld
         expr: max by (cluster, gateway) (peerd_withheld_for_peer) == 1
@@ -123,7 +123,7 @@ groups:
           description: >-
             peerd was restarted, and for 10 minutes the peer of Gateway {{ $labels.gateway }} has not connected again.
             ztunnels keep the names that it may serve as they are. Changes of these names do not arrive.
-          runbook_url: docs/checks.md#peers
+          runbook_url: docs/reference/checks.md#peers
 
       - alert: PeerdNoWriter
         expr: max by (cluster) (peerd_writes) == 0
@@ -134,7 +134,7 @@ groups:
           description: >-
             For 2 minutes no replica of peerd has held the Lease. ztunnels are served. Conditions, Events and generated
             objects stay as they are, and new global names get no address.
-          runbook_url: docs/checks.md#writer
+          runbook_url: docs/reference/checks.md#writer
 
       - alert: PeerdRejects
         expr: sum by (cluster, type) (increase(pilot_total_xds_rejects_total[10m])) > 0
@@ -144,7 +144,7 @@ groups:
           description: >-
             In the last 10 minutes a ztunnel or gateway rejected resources of type {{ $labels.type }}. It keeps the last
             state that it accepted, and takes all other resources.
-          runbook_url: docs/troubleshooting.md#a-ztunnel-is-not-ready-or-its-pods-have-no-certificates
+          runbook_url: docs/platform/troubleshooting.md#a-ztunnel-is-not-ready-or-its-pods-have-no-certificates
 
       - alert: PeerdRootMissing
         expr: max by (cluster, member) (peerd_root_missing) == 1
@@ -155,7 +155,7 @@ groups:
           description: >-
             For 5 minutes cluster {{ $labels.member }} has lacked a root certificate under which another cluster signs.
             New connections between the two fail. Open ones go on.
-          runbook_url: docs/checks.md#roots
+          runbook_url: docs/reference/checks.md#roots
 
       - alert: PeerdCertificateEnds
         expr: |-
@@ -169,7 +169,7 @@ groups:
           description: >-
             The root or the signing certificate of peerd ends in {{ $value | humanizeDuration }}. Everything works until
             then. After that, no connection between Pods does.
-          runbook_url: docs/checks.md#certs
+          runbook_url: docs/reference/checks.md#certs
 
       - alert: PeerdCertificateEnds
         expr: |-
@@ -189,7 +189,7 @@ groups:
           description: >-
             For 10 minutes limit {{ $labels.limit }} has refused, cut or delayed something. Only the peer, client or object
             that reaches it is affected.
-          runbook_url: docs/limits.md#limits-of-peerd
+          runbook_url: docs/reference/limits.md#limits-of-peerd
 
       - alert: PeerdProblems
         expr: max by (cluster) (peerd_diagnostics{severity="error"}) > 0
@@ -200,4 +200,4 @@ groups:
           description: >-
             Errors in objects that peerd has reported for 15 minutes: {{ $value }}. Other objects are not affected.
             `/debug/diagnostics` names code, object, field and fix.
-          runbook_url: docs/troubleshooting.md#an-object-has-no-effect
+          runbook_url: docs/platform/troubleshooting.md#an-object-has-no-effect

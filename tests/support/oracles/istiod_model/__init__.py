@@ -1,6 +1,6 @@
 """A model of istiod, as a test oracle: it computes istiod's resources from the objects of one cluster.
 
-It follows wire-contract §4 and measurements of istiod (docs/beside-istiod.md).
+It follows wire-contract §4 and measurements of istiod (docs/reference/modes.md).
 tests/unit/support/test_istiod_model.py compares the model with recordings of a real istiod. The model covers
 what global services need: Services, ServiceEntries, Pods, WorkloadEntries, inline endpoints, waypoints of
 services, and gateways of other networks. It leaves out policies, EndpointSlices and DNS endpoints. The model

@@ -37,7 +37,7 @@ class Istio:
     Args:
         source: a checkout of Istio's repository.
         routes: the directory with the standard CustomResourceDefinitions of the Gateway API.
-        mode: peerd's mode, which determines istiod's flags (docs/beside-istiod.md).
+        mode: peerd's mode, which determines istiod's flags (docs/reference/modes.md).
         network: of all clusters; by default, each has its own.
     """
 
