@@ -63,7 +63,7 @@ from peerd.derive.local.services import Services
 from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.segments import Segments
 from peerd.derive.policy.policies import Policies
-from peerd.derive.policy.unlisted_domains import unlisted_domains
+from peerd.derive.policy.unlisted_domains import UnlistedDomains
 from peerd.derive.problems import fault, keyed
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
@@ -224,7 +224,7 @@ class World:
             self._commit_as("wanted_hosts", engine.union("wanted hosts", names.wanted, self._entries.wanted))
 
     def _derive_workloads(self) -> None:
-        engine, settings, inputs, mesh = self.engine, self._settings, self.inputs, self.mesh
+        engine, settings, inputs = self.engine, self._settings, self.inputs
         self._policies = policies = Policies(engine, self._named, links=self.gateways.remote)
         outside = RemoteMachines(engine, self._named, info=self._info.table)
         self.endpoints = Endpoints(engine, self._named, policies=policies, outside=outside)
@@ -247,10 +247,9 @@ class World:
         self._kinds = EndpointKinds(
             engine, workloads=self.local_workloads, pods=inputs.pods, endpoints=self.endpoints
         )
-        self._commit_as(
-            "policies", policies.wire, unlisted_domains(engine, mesh, inputs.trust, self._peers.table)
-        )
-        self._report(*policies.diagnostics, slices.diagnostics, entries.diagnostics)
+        unlisted = UnlistedDomains(engine, self._named, peers=self._peers.table, info=self._info.table)
+        self._commit_as("policies", policies.wire, unlisted.rule)
+        self._report(*policies.diagnostics, unlisted.diagnostics, slices.diagnostics, entries.diagnostics)
 
     def _export(self) -> None:
         engine = self.engine

@@ -61,6 +61,8 @@ def encode_rules(
     rules = {key: str(min(filter(None, values))) for key, values in times.items() if any(values)}
     if importers is not None:
         rules["importers"] = ",".join(importers.issuers)
+        if not importers.open_to_sidecars:
+            rules["no_sidecars"] = ""
     rules |= audience_lists({f"chosen/{name}": each for name, each in audiences.items()})
     rules |= {f"revoked/{serial}": "" for serial in revoked}
     rules |= {f"withdrawn/{name}": "" for name in withdrawn}

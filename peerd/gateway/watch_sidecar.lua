@@ -7,6 +7,6 @@ function envoy_match(connection)
   if math.abs(now - opened) < NEW_SECONDS then return true end
   local rules = current_rules(now)
   -- The gateway sees no certificate here, so a name for chosen clusters is closed to all sidecars.
-  local is_closed = rules["withdrawn/" .. authority] or rules["chosen/" .. authority]
+  local is_closed = rules.no_sidecars or rules["withdrawn/" .. authority] or rules["chosen/" .. authority]
   return not (is_closed or is_drained(rules, tonumber(opened), now))
 end

@@ -29,6 +29,7 @@ class Audience(Record, frozen=True):
     # Our machines on other networks call through our gateway, too. This is the issuer of their certificates.
     # It is empty if another cluster may have the same CA.
     own_issuer: str = ""
+    open_to_sidecars: bool = False  # the operator lets every cluster use the gateway's port for sidecars
 
     @property
     def names(self) -> tuple[str, ...]:

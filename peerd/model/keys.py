@@ -103,6 +103,9 @@ IMPORTERS: Key[ClusterList | None] = Key(
     example="east,north=<SHA-256 of its CA's key>", may_be_empty=False,
     restriction=Restriction(
         ClusterList(), "no cluster may import from this one", "import|allow(ed)?(clu|peer)"))
+SIDECAR_PORT = Key(
+    "peering.peerd.io/sidecar-port", (SYSTEM_NAMESPACE,), values.one_of("closed", "open"), "closed",
+    "`open`: despite `importers`, every cluster may call sidecars through port 15443", example="open")
 SEGMENT = Key(
     "admin.solo.io/segment", (SYSTEM_NAMESPACE,), str, "",
     "The cluster's [segment](global-services.md#segments)", example="blue", place=LABELS)

@@ -6,8 +6,9 @@ from typing import Any
 
 from peerd.kube.base import ApiError
 from peerd.kube.resources import GATEWAY, SERVICE_ENTRY
+from peerd.model.audience import EVERYBODY
 from peerd.model.generated import GENERATED_VALUE, is_generated
-from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, TRUST_DOMAIN
+from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, IMPORTERS, TRUST_DOMAIN
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.control_plane import read_names, running_replicas
@@ -143,6 +144,13 @@ async def delete_all(
             uid = link.tree["metadata"]["uid"]
             await side.cluster.client.delete(GATEWAY, link.namespace, link.name, uid=uid)
             say(f'Gateway {link} deleted in cluster "{side.name}"')
+            importers = side.overview.importers
+            if importers is None or {EVERYBODY, link.cluster}.intersection(importers):
+                say(
+                    f'  "{link.cluster}" may still call "{side.name}", and keeps its open connections. To end'
+                    f" that, list only other clusters, or none, in the annotation {IMPORTERS} of Namespace"
+                    f" {side.overview.system_namespace}"
+                )
             domain = annotation(link.tree, TRUST_DOMAIN.name) or side.overview.trust_domain
             if any(each.name == domain for each in side.overview.trusted_domains or ()):
                 say(f"  {domain} stays trusted until you delete its ConfigMap with the label {DOMAIN_LABEL}")

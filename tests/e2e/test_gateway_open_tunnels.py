@@ -12,7 +12,14 @@ from peerd.demo.hbone import tunnel_through
 from peerd.demo.pipes import HboneError
 from peerd.identity import pem
 from peerd.identity.ca_bundle import load_bundle
-from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, EXPORT_TO, IMPORTERS, MAX_CONNECTION_AGE
+from peerd.model.keys import (
+    DRAIN_GRACE,
+    DRAINING_WEIGHT,
+    EXPORT_TO,
+    IMPORTERS,
+    MAX_CONNECTION_AGE,
+    SIDECAR_PORT,
+)
 from peerd.operate.drain import count_connections
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders import identities, manifests
@@ -51,10 +58,10 @@ class West(GatewayCluster):
         tree["metadata"]["annotations"] = annotations or {}
         self.write(name, json.dumps(tree))
 
-    def admit(self, *names):
+    def admit(self, *names, sidecar_port="open"):
         tree = kube_object("Namespace", "istio-system", "")
         pins = (f"{name}={public_key_sha256(self.cas[name].certificate)}" for name in names)
-        tree["metadata"]["annotations"] = {IMPORTERS.name: ",".join(pins)}
+        tree["metadata"]["annotations"] = {IMPORTERS.name: ",".join(pins), SIDECAR_PORT.name: sidecar_port}
         self.write("importers", json.dumps(tree))
 
     async def call(self, caller, cluster):
@@ -114,9 +121,9 @@ async def test_a_withdrawn_right_ends_exactly_the_connections_that_had_it(west):
     west.export("pay", {EXPORT_TO.name: "east"})
     await west.until_ended(("north", "pay"), ("sidecar", "pay"))
 
-    west.admit("east")
-    await west.until_ended(("north", "web"))
-    assert set(west.open) == {("east", "web"), ("east", "pay"), ("sidecar", "web")}
+    west.admit("east", sidecar_port="")
+    await west.until_ended(("north", "web"), ("sidecar", "web"))
+    assert set(west.open) == {("east", "web"), ("east", "pay")}
 
     # Unlike the Pods that echo, this one speaks TLS. So it closes the tunnel.
     with pytest.raises(HboneError, match="no answer"):

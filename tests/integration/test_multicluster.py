@@ -124,8 +124,9 @@ async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
     assert link in gateways(east)
     ending = {line.strip() for line in lines if line.startswith("    ")}
     lines = await run("unlink", "--cluster=west", "--contexts=east", "--yes", "--drain=1s")
-    assert lines[-2].endswith(": draining weight 75 -> 100")
-    assert lines[-1] == 'Gateway istio-system/istio-remote-peer-west deleted in cluster "east"'
+    assert lines[-3].endswith(": draining weight 75 -> 100")
+    assert lines[-2] == 'Gateway istio-system/istio-remote-peer-west deleted in cluster "east"'
+    assert lines[-1].startswith('  "west" may still call "east"')
     await client.until(lambda: len(client.services) <= len(before) - len(ending), 30, "the end of names")
     assert before - set(client.services) == {f"shop/{host}" for host in ending}
     assert await run("unlink", "--contexts=east,west") == ["There is nothing to unlink."]

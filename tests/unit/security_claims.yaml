@@ -326,7 +326,7 @@ importers-peer-port:
 importers-gateway:
   - tests/integration/test_gateway_audiences.py::test_a_cluster_that_may_not_import_cannot_call
 one-way-gaps:
-  - tests/unit/derive/test_audiences.py::test_every_way_through_the_gateway_has_the_audience
+  - tests/unit/derive/test_audiences.py::test_a_list_of_importers_closes_the_port_for_sidecars_until_the_operator_opens_it
 shared-domain: says what is not protected
 shared-signing: says what is not protected
 shared-accounts: says what is not protected

@@ -18,7 +18,7 @@ from peerd.derive.problems import keyed, some_of
 from peerd.model.audience import Audience, ClusterList, KnownCluster
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import RemotePeer
-from peerd.model.keys import EXPORT_TO, IMPORTERS
+from peerd.model.keys import EXPORT_TO, IMPORTERS, SIDECAR_PORT
 from peerd.model.problems.exports import ExportProblem
 from peerd.model.problems.keys import KeyProblem
 from peerd.model.record import Record
@@ -88,11 +88,22 @@ class Audiences:
             return None
         return ctx.ask(self._choices, scoped.export_to.names).audience
 
+    def allows_sidecar_port(self, ctx: Context, scoped: ScopedService) -> bool:
+        """The gateway sees no certificate on that port, so it cannot keep any cluster out."""
+        audience = self.of(ctx, scoped) or ctx.get(self.importers, ONLY)
+        return audience is None or audience.open_to_sidecars
+
+    def _keeps_sidecar_port_open(self, ctx: Context) -> bool:
+        return SIDECAR_PORT.read(ctx.get(self._namespaces, self._settings.system_namespace)) == "open"
+
     def _list_of_importers(self, ctx: Context, _key: str, _mesh: MeshFacts) -> ClusterList | None:
         return IMPORTERS.read(ctx.get(self._namespaces, self._settings.system_namespace))
 
     def _importers(self, ctx: Context, _key: str, listed: ClusterList) -> Audience | None:
-        return None if listed.names is None else ctx.ask(self._choices, listed.names).audience
+        if listed.names is None:
+            return None
+        audience = ctx.ask(self._choices, listed.names).audience
+        return msgspec.structs.replace(audience, open_to_sidecars=self._keeps_sidecar_port_open(ctx))
 
     def _link(self, ctx: Context, key: str, remote: RemotePeer) -> _Peer | None:
         # A peer can say that it is this cluster. Its pin must count all the same.
@@ -167,7 +178,9 @@ class Audiences:
             return {}
         problems = ctx.ask(self._choices, listed.names).problems
         if ctx.get(self._sidecar_port, ONLY):
-            problems = (*problems, ExportProblem.SidecarPortAdmitsAll("", ""))
+            is_open = self._keeps_sidecar_port_open(ctx)
+            problem = ExportProblem.SidecarPortAdmitsAll if is_open else ExportProblem.SidecarPortClosed
+            problems = (*problems, problem("", ""))
         return _placed(problems, f"Namespace/{self._settings.system_namespace}", IMPORTERS.field)
 
 

@@ -170,7 +170,7 @@ class Obstacles:
         if self._summaries.has_sidecar_port(ctx, scoped):
             lost = "only sidecars and ingress gateways reach them from other networks"
         elif ctx.get(self._sidecar_port, ONLY):
-            lost += ", because the gateway's port for sidecars cannot enforce export-to"
+            lost += ", because the gateway's port for sidecars cannot enforce export-to or importers"
         return ReachProblem.Sidecars(*_at_selector(scoped.info), names, lost, waypoint)
 
     def _outside_ambient(self, ctx: Context, info: ServiceInfo, names: str) -> Diagnostic:

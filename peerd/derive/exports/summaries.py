@@ -198,9 +198,7 @@ class Summaries:
         return tuple(sorted(ctx.find(self._with_sidecar, scoped.info.key)))
 
     def has_sidecar_port(self, ctx: Context, scoped: ScopedService) -> bool:
-        """The gateway sees no certificate on that port, so it is closed for a service with an audience."""
-        port = ctx.get(self._sidecar_port, ONLY)
-        return bool(port) and self._audiences.of(ctx, scoped) is None
+        return bool(ctx.get(self._sidecar_port, ONLY)) and self._audiences.allows_sidecar_port(ctx, scoped)
 
     def is_waypoint_down(self, ctx: Context, info: ServiceInfo) -> bool:
         """Return whether a service has waypoints, and none that gets calls has a healthy Pod.

@@ -4,42 +4,67 @@ A ztunnel admits every certificate that has a placeholder in its trust domain, a
 these. Our gateway checks the caller's own trust domain, but on a flat network no call passes it.
 """
 
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import Mesh
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
+from peerd.derive.problems import keyed
 from peerd.model.authorization import Action, Authorization, Clause, Match, MatchKind, Rule, StringMatch
-from peerd.model.federation import RemotePeer, Trust
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import PeerInfo, RemotePeer, Trust
+from peerd.model.keys import TRUST_DOMAIN
+from peerd.model.problems.identity import IdentityProblem
 
 NAME = "peerd_unlisted_trust_domains"
 """No AuthorizationPolicy can have this name."""
 
 
-def unlisted_domains(
-    engine: Engine, mesh: Mesh, trust: Collection[str, Trust], peers: Collection[str, RemotePeer]
-) -> Collection[str, Authorization]:
-    """Return a table with the rule. It is empty in a cluster that knows only Istio's default trust domain."""
-    linked = engine.aggregate(
-        "links by whether their trust domain is the default",
-        (peers,),
-        lambda _key, peer: ((peer.trust_domain == DEFAULT_DOMAIN, 1),),
-    )
+class UnlistedDomains:
+    """`rule` is empty in a cluster of the default trust domain that has no link and no east-west gateway."""
 
-    def rule(ctx: Context, _key: str, trusted: Trust) -> dict[str, Authorization]:
-        facts = mesh.of(ctx)
-        accepted = {
+    def __init__(
+        self,
+        engine: Engine,
+        given: Given,
+        *,
+        peers: Collection[str, RemotePeer],
+        info: Collection[str, PeerInfo],
+    ) -> None:
+        self._given = given
+        self._info = info
+        self._links = engine.aggregate("number of links", (peers,), lambda _key, _peer: ((ONLY, 1),))
+        self.rule = engine.derive_many("rule against unlisted trust domains", given.inputs.trust, self._rule)
+        self.diagnostics = engine.derive_many("links that lack that rule", peers, self._check)
+
+    def _accepted(self, ctx: Context, trust: Trust | None) -> set[str]:
+        facts = self._given.mesh.of(ctx)
+        return {
             facts.identity_domain,
             *facts.config.trust_domain_aliases,
             *(name for each in facts.config.ca_certificates for name in each.trust_domains),
-            *(each.name for each in trusted.listed),
+            *(each.name for each in (trust.listed if trust else ())),
         }
-        if accepted == {DEFAULT_DOMAIN} and ctx.get(linked, key=False) is None:
+
+    def _rule(self, ctx: Context, _key: str, trust: Trust) -> dict[str, Authorization]:
+        accepted, info = self._accepted(ctx, trust), ctx.get(self._info, ONLY)
+        has_gateway = info is not None and bool(info.addresses)
+        if accepted == {DEFAULT_DOMAIN} and not has_gateway and ctx.get(self._links, ONLY) is None:
             return {}
         match = Match(
             principals=(StringMatch(MatchKind.PRESENCE),),  # plain text is up to PeerAuthentication
             not_principals=tuple(StringMatch(MatchKind.PREFIX, f"{name}/") for name in sorted(accepted)),
         )
-        rules = (Rule((Clause((match,)),)),)
-        policy = Authorization(NAME, facts.config.root_namespace, action=Action.DENY, rules=rules)
+        namespace = self._given.mesh.of(ctx).config.root_namespace
+        policy = Authorization(NAME, namespace, action=Action.DENY, rules=(Rule((Clause((match,)),)),))
         return {policy.resource_name: policy}
 
-    return engine.derive_many("rule against unlisted trust domains", trust, rule)
+    def _check(self, ctx: Context, key: str, peer: RemotePeer) -> dict[str, Diagnostic]:
+        """The ztunnels that istiod serves do not get the rule."""
+        if not self._given.settings.mode.istiod_serves_ztunnels:
+            return {}
+        accepted = self._accepted(ctx, ctx.get(self._given.inputs.trust, ONLY))
+        if peer.trust_domain in accepted or peer.network != self._given.mesh.of(ctx).network:
+            return {}
+        return keyed(
+            [IdentityProblem.UnlistedMayCall(f"Gateway/{key}", TRUST_DOMAIN.field, peer.trust_domain)]
+        )

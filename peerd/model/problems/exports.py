@@ -152,6 +152,10 @@ class ExportProblem(Area):
         "these clusters are on our network, and can call the Pods' addresses without a gateway: {clusters}",
         "keep them out with a NetworkPolicy",
     )
+    SidecarPortClosed = Error[()](
+        "the gateway's port for sidecars is closed, because it cannot tell clusters apart",
+        "remove the gateway's TLS listener, or open it to all with peering.peerd.io/sidecar-port=open here",
+    )
     SidecarPortAdmitsAll = Warn[()](
         "the gateway's port for sidecars sees no certificate, so every cluster can call through it",
         "remove the gateway's TLS listener, or protect the sidecars with AuthorizationPolicies",

@@ -23,6 +23,10 @@ class IdentityProblem(Area):
         "peerd does not sign this cluster's certificates, so {effect}",
         "give both clusters one trust domain and one root, or let peerd sign",
     )
+    UnlistedMayCall = Warn[str](
+        "{domain} is not listed, but is on our network, and istiod's ztunnels may still admit it",
+        "add a mesh-wide DENY for the principals {domain}/*, and delete this link",
+    )
     TooManyTrustDomains = Error[int](
         "is left out, because {most} older trust domains and roots are listed",
         "delete those that are not needed",

@@ -36,9 +36,9 @@ def shop(export_to=None):
     return clusters.put("Namespace", kube_object("Namespace", "shop", annotations=annotations))
 
 
-def system(importers=None):
+def system(importers=None, more=None):
     """Return the system Namespace of a cluster on `west-net`."""
-    annotations = None if importers is None else {IMPORTERS.name: importers}
+    annotations = None if importers is None else {IMPORTERS.name: importers, **(more or {})}
     labels = {"topology.istio.io/network": "west-net"}
     return clusters.put(
         "Namespace", kube_object("Namespace", "istio-system", labels=labels, annotations=annotations)

@@ -270,7 +270,6 @@ def gateway_for_sidecars():
     return put("Gateway", kube_object("Gateway", "eastwest", "istio-system", spec=spec))
 
 
-@pytest.mark.provokes("SidecarPortAdmitsAll")
 def test_every_way_through_the_gateway_has_the_audience():
     """The ways are the global name, the ordinary name, an alias, and the port for sidecars."""
     alias = put("ServiceExport", kube_object("ServiceExport", "pay", "shop"))
@@ -285,8 +284,17 @@ def test_every_way_through_the_gateway_has_the_audience():
     assert {each.audience.names for each in cluster.gateway_clusters.values()} == {("east",)}
     assert cluster.exports["shop/pay"].sidecars == ()
     assert "the gateway's port for sidecars cannot enforce export-to" in cluster.problems(PAY)[0]
-    cluster.apply([system("east")])
-    assert "SidecarPortAdmitsAll" in cluster.codes("Namespace/istio-system")
+
+
+@pytest.mark.provokes("SidecarPortClosed", "SidecarPortAdmitsAll")
+def test_a_list_of_importers_closes_the_port_for_sidecars_until_the_operator_opens_it():
+    cluster = west(gateway_for_sidecars(), exported("pay"), sidecar("pay-2", "pay", "10.0.0.2"))
+    for value, is_open in (("", False), ("open", True), ("opne", False)):
+        cluster.apply([system("east", {"peering.peerd.io/sidecar-port": value})])
+        assert any(name.startswith("sidecars/") for name in cluster.gateway_clusters) == is_open
+        assert bool(cluster.exports["shop/pay"].sidecars) == is_open
+        code = "SidecarPortAdmitsAll" if is_open else "SidecarPortClosed"
+        assert code in cluster.codes("Namespace/istio-system")
 
 
 def test_the_names_of_a_cluster_and_of_a_pod_have_the_audience():

@@ -8,8 +8,9 @@ from peerd.model.address import Workload
 from peerd.model.changes import TrustChange
 from peerd.model.federation import ListedDomain, Trust
 from peerd.model.mesh import Settings
+from peerd.model.mode import RunMode
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
-from tests.support.rigs.clusters import Cluster, config_map, gone, namespace, remote_gateway
+from tests.support.rigs.clusters import Cluster, config_map, gone, namespace, remote_gateway, system
 from tests.support.rigs.derived import diagnostics
 from tests.support.rigs.worlds import Seen, finish, from_scratch
 from tests.unit.derive.builders import gateway, manifest
@@ -131,9 +132,25 @@ def test_ztunnels_refuse_a_trust_domain_that_is_no_longer_listed():
     assert verdict(cluster.policies.values(), Connection(None, None, None, 80)).admitted  # plain text
 
 
-def test_a_cluster_with_the_default_trust_domain_refuses_others_once_it_links_to_one():
-    cluster = Cluster("west", [listing(), remote_gateway("east", "flat", "198.51.100.1", control=15012)])
+@pytest.mark.parametrize(
+    "remaining",
+    [
+        remote_gateway("east", "flat", "198.51.100.1", control=15012),
+        gateway("istio-eastwest", "198.51.100.9"),
+    ],
+)
+def test_the_default_trust_domain_refuses_others_after_their_link_is_gone(remaining):
+    cluster = Cluster("west", [listing(), system("flat")])
     assert cluster.policies == {}
-    notes = {"gateway.istio.io/trust-domain": "north"}
-    cluster.apply([remote_gateway("north", "flat", "198.51.100.2", control=15012, annotations=notes)])
+    cluster.apply([remaining])
     assert (admits(cluster, "cluster.local"), admits(cluster, "north")) == (True, False)
+
+
+@pytest.mark.provokes("UnlistedMayCall")
+def test_where_istiod_serves_the_ztunnels_a_link_says_that_its_unlisted_domain_is_admitted():
+    notes = {"gateway.istio.io/trust-domain": "north"}
+    link = remote_gateway("north", "flat", "198.51.100.2", control=15012, annotations=notes)
+    cluster = Cluster("west", [link], mode=RunMode.BESIDE)
+    for network, listed, is_reported in (("flat", [], True), ("flat", ["north"], False), ("own", [], False)):
+        cluster.apply([system(network), listing(*listed)])
+        assert ("UnlistedMayCall" in cluster.codes(f"Gateway/{link.key}")) == is_reported
