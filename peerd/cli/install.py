@@ -31,9 +31,9 @@ Examples:
 @context_option
 @click.option(
     "--mode",
-    type=choice("standalone", "split", "beside"),
+    type=choice("standalone", "addon", "split", "beside"),
     show_default="the mode in the install file, or standalone",
-    help="Whether peerd runs alone or with an istiod. In modes split and beside, istiod is installed too.",
+    help="Whether peerd runs alone or with an istiod. In all modes but standalone, istiod is installed too.",
 )
 @click.option(
     "--wait",

@@ -84,12 +84,13 @@ class ServeConfig(Record, frozen=True):
         RunMode,
         Setting(
             "",
-            "How peerd runs with an istiod. standalone: peerd serves ztunnels; there is no istiod. beside:"
-            " an istiod serves everything; peerd writes the services of other clusters into this cluster."
+            "How peerd runs with an istiod. standalone: peerd serves ztunnels; there is no istiod. addon:"
+            " an istiod serves everything, and peerd gives its Services the endpoints of other clusters."
+            " beside: like addon, but only for global names, and without waypoints."
             " split: peerd serves ztunnels; istiod serves waypoints, ingress gateways and sidecars. both:"
             " like beside, but peerd also serves ztunnels; use it while ztunnels migrate between istiod and"
             " peerd.",
-            choices=("standalone", "split", "beside", "both"),
+            choices=("standalone", "addon", "split", "beside", "both"),
         ),
     ] = RunMode.STANDALONE
     istiod_flags: Annotated[
@@ -105,7 +106,7 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "HOST:PORT",
-            "The address of istiod's certificate service, which signs peerd's certificate in mode beside.",
+            "The address of istiod's certificate service, for peerd's certificate in modes addon and beside.",
             "istiod.istio-system.svc:15012",
             default="istiod's Service in the system namespace, port 15012",
             kind="target",
@@ -356,7 +357,7 @@ class ServeConfig(Record, frozen=True):
             "An external CA that speaks Istio's protocol. peerd and its gateways get their certificates"
             " there. peerd then has no signing key, and writes no roots. This overrides istiod-addr.",
             "cert-manager-istio-csr.cert-manager.svc:443",
-            default="peerd is the CA; in mode beside, istiod is",
+            default="peerd is the CA; in modes addon and beside, istiod is",
             kind="target",
         ),
     ] = ""

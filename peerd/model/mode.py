@@ -7,6 +7,7 @@ class RunMode(StrEnum):
     """Code asks the properties, so that each place says why the mode matters there."""
 
     STANDALONE = "standalone"
+    ADDON = "addon"
     SPLIT = "split"
     BESIDE = "beside"
     BOTH = "both"  # while ztunnels migrate between istiod and peerd
@@ -24,7 +25,7 @@ class RunMode(StrEnum):
     @property
     def serves_ztunnels(self) -> bool:
         """If peerd does not, istiod also signs certificates and allocates the addresses of global names."""
-        return self is not RunMode.BESIDE
+        return self not in {RunMode.ADDON, RunMode.BESIDE}
 
     @property
     def serves_all_ztunnels(self) -> bool:
@@ -32,11 +33,21 @@ class RunMode(StrEnum):
 
     @property
     def istiod_serves_ztunnels(self) -> bool:
-        return self in {RunMode.BESIDE, RunMode.BOTH}
+        return self in {RunMode.ADDON, RunMode.BESIDE, RunMode.BOTH}
 
     @property
     def istiod_serves_only_envoys(self) -> bool:
         return self is RunMode.SPLIT
+
+    @property
+    def istiod_is_multi_network(self) -> bool:
+        """Whether istiod runs with AMBIENT_ENABLE_MULTI_NETWORK, so that its Envoys call other networks."""
+        return self in {RunMode.ADDON, RunMode.SPLIT}
+
+    @property
+    def services_select_entries(self) -> bool:
+        """Whether a WorkloadEntry is an endpoint of each Service whose selector matches it."""
+        return self is RunMode.ADDON
 
     @property
     def istiods_callers(self) -> str:
@@ -45,8 +56,5 @@ class RunMode(StrEnum):
 
     @property
     def waypoints_know_names(self) -> bool:
-        """Whether waypoints accept calls to a host name, not only to an address. Peers always call by name.
-
-        That needs a flag of istiod which must be off while istiod serves ztunnels.
-        """
-        return not self.istiod_serves_ztunnels
+        """Whether waypoints accept calls to a host name, not only to an address. Peers call by name."""
+        return self.istiod_is_multi_network or not self.has_istiod

@@ -125,7 +125,7 @@ def test_the_schema_allows_unknown_keys_only_in_kubernetes_and_istio_objects():
     }  # fmt: skip
 
 
-@pytest.mark.parametrize("mode", ["standalone", "split", "beside", "both"])
+@pytest.mark.parametrize("mode", ["standalone", "addon", "split", "beside", "both"])
 @pytest.mark.parametrize("revision", ["", "canary"])
 def test_the_api_server_accepts_the_control_plane(charts_cluster, mode, revision):
     """All values of OTHER are set at once. In each mode, the objects pass strict validation."""

@@ -2,6 +2,7 @@
 clusterId: Kubernetes
 
 # standalone: peerd serves this cluster's ztunnels. Its Service is named istiod.
+# addon: an unmodified istiod keeps all its proxies. peerd gives its Services the endpoints of other clusters.
 # split: peerd serves ztunnels, and an istiod configures waypoints, ingress and sidecars (docs/beside-istiod.md).
 # beside: an unmodified istiod serves ztunnels. peerd writes its imports as ServiceEntries and WorkloadEntries.
 # both: peerd and istiod both serve ztunnels, during a migration (docs/migration.md).

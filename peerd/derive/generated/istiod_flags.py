@@ -37,10 +37,11 @@ class Flag(Record, frozen=True):
 
 def needed_flags(mode: RunMode) -> Iterator[Flag]:
     """`peerd install` sets these flags, and peerd checks them. docs/beside-istiod.md has the reasons."""
-    yield Flag("PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES", needed=False, default=True)
-    # Envoys need this flag to learn host names and gateways, but it hides other networks from ztunnels.
-    yield Flag("AMBIENT_ENABLE_MULTI_NETWORK", needed=mode.istiod_serves_only_envoys, default=False)
-    if mode.istiod_serves_only_envoys:
+    yield Flag("PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES", needed=mode.services_select_entries, default=True)
+    # Envoys need this flag to learn host names and gateways. With it, ztunnels get endpoints in other
+    # networks only for Services, not for ServiceEntries.
+    yield Flag("AMBIENT_ENABLE_MULTI_NETWORK", needed=mode.istiod_is_multi_network, default=False)
+    if mode.istiod_is_multi_network:
         yield Flag("AMBIENT_ENABLE_MULTI_NETWORK_WAYPOINT", needed=True, default=True)
         effect = "ingress gateways do not call other networks"
         yield Flag("AMBIENT_ENABLE_MULTI_NETWORK_INGRESS", needed=True, default=False, effect=effect)

@@ -62,7 +62,7 @@ class InstallFile(Record, frozen=True):
     certificates: str = ""
     """The directory of the cluster's CA, as `peerd certs cluster` writes it."""
     ca_address: str = ""
-    """The `host:port` of an external CA. Empty: peerd signs, or in mode beside istiod."""
+    """The `host:port` of an external CA. Empty: peerd signs, or in modes addon and beside istiod."""
     values: Mapping[str, Any] = {}
     """More values, by release."""
 
@@ -119,7 +119,7 @@ _TEXTS = {  # For each text field: its attribute in InstallFile (empty if it has
             extra="^[vV]",
         ),
     ),
-    "mode": ("mode", _choice("a mode", "standalone", "split", "beside")),
+    "mode": ("mode", _choice("a mode", "standalone", "addon", "split", "beside")),
     "trustDomain": ("trust_domain", forms.TRUST_DOMAIN),
     "caAddress": (
         "ca_address",
@@ -345,7 +345,7 @@ class _Reader:
                 " those of the other clusters in trustedDomains, or give all clusters the same one"
             )
         if others and not wanted.mode.serves_ztunnels:
-            yield "trustedDomains: in mode beside istiod signs, so this cluster cannot call their Pods"
+            yield "trustedDomains: in this mode istiod signs, so this cluster cannot call their Pods"
         elif others and wanted.ca_address:
             yield "trustedDomains: the CA at caAddress signs, so this cluster cannot call their Pods"
         own = wanted.values.get("peerd")

@@ -32,5 +32,5 @@ def dotted(version: Version) -> str:
 def istio_warnings(version: str, mode: RunMode) -> Iterator[str]:
     if lack := next((lack for since, lack in _ISTIO_LACKS if numbers(version) < since), ""):
         yield f"version {version}: is not supported: {lack}; use {dotted(_ISTIO)} or later"
-    if mode.istiod_serves_only_envoys and numbers(version) < _CLEAR_NAMES:
+    if mode.istiod_is_multi_network and numbers(version) < _CLEAR_NAMES:
         yield f"version {version}: waypoints can confuse two global names; use 1.29.2 or later"

@@ -131,7 +131,7 @@ metadata: {name: gloo-extensions-config}
         ({"peerd.image": "other"}, "peerd.image: is written twice"),
         ({"image": {"repository": "a.io/ztunnel:1"}}, "image.repository a.io/ztunnel:1: is not a registry"),
         ({"version": "1.30.2-solo"}, "version 1.30.2-solo: is not a release of upstream's Istio"),
-        ({"mode": "both"}, "mode both: is not a mode; write standalone, split or beside"),
+        ({"mode": "both"}, "mode both: is not a mode; write standalone, addon, split or beside"),
         ({"dataplaneMode": "Sidecar"}, "dataplaneMode Sidecar: is not what peerd installs; write Ambient"),
         ({"distribution": "FIPS"}, "distribution FIPS: is not published by upstream; remove the field"),
         ({"scalingProfile": "Huge"}, "scalingProfile Huge: is not a profile; write Default, Demo or Large"),
@@ -216,7 +216,7 @@ def leaves(tree, place=""):
     return paths
 
 
-@pytest.mark.parametrize("mode", ["standalone", "split", "beside"])
+@pytest.mark.parametrize("mode", ["standalone", "addon", "split", "beside"])
 def test_istios_charts_have_all_values(mode):
     """Helm silently ignores unknown values."""
     everything = described(

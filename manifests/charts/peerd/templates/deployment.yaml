@@ -2,7 +2,7 @@
 {{- $claim := (.Values.imports | default dict).existingClaim }}
 {{- $awsSecret := and .Values.inventories (.Values.aws | default dict).existingSecret }}
 {{- $asksCa := or .Values.caAddress (not (include "peerd.standalone" .)) }}
-{{- $xdsSecret := and .Values.caAddress (ne .Values.mode "beside") (.Values.xdsSecret | default "istiod-tls") }}
+{{- $xdsSecret := and .Values.caAddress (include "peerd.servesZtunnels" .) (.Values.xdsSecret | default "istiod-tls") }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -14,7 +14,7 @@ spec:
   ingress:
     # Open to all namespaces, for ztunnels and Prometheus. Callers authenticate with a token or a certificate.
     - ports:
-        {{- if ne .Values.mode "beside" }}
+        {{- if include "peerd.servesZtunnels" . }}
         - {port: xds, protocol: TCP}
         {{- end }}
         - {port: http-monitoring, protocol: TCP}

@@ -1,16 +1,16 @@
-{{- /* The rules come from manifests/base, or from manifests/beside in mode beside. Tests run peerd with them. */}}
+{{- /* The rules come from manifests/base, or from manifests/beside in modes addon and beside. Tests run peerd with them. */}}
 {{- $labels := include "peerd.labels" . }}
 {{- $name := include "peerd.name" . }}
 {{- $namespace := .Release.Namespace }}
 {{- /* A peerd that serves ztunnels and also writes for an istiod needs both sets of rules. */}}
-{{- $sets := ternary (list "files/beside-") (list "files/") (eq .Values.mode "beside") }}
+{{- $sets := ternary (list "files/beside-") (list "files/") (not (include "peerd.servesZtunnels" .)) }}
 {{- if has .Values.mode (list "split" "both") }}{{ $sets = list "files/" "files/beside-" }}{{ end }}
 {{- /* With --reuse-values, an upgrade from an older chart has no value rights. */}}
 {{- $rights := .Values.rights | default dict }}
 {{- /* An external CA has the key, and writes the roots. */}}
 {{- $signs := not .Values.caAddress }}
 {{- $createCa := and $signs (ne (toString $rights.createCaSecret) "never") }}
-{{- if and $createCa (ne .Values.mode "beside") (ne (toString $rights.createCaSecret) "always") }}
+{{- if and $createCa (include "peerd.servesZtunnels" .) (ne (toString $rights.createCaSecret) "always") }}
 {{- $createCa = not (or (lookup "v1" "Secret" $namespace "cacerts") (lookup "v1" "Secret" $namespace "istio-ca-secret")) }}
 {{- end }}
 {{- $exports := not (has (toString (get .Values.settings "service-exports")) (list "off" "false")) }}

@@ -18,7 +18,7 @@ spec:
   selector:
     {{- include "peerd.selector" . | nindent 4 }}
   ports:
-    {{- if ne .Values.mode "beside" }}
+    {{- if include "peerd.servesZtunnels" . }}
     - {name: https-dns, port: 15012, targetPort: xds} # istiod's name for it
     {{- end }}
     - {name: tls-peers, port: 15013, targetPort: peers}
