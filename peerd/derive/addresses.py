@@ -67,6 +67,12 @@ POOLS = {
 }
 
 
+VIRTUAL_RANGES = sorted(
+    {str(block) for each in POOLS.values() for block in (each.ipv4.supernet(new_prefix=8), each.ipv6)}
+)
+"""What a policy must list to cover all pools. One wide block covers both IPv4 pools."""
+
+
 def choose_allocation(host: str, pool: str, taken: Set[bytes]) -> Allocation | None:
     """Choose a free address of each family for a new *host*. Return None if the pool is full.
 

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from peerd.derive.addresses import VIRTUAL_RANGES
 from peerd.derive.attachments.envoy_policies import EnvoyPolicy, PolicyGroup
 from peerd.derive.attachments.protections import ATTACHED_FIELD, OwnProtection, Protections
 from peerd.derive.attachments.targets import entry_reference
@@ -28,9 +29,6 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.waypoints import ClosedProblem, WaypointProblem
 from peerd.model.protection import UNPROTECTED, Protection
 from peerd.model.record import Record
-
-# peerd and istiod take the addresses of global names from these ranges.
-_VIRTUAL_RANGES = ("240.0.0.0/8", "2001:2::/48", "fdf0:6d65:7368::/48")
 
 
 class Closure(Record, frozen=True):
@@ -166,7 +164,7 @@ class ClosedNames:
         if listed.attribute == ADDRESS:
             addresses = (str(ip_address(each.address)) for service in services for each in service.addresses)
             is_named = any(_contains(listed, each) for each in addresses)
-            return [each for each in _VIRTUAL_RANGES if is_named and not _contains(listed, each)]
+            return [each for each in VIRTUAL_RANGES if is_named and not _contains(listed, each)]
         spellings = [each.hostname for each in services]
         if info.source == SERVICE:
             parts = info.service.hostname.split(".")
