@@ -6,7 +6,7 @@ from typing import NoReturn
 
 import click
 
-from peerd.model.printable import json_lines, printable
+from peerd.model.printable import columns, json_lines, printable
 
 
 def say(line: str, *, error: bool = False, bold: bool = False) -> None:
@@ -15,11 +15,8 @@ def say(line: str, *, error: bool = False, bold: bool = False) -> None:
 
 def say_table(rows: Sequence[Sequence[str]]) -> None:
     """Print columns with five blanks between them, as istioctl does."""
-    cells = [[printable(cell) for cell in row] for row in rows]
-    widths = [max(map(len, column)) + 5 for column in zip(*cells, strict=True)]
-    for row in cells:
-        line = "".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True))
-        click.echo(line.rstrip())
+    for line in columns(rows, 5):
+        click.echo(line)
 
 
 def say_json(value: object) -> None:

@@ -9,16 +9,18 @@ import msgspec
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.policy.admission import Admission, Connection, admission
 from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STRICT
-from peerd.explain.caller import NO_ZTUNNEL_FIX, Caller
+from peerd.explain.caller import Caller
 from peerd.explain.facts import Door, Tree, condition, dig
-from peerd.explain.hops import Finding, Hop, Result, Step, listed
+from peerd.explain.hops import ASK_OPERATOR, Finding, Hop, Result, Step, failure, listed, warning
 from peerd.explain.records import Chosen, behind_ztunnel
 from peerd.explain.view import View
 from peerd.model.address import TunnelProtocol, Workload
 from peerd.model.authorization import Action
 from peerd.model.kube.meta import LabelSelector
+from peerd.model.problems.calls import CallProblem
 
 _Ports = Callable[[Workload], int]
+_PODS = "{pods}"  # in the text of a finding, this stands for the names of all endpoints that have it
 
 
 def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> list[Hop]:
@@ -37,7 +39,7 @@ def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int
 
     hops = list(_grouped(view, Step.PODS, chosen, port_of))
     hops[0] = msgspec.structs.replace(hops[0], doors=tuple(doors.values()))
-    reached = {each: share for each, share in chosen.items() if port_of(each)[0] is not Result.FAILED}
+    reached = {each: share for each, share in chosen.items() if port_of(each).result is not Result.FAILED}
     return [*hops, *policy_hops(view, caller, reached, port, called)]
 
 
@@ -46,49 +48,54 @@ def policy_hops(view: View, caller: Caller, chosen: Chosen, port: _Ports, called
 
 
 def _grouped(view: View, step: Step, chosen: Chosen, judge: Callable[[Workload], Finding]) -> Iterator[Hop]:
-    """Yield one hop for all endpoints with the same finding. `{pods}` in its text stands for their names."""
+    """Yield one hop for all endpoints with the same finding."""
     groups: dict[Finding, list[Workload]] = defaultdict(list)
     for workload in chosen:
         groups[judge(workload)].append(workload)
-    for (result, text, fix), workloads in groups.items():
+    for (result, text, fix, code), workloads in groups.items():
         names = tuple(each.name for each in workloads)
         share = sum((chosen[each] for each in workloads), Fraction())
-        yield Hop(step, result, text.replace("{pods}", listed(names)), fix, view.cluster, share, names)
+        yield Hop(
+            step, result, text.replace(_PODS, listed(names)), fix, view.cluster, share, names, code=code
+        )
 
 
 # -- the port --------------------------------------------------------------------------------------------
 
 
 def _port(view: View, caller: Caller, workload: Workload, port: int, door: Door | None) -> Finding:
-    pod, place = view.pod(workload), f"port {port} of {{pods}}"
+    pod, place = view.pod(workload), f"port {port} of {_PODS}"
     has_ztunnel = behind_ztunnel(workload)
     if has_ztunnel and view.lacks_ztunnel(workload.node):
-        return Result.FAILED, f"node {workload.node} of {{pods}} has no ready ztunnel", NO_ZTUNNEL_FIX
+        return failure(CallProblem.NoZtunnelOnNode.of(workload.node, _PODS))
     if "//Pod/" not in workload.uid:
-        return Result.UNKNOWN, f"only a call can show whether {place} answers, which is not a Pod", ""
+        return Finding(Result.UNKNOWN, f"only a call can show whether {place} answers, which is not a Pod")
     if pod is None:
-        return Result.OK, f"the call goes to {place}", ""
+        return Finding(Result.OK, f"the call goes to {place}")
     on_wire = HBONE_PORT if has_ztunnel and caller.identity is not None else port
     if closed := _closed_by(view, pod, on_wire):
-        text = f"NetworkPolicy {listed(closed)} does not open port {on_wire} of {{pods}}"
         fix = "open that port" + (", on which calls in the mesh arrive" if on_wire != port else "")
-        return Result.SUSPECT, text, fix
+        return failure(CallProblem.NetworkPolicyCloses.of(listed(closed), on_wire, _PODS, fix), is_sure=False)
     return _program(pod, port, listens=True if door is None else view.objects.listening.get(door))
 
 
 def _program(pod: Tree, port: int, *, listens: bool | None) -> Finding:
-    place, declared = f"port {port} of {{pods}}", sorted(_declared(pod).values())
+    place, declared = f"port {port} of {_PODS}", sorted(_declared(pod).values())
     if listens or (listens is None and port in declared):
-        return Result.OK, f"the call goes to {place}" + (", where a program listens" if listens else ""), ""
+        return Finding(
+            Result.OK, f"the call goes to {place}" + (", where a program listens" if listens else "")
+        )
     fix = "set the Service's targetPort to the port of the program"
     if declared and port not in declared:
         fix += f" (its containers declare {listed(declared)})"
     if listens is False:
         # The test goes to localhost, so it misses a program that listens only on the Pod's address.
-        return Result.SUSPECT if port in declared else Result.FAILED, f"nothing listens on {place}", fix
+        return failure(CallProblem.NothingListens.of(place, fix), is_sure=port not in declared)
     if declared:
-        return Result.SUSPECT, f"no container declares {place}", fix
-    return Result.UNKNOWN, f"it is not known whether a program listens on {place}", "declare that port"
+        return failure(CallProblem.PortNotDeclared.of(place, fix), is_sure=False)
+    return Finding(
+        Result.UNKNOWN, f"it is not known whether a program listens on {place}", "declare that port"
+    )
 
 
 def _containers(pod: Tree) -> list[Tree]:
@@ -140,15 +147,13 @@ def _closed_by(view: View, pod: Tree, port: int) -> list[str]:
 
 def _policy(view: View, caller: Caller, workload: Workload, port: int, called: int) -> Finding:
     if workload.native_tunnel or view.has_sidecar(workload):
-        return Result.UNKNOWN, "the sidecar of {pods} judges the call", "see `istioctl x authz check`"
-    if workload.tunnel_protocol is TunnelProtocol.NONE:
-        return (
-            Result.WARNING,
-            "the call reaches {pods} as plain TCP, outside the mesh, where no policy applies",
-            "",
+        return Finding(
+            Result.UNKNOWN, f"the sidecar of {_PODS} judges the call", "see `istioctl x authz check`"
         )
+    if workload.tunnel_protocol is TunnelProtocol.NONE:
+        return warning(CallProblem.CalledPodOutsideMesh.of(_PODS))
     if not caller.workload.name:
-        return Result.OK, "policies are judged for a named caller only", ""
+        return Finding(Result.OK, "policies are judged for a named caller only")
     connection = Connection(caller.identity, caller.address, next(iter(workload.addresses), None), port)
     answer = admission(workload, view.records.policies, connection)
     who, names, unread = _who(connection), _names(answer), _unread(view, workload)
@@ -156,9 +161,7 @@ def _policy(view: View, caller: Caller, workload: Workload, port: int, called: i
         return _undecided(view, workload, answer, connection)
     if answer.admitted:
         text = f"{names} allows {who}" if answer.policies else f"no policy restricts {who}"
-        return (
-            (Result.UNKNOWN, unread, "let an operator run this command") if unread else (Result.OK, text, "")
-        )
+        return Finding(Result.UNKNOWN, unread, ASK_OPERATOR) if unread else Finding(Result.OK, text)
     return _refusal(view, workload, answer, connection, called)
 
 
@@ -171,13 +174,14 @@ def _undecided(view: View, workload: Workload, answer: Admission, connection: Co
             workload, view.records.policies, msgspec.structs.replace(connection, identity=usual)
         )
         if guess.admitted is False and guess.policies[0].action is Action.DENY:
-            text = f"{_names(guess)} denies {_who(connection)}, if its trust domain is cluster.local"
-            return Result.SUSPECT, text, "change or delete that policy"
+            caller = f"{_who(connection)}, if its trust domain is cluster.local"
+            problem = CallProblem.PolicyDenies.of(_names(guess), caller, "change or delete that policy")
+            return failure(problem, is_sure=False)
         if guess.admitted is not None:
             text = f"{_names(answer)} allows {_who(connection)} only in some trust domains"
-            return Result.UNKNOWN, text, "let an operator run this command"
+            return Finding(Result.UNKNOWN, text, ASK_OPERATOR)
     text = f"{_names(answer)} depends on the source address, which is that of {view.cluster}'s gateway"
-    return Result.UNKNOWN, text, "name the caller by its principal"
+    return Finding(Result.UNKNOWN, text, "name the caller by its principal")
 
 
 def _who(connection: Connection) -> str:
@@ -192,23 +196,16 @@ def _refusal(
 ) -> Finding:
     first, who, names, port = answer.policies[0], _who(connection), _names(answer), connection.port
     if first.name == STATIC_STRICT or first.name.startswith(CONVERTED_PREFIX):
-        text = "a PeerAuthentication in mode STRICT refuses callers outside the mesh"
-        return Result.FAILED, text, "add the caller to the mesh"
+        return failure(CallProblem.StrictModeRefuses.of())
     if first.action is Action.DENY:
-        return Result.FAILED, f"{names} denies {who}", _fix(view, answer, "change or delete that policy")
-    fix = _fix(
-        view,
-        answer,
-        f"add {who} to a rule" if connection.principal else "add the caller to the mesh",
-    )
+        fix = _fix(view, answer, "change or delete that policy")
+        return failure(CallProblem.PolicyDenies.of(names, who, fix))
+    fix = _fix(view, answer, f"add {who} to a rule" if connection.principal else "add the caller to the mesh")
     if admission(workload, answer.policies, msgspec.structs.replace(connection, port=called)).admitted:
         fix = f"write the Pod's port {port} in the policy, not the Service's port {called}"
     # An ALLOW policy that cannot be read might admit the caller.
-    return (
-        Result.SUSPECT if _unread(view, workload) else Result.FAILED,
-        f"no rule of {names} allows {who} on port {port}",
-        fix,
-    )
+    is_sure = not _unread(view, workload)
+    return failure(CallProblem.PolicyDoesNotAllow.of(names, who, port, fix), is_sure=is_sure)
 
 
 def _names(answer: Admission) -> str:

@@ -12,7 +12,7 @@ from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.policy.normal_forms import Place
 from peerd.explain.facts import dig
-from peerd.explain.hops import Finding, Hop, Result, Step, listed, percent
+from peerd.explain.hops import Finding, Result, failure, listed, percent
 from peerd.explain.name import is_ordinary
 from peerd.explain.request import Answer, Request, policy_matches, route_matches
 from peerd.explain.view import View
@@ -22,6 +22,7 @@ from peerd.model.keys import DRY_RUN
 from peerd.model.kube.attached import ATTACHED_KINDS, Attached, can_refuse
 from peerd.model.kube.istio import AuthorizationPolicy
 from peerd.model.kube.kinds import AUTHORIZATION_POLICY
+from peerd.model.problems.calls import CallProblem
 from peerd.sources.decode import decode_checked
 
 _DECIDING_KINDS = [kind for kind in ATTACHED_KINDS if kind not in {"DestinationRule", "Telemetry"}]
@@ -57,7 +58,7 @@ def _attached(view: View, namespaces: set[str]) -> Iterator[tuple[str, Attached]
             yield from ((kind, msgspec.convert(each, Attached)) for each in view.objects.of(kind, namespace))
 
 
-def policy_findings(service: Service | None, pod: Workload, request: Request, view: View) -> list[Finding]:
+def judge_policies(service: Service | None, pod: Workload, request: Request, view: View) -> Finding | None:
     """Judge *request* at the waypoint with this *pod*. Without policies, there is no finding."""
     name = dig(view.pod(pod), "metadata", "labels", keys.GATEWAY_NAME) or pod.canonical_name
     targets = {Place(GATEWAY, pod.namespace, name), *(() if service is None else (target_of(service, view),))}
@@ -74,17 +75,9 @@ def policy_findings(service: Service | None, pod: Workload, request: Request, vi
     what = f"{request} from {str(request.caller).removeprefix('spiffe://')}"
     allowing, allowed = named("ALLOW", *Answer), named("ALLOW", Answer.YES)
     if denying := named("DENY", Answer.YES):
-        return [
-            (Result.FAILED, f"at the waypoint, {denying[0]} denies {what}", "change or delete that policy")
-        ]
+        return failure(CallProblem.WaypointDenies.of(denying[0], what))
     if allowing and allowing == named("ALLOW", Answer.NO) and not unread:
-        return [
-            (
-                Result.FAILED,
-                f"at the waypoint, no rule of {listed(allowing)} allows {what}",
-                "add such a rule",
-            )
-        ]
+        return failure(CallProblem.WaypointDoesNotAllow.of(listed(allowing), what))
     doubts = [
         *named("DENY", Answer.PERHAPS),
         *named("CUSTOM", Answer.PERHAPS, Answer.YES),
@@ -93,20 +86,15 @@ def policy_findings(service: Service | None, pod: Workload, request: Request, vi
     ]
     if doubts:
         fix = "if requests get status 401 or 403, look there" if request.is_described else _DESCRIBE
-        return [(Result.UNKNOWN, f"only the waypoint can judge {listed(doubts)}", fix)]
+        return Finding(Result.UNKNOWN, f"only the waypoint can judge {listed(doubts)}", fix)
     if unread:
-        return [
-            (
-                Result.UNKNOWN,
-                f"the waypoint may have policies in namespace {unread[0]}, which were not read",
-                "",
-            )
-        ]
+        text = f"the waypoint may have policies in namespace {unread[0]}, which were not read"
+        return Finding(Result.UNKNOWN, text)
     namespace = pod.namespace if service is None else service.namespace
     if hidden := [kind for kind in _DECIDING_KINDS if not view.objects.has(kind, namespace)]:
-        return [(Result.UNKNOWN, f"you may not list the kind {listed(hidden)} in namespace {namespace}", "")]
+        return Finding(Result.UNKNOWN, f"you may not list the kind {listed(hidden)} in namespace {namespace}")
     text = f"{allowed[0]} allows {what}" if allowed else f"no policy refuses {what}"
-    return [(Result.OK, f"at the waypoint, {text}", "")] if answers else []
+    return Finding(Result.OK, f"at the waypoint, {text}") if answers else None
 
 
 def _other_policies(view: View, targets: set[Place], request: Request) -> Iterator[str]:
@@ -127,14 +115,8 @@ def routes_of(service: Service, view: View) -> list[TrafficObject]:
     return [each for each in objects if each.rules and not targets.isdisjoint(each.targets)]
 
 
-def choose_rule(
-    routes: list[TrafficObject], request: Request, view: View, share: Fraction
-) -> tuple[Hop, RouteRule | None]:
-    """Return the hop of *routes*, and the rule that sends the request on, if that is known."""
-
-    def hop(result: Result, text: str, fix: str = "") -> Hop:
-        return view.hop(Step.WAYPOINT, result, text, fix, share)
-
+def choose_rule(routes: list[TrafficObject], request: Request) -> tuple[Finding, RouteRule | None]:
+    """Return what *routes* do with the request, and the rule that sends it on, if that is known."""
     rules = in_order(routes)
     # A port without any rule has the default route.
     is_unclear = len({each.kind for each in routes}) > 1 or all(
@@ -145,9 +127,9 @@ def choose_rule(
         answer, total = route_matches(rule, request), sum(each.weight for each in rule.backends)
         if is_unclear or answer is Answer.PERHAPS or (answer and not total):
             fix = "explain the names of its backends" if request.is_described else _DESCRIBE
-            return hop(Result.UNKNOWN, f"only the waypoint knows what {route} does with {request}", fix), None
+            text = f"only the waypoint knows what {route} does with {request}"
+            return Finding(Result.UNKNOWN, text, fix), None
         if answer is Answer.YES:
             parts = (f"{each} ({percent(Fraction(each.weight, total))})" for each in rule.backends)
-            return hop(Result.OK, f"{route} sends {request} to {listed(parts)}"), rule
-    text = f"no rule of {listed(routes)} matches {request}, so it gets status 404"
-    return hop(Result.FAILED, text, "add a rule without matches"), None
+            return Finding(Result.OK, f"{route} sends {request} to {listed(parts)}"), rule
+    return failure(CallProblem.NoRouteMatches.of(listed(routes), request)), None

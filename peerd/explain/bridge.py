@@ -11,6 +11,7 @@ from peerd.explain.view import View
 from peerd.model.address import Service, Workload
 from peerd.model.bridge import Callers
 from peerd.model.keys import BRIDGE
+from peerd.model.problems.calls import CallProblem
 
 
 def behind_bridge(service: Service, port: int, view: View) -> list[Workload]:
@@ -26,12 +27,8 @@ def bridge_hop(service: Service, caller: Caller, view: View, share: Fraction) ->
         and who
         and not any(e.include(who.namespace, who.service_account) for e in callers)
     ):
-        name = f"{who.namespace}/{who.service_account}"
-        text, fix = (
-            f"the bridge to Pods with a sidecar refuses {name}",
-            f"add it to the annotation {BRIDGE} there",
-        )
-        return view.hop(Step.GATEWAY, Result.FAILED, text, fix, share)
+        problem = CallProblem.BridgeRefusesCaller.of(f"{who.namespace}/{who.service_account}")
+        return view.fails(Step.GATEWAY, problem, share)
     text = "the call takes the bridge, so the Pods see the gateway's identity and not the caller's"
     return view.hop(Step.GATEWAY, Result.OK, text, share=share)
 

@@ -2,15 +2,14 @@
 
 from peerd.derive.local.pod_facts import pod_uid
 from peerd.explain.facts import Call, Tree, dig
-from peerd.explain.hops import Hop, Result, Step
+from peerd.explain.hops import Hop, Result, Step, failure
 from peerd.explain.records import identity_of
 from peerd.explain.view import View
 from peerd.model.address import NetworkMode, TunnelProtocol, Workload
 from peerd.model.identity import SpiffeId
 from peerd.model.keys import DATAPLANE_MODE
+from peerd.model.problems.calls import CallProblem
 from peerd.model.record import Record
-
-NO_ZTUNNEL_FIX = "see the Pods of the DaemonSet ztunnel, and whether it tolerates the node's taints"
 
 
 class Caller(Record, frozen=True):
@@ -37,11 +36,10 @@ def find_caller(call: Call, home: View) -> tuple[Caller | None, Hop]:
     workload = home.records.workloads.get(pod_uid(home.cluster, call.namespace, call.pod))
     phase = dig(pod, "status", "phase")
     if workload is None and pod is not None and phase != "Running":
-        text, fix = f"{name} does not run (it is {phase})", "see its Events, or name a Pod that runs"
-        return None, home.hop(Step.CALLER, Result.FAILED, text, fix)
+        return None, home.fails(Step.CALLER, CallProblem.CallerNotRunning.of(name, phase))
     if workload is None:
-        fix = f"if the Pod is not new, check that discoverySelectors select namespace {call.namespace}"
-        return None, home.hop(Step.CALLER, Result.SUSPECT, f"ztunnels do not know {name}", fix)
+        finding = failure(CallProblem.CallerUnknown.of(name, call.namespace), is_sure=False)
+        return None, finding.at(Step.CALLER, home.cluster)
     return _known(name, workload, home)
 
 
@@ -50,12 +48,10 @@ def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, Ho
         text = f"{name} has a sidecar, and istiod decides where its calls go"
         return None, home.hop(Step.CALLER, Result.UNKNOWN, text, "see `istioctl proxy-config`")
     if workload.tunnel_protocol is TunnelProtocol.NONE:
-        text, fix = _outside_mesh(workload, home)
-        caller = Caller(workload, None, workload.addresses[0])
-        return caller, home.hop(Step.CALLER, Result.WARNING, f"{name} {text}", fix)
+        problem = CallProblem.CallerOutsideMesh.of(name, *_outside_mesh(workload, home))
+        return Caller(workload, None, workload.addresses[0]), home.warns(Step.CALLER, problem)
     if home.lacks_ztunnel(workload.node):
-        text = f"node {workload.node} of {name} has no ready ztunnel"
-        return None, home.hop(Step.CALLER, Result.FAILED, text, NO_ZTUNNEL_FIX)
+        return None, home.fails(Step.CALLER, CallProblem.NoZtunnelOnNode.of(workload.node, name))
     caller = Caller.of(workload, home)
     who = f"service account {identity_of(workload).service_account}" if home.from_objects else caller.identity
     return caller, home.hop(Step.CALLER, Result.OK, f"{name} is in the mesh, as {who}")

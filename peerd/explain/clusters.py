@@ -1,26 +1,23 @@
-"""The hops between clusters: which cluster gets which share, and the way into each."""
+"""The hops between clusters: which cluster gets which share, and the path into each."""
 
 from collections.abc import Mapping
 from fractions import Fraction
 
-from peerd.explain.hops import Destination, Finding, Hop, Result, Step, listed, percent
+from peerd.explain.hops import Destination, Finding, Hop, Result, Step, failure, listed, percent
 from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, target_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
-from peerd.model.keys import IMPORTERS
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.older_versions import bars_importer
+from peerd.model.problems.calls import CHECK, CallProblem
+from peerd.model.problems.links import PeerProblem
 from peerd.model.routing import WORKLOADS_FIX, Reason
 
-CHECK = "run `peerd multicluster check`"
 _FARTHER = "farther"
 
 
 def unseen(cluster: str, home: View) -> str:
     return f"name the context of {cluster} too: --contexts {home.context or home.cluster},{cluster}"
-
-
-def no_port(cluster: str, port: int) -> tuple[str, str]:
-    return f"the Service in {cluster} has no port {port}", "give it the same ports in all clusters"
 
 
 def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home: View) -> Hop:
@@ -53,27 +50,22 @@ def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home
 
 
 def gateway_hop(service: Service | None, port: int, chosen: Chosen, home: View, caller: Workload) -> Hop:
-    """Return the way to the *chosen* endpoints, which are in one other cluster or network."""
-    result, text, fix = _way(service, port, list(chosen), home)
-    if result is Result.OK:
-        text += _local_hop(next(iter(chosen)), caller, home)
-    cluster = next(iter(chosen)).cluster_id or home.cluster
-    return Hop(Step.GATEWAY, result, text, fix, cluster, sum(chosen.values(), Fraction()))
+    """Return the path to the *chosen* endpoints, which are in one other cluster or network."""
+    first, finding = next(iter(chosen)), _path(service, port, list(chosen), home)
+    if finding.result is Result.OK:
+        finding = Finding(Result.OK, finding.text + _local_hop(first, caller, home))
+    return finding.at(Step.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction()))
 
 
-def _failed_probes(cluster: str, silent: str, home: View) -> Finding | None:
+def _failed_probes(cluster: str, silent: str, home: View) -> Diagnostic | None:
     link = home.served.link(cluster)
     reasons = {each.reason for each in home.served.shares if each.cluster == cluster}
     if Reason.WORKLOADS_UNREACHABLE in reasons:
-        return (
-            Result.FAILED,
-            f"{cluster} {Reason.WORKLOADS_UNREACHABLE.text}",
-            WORKLOADS_FIX.format(cluster=cluster),
-        )
-    if link is not None and (
-        link.unreachable or (Reason.UNREACHABLE in reasons and IMPORTERS.name not in link.error)
-    ):
-        return Result.FAILED, f"{silent} peerd's probes", f"check the Pods and firewalls there, or {CHECK}"
+        cause = f"{cluster} {Reason.WORKLOADS_UNREACHABLE.text}"
+        return CallProblem.NoPathToCluster.of(cause, WORKLOADS_FIX.format(cluster=cluster))
+    if link and (link.unreachable or (Reason.UNREACHABLE in reasons and not bars_importer(link.error))):
+        fix = f"check the Pods and firewalls there, or {CHECK}"
+        return CallProblem.NoPathToCluster.of(f"{silent} peerd's probes", fix)
     return None
 
 
@@ -88,26 +80,27 @@ def _local_hop(endpoint: Workload, caller: Workload, home: View) -> str:
     return f"; it takes the local hop at {listed(replicas)}, which retries if that fails"
 
 
-def _way(service: Service | None, port: int, endpoints: list[Workload], home: View) -> Finding:
+def _path(service: Service | None, port: int, endpoints: list[Workload], home: View) -> Finding:
     first = endpoints[0]
     cluster, link = first.cluster_id, home.served.link(first.cluster_id)
     gateways = [each.network_gateway for each in endpoints if each.network_gateway is not None]
     places = listed(f"{key_of(each).rpartition('/')[2]}:{each.hbone_mtls_port}" for each in gateways)
     places = listed(home.records.hop(first)[1]) or places
-    way, silent = f"the call enters at {places}", f"{cluster}'s gateway {places} does not answer"
+    path, silent = f"the call enters at {places}", f"{cluster}'s gateway {places} does not answer"
     if first.network == home.served.network:
-        way, silent = "none, because the clusters share a network", f"{cluster}'s Pods do not answer"
+        path, silent = "none, because the clusters share a network", f"{cluster}'s Pods do not answer"
     elif not gateways or any(home.records.gateway(each, first.namespace) is None for each in gateways):
-        return Result.FAILED, f"no gateway into network {first.network} is known", "link to one"
+        cause = f"no gateway into network {first.network} is known"
+        return failure(CallProblem.NoPathToCluster.of(cause, "link to one"))
     elif cluster in {"", home.cluster}:
-        return Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known", ""
+        return Finding(Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known")
     if link is not None and bars_importer(link.error) and first.network != home.served.network:
-        return Result.FAILED, link.error, ""
+        return Finding(Result.FAILED, link.error, code=PeerProblem.PeerRefused.code)  # the peer says the fix
     if (fault := _failed_probes(cluster, silent, home)) is not None:
-        return fault
+        return failure(fault)
     is_member = service is not None and any(to.service == service.resource_name for to in first.services)
     if service is not None and is_member and own_port(service, first, port) is None and not first.addresses:
-        return Result.FAILED, *no_port(cluster, port)
+        return failure(CallProblem.ClusterLacksPort.of(cluster, port))
     if link is not None and link.state != "live":
-        way += f"; the link is {link.state}, so what is known of {cluster} may be out of date"
-    return Result.OK, way, ""
+        path += f"; the link is {link.state}, so what is known of {cluster} may be out of date"
+    return Finding(Result.OK, path)

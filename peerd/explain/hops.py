@@ -3,10 +3,14 @@
 from collections.abc import Iterable
 from enum import StrEnum
 from fractions import Fraction
+from typing import NamedTuple
 
 from peerd.explain.facts import Door
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.printable import some
 from peerd.model.record import Record
+
+ASK_OPERATOR = "let an operator run this command"
 
 
 class Step(StrEnum):
@@ -31,8 +35,24 @@ class Result(StrEnum):
     FAILED = "failed"
 
 
-Finding = tuple[Result, str, str]
-"""A result with its text and its fix."""
+class Finding(NamedTuple):
+    """What happens to a call. Where it happens, and to how many calls, makes it a `Hop`."""
+
+    result: Result
+    text: str
+    fix: str = ""
+    code: str = ""
+
+    def at(self, step: Step, cluster: str, share: Fraction = Fraction(1)) -> "Hop":
+        return Hop(step, self.result, self.text, self.fix, cluster, share, code=self.code)
+
+
+def failure(problem: Diagnostic, *, is_sure: bool = True) -> Finding:
+    return Finding(Result.FAILED if is_sure else Result.SUSPECT, problem.message, problem.fix, problem.code)
+
+
+def warning(problem: Diagnostic) -> Finding:
+    return Finding(Result.WARNING, problem.message, problem.fix, problem.code)
 
 
 class Destination(Record, frozen=True):

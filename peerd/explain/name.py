@@ -7,7 +7,7 @@ from fractions import Fraction
 import msgspec
 
 from peerd.explain.facts import Call, Tree, dig
-from peerd.explain.hops import Hop, Result, Step, listed
+from peerd.explain.hops import ASK_OPERATOR, Hop, Result, Step, failure, listed
 from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, object_of, service_of
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
@@ -15,6 +15,7 @@ from peerd.model.audience import EVERYBODY, NOBODY
 from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.key_values import split_list
 from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, SCOPE
+from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.keys import KeyProblem
 from peerd.model.problems.names import NarrowNameProblem
 from peerd.model.problems.waypoints import ClosedProblem
@@ -62,7 +63,7 @@ def resolved(call: Call, service: Service, port: int, home: View) -> Hop:
     """Return the hop of a name that ztunnel knows."""
     host, ports = service.hostname, [each.service_port for each in service.ports]
     if parse_ip(call.host) is None and home.is_global(host) and (cause := _no_dns(call, home)):
-        return home.hop(Step.NAME, Result.FAILED, f"{host} does not resolve, because {cause[0]}", cause[1])
+        return home.fails(Step.NAME, CallProblem.NameDoesNotResolve.of(host, *cause))
     if is_headless(service, home):
         return home.hop(
             Step.NAME, Result.OK, f"{host} is headless, and resolves to the addresses of its Pods"
@@ -73,7 +74,7 @@ def resolved(call: Call, service: Service, port: int, home: View) -> Hop:
         fix = f"call port {listed(ports)}" if ports else "give the Service a TCP port"
         if meant := [each.service_port for each in service.ports if each.target_port == port]:
             fix = f"call port {meant[0]}, which leads to port {port} of the Pods"
-        return home.hop(Step.NAME, Result.FAILED, f"{host} has no TCP port {port}", fix)
+        return home.fails(Step.NAME, CallProblem.NameLacksPort.of(host, port, fix))
     address = None if home.from_objects else home.records.address(service)
     text = f"{host} resolves" if address is None else f"{host} resolves to {ip_text(address)}"
     others = "" if call.port or len(ports) == 1 else f" (the first of its {len(ports)} ports)"
@@ -86,7 +87,7 @@ def closed(service: Service, view: View, share: Fraction = Fraction(1)) -> Hop |
     problem = next(filter(ClosedProblem.has, view.served.problems_of(*objects)), None)
     if service.ports or problem is None:
         return None
-    return view.hop(Step.POLICY, Result.FAILED, problem.message, problem.fix, share)
+    return view.fails(Step.POLICY, problem, share)
 
 
 def _no_dns(call: Call, home: View) -> _Cause | None:
@@ -115,7 +116,7 @@ def hidden(call: Call, home: View) -> Hop:
     text = f"it is not known whether {call.host} resolves in {home.cluster}"
     if unread := [kind for kind in kinds if not home.objects.has(kind, namespace)]:
         text += f", because you may not list the kind {listed(unread)} in namespace {namespace}"
-    return home.hop(Step.NAME, Result.UNKNOWN, text, "let an operator run this command")
+    return home.hop(Step.NAME, Result.UNKNOWN, text, ASK_OPERATOR)
 
 
 def unresolved(call: Call, home: View, others: Sequence[View]) -> Hop:
@@ -132,8 +133,7 @@ def unresolved(call: Call, home: View, others: Sequence[View]) -> Hop:
     if not home.sees(place[0]) and (is_full or host.count(".") < 2):
         return hidden(call, home)
     if is_full or "." not in host or (host.count(".") == 1 and home.objects.of("Namespace", place[0])):
-        text, fix = next(_of_ordinary(call, home))
-        return home.hop(Step.NAME, Result.FAILED, f"{host} does not resolve, because {text}", fix)
+        return home.fails(Step.NAME, CallProblem.NameDoesNotResolve.of(host, *next(_of_ordinary(call, home))))
     text = f"{host} is no name of the mesh, so the cluster's DNS decides where the call goes"
     close = _similar(call, home)
     return home.hop(Step.NAME, Result.UNKNOWN, text, f"perhaps you mean {close}" if close else "")
@@ -141,13 +141,11 @@ def unresolved(call: Call, home: View, others: Sequence[View]) -> Hop:
 
 def _unresolved_global(call: Call, home: View, others: Sequence[View]) -> Hop:
     place = service_of(call.host, call.namespace)
-    result = Result.SUSPECT if is_hidden(call, home) else Result.FAILED
-    if result is Result.SUSPECT and not any(
-        far.sees(place[0]) and far.objects.get("Service", *place) for far in others
-    ):
+    is_sure = not is_hidden(call, home)
+    if not is_sure and not any(far.sees(place[0]) and far.objects.get("Service", *place) for far in others):
         return hidden(call, home)
-    text, fix = next(_of_global(call, home, others))
-    return home.hop(Step.NAME, result, f"{call.host} does not resolve, because {text}", fix)
+    problem = CallProblem.NameDoesNotResolve.of(call.host, *next(_of_global(call, home, others)))
+    return failure(problem, is_sure=is_sure).at(Step.NAME, home.cluster)
 
 
 def exporters(call: Call, home: View, others: Sequence[View]) -> dict[str, Service]:
@@ -199,7 +197,7 @@ def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[_Caus
     if close := _similar(call, home):
         yield text, f"perhaps you mean {close}"
     if down := [link.cluster or link.key for link in home.served.links if link.state not in {"live", "self"}]:
-        yield f"{text}, and the link to {listed(down)} is down", "run `peerd multicluster check`"
+        yield f"{text}, and the link to {listed(down)} is down", CHECK
     look = "" if others else ", and add --contexts to look into its cluster"
     yield text, f"check that the Service has the label {SCOPE}=global{look}"
 
@@ -238,7 +236,7 @@ def _not_imported(call: Call, home: View, far: View) -> _Cause:
         return f"{home.cluster} has no link to {far.cluster}, which exports it", fix
     if link is not None and link.state != "live":
         state = f"{link.state} ({link.error})" if link.error else link.state
-        return f"the link to {far.cluster}, which exports it, is {state}", "run `peerd multicluster check`"
+        return f"the link to {far.cluster}, which exports it, is {state}", CHECK
     text = f"{far.cluster} exports it, but {home.cluster} has not imported it"
     for problem in () if link is None else home.served.problems_of(f"Gateway/{link.key}"):
         return f"{text}: {problem.message}", problem.fix
@@ -284,5 +282,5 @@ def direct(call: Call, workloads: list[Workload], home: View) -> Hop:
     if not call.port:
         return home.hop(Step.NAME, Result.UNKNOWN, f"{names} has no default port", f"write {call.host}:PORT")
     if any(each.status is not WorkloadStatus.HEALTHY for each in workloads):
-        return home.hop(Step.NAME, Result.WARNING, f"{call.host} is {names}, which is not ready")
+        return home.warns(Step.NAME, CallProblem.CalledPodNotReady.of(call.host, names))
     return home.hop(Step.NAME, Result.OK, f"{call.host} is {names}")

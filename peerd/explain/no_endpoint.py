@@ -4,15 +4,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 
 from peerd.explain import waypoint
-from peerd.explain.clusters import CHECK, no_port, unseen
+from peerd.explain.clusters import unseen
 from peerd.explain.facts import Share, Tree, condition, dig
-from peerd.explain.hops import Hop, Result, Step
+from peerd.explain.hops import Hop, Result, Step, failure
 from peerd.explain.hostnames import object_of
 from peerd.explain.name import closed
 from peerd.explain.records import own_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service
 from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.keys import TRUST_DOMAIN
+from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.record import Record
@@ -21,6 +23,11 @@ from peerd.model.routing import REFUSALS, Reason
 # How much a cause tells, from most to least.
 _CLEAR, _UNSEEN, _VAGUE, _VAGUE_HERE = range(4)
 _Ranked = tuple[int, Hop]
+_FIXES: dict[str, str] = {
+    Reason.CLOSED: "the status of the Service there has the fix",
+    Reason.NO_GATEWAY: "run `peerd multicluster expose` there",
+}
+_ONLY_FROM_AFAR = {"OutsideMesh", "Sidecars", "Waypoint"}  # the reasons of problems that spare local callers
 
 
 class MissingEndpoint(Record, frozen=True):
@@ -29,7 +36,7 @@ class MissingEndpoint(Record, frozen=True):
     text: str
     fix: str
     vague: bool = False
-    code: str = ""
+    code: str = CallProblem.NoUsableEndpoint.code
 
     def hop(self, view: View, share: Fraction) -> Hop:
         """Endpoints that are no Pods may be among the objects that could not be read."""
@@ -66,26 +73,22 @@ def _closed_in(far: View | None, called: Service) -> _Ranked | None:
 def _of_peer(cluster: str, share: Share | None, service: Service, port: int, home: View) -> _Ranked | None:
     """Return the cause if *home* itself knows why it does not call a peer."""
     if any(each.cluster_id == cluster and not each.addresses for each in home.records.ready(service)):
-        text, fix = no_port(cluster, port)
+        problem = CallProblem.ClusterLacksPort.of(cluster, port)
     elif share is None or share.reason in {Reason.SERVING, Reason.NO_ENDPOINTS}:
         return None
-    elif share.reason == Reason.CLOSED:
-        text, fix = f"{cluster} {share.text}", "the status of the Service there has the fix"
-    elif share.reason == Reason.NO_GATEWAY:
-        text, fix = f"{cluster} {share.text}", "run `peerd multicluster expose` there"
     else:
-        text, fix = f"{cluster} {share.text}", CHECK
-        for problem in home.served.problems_of(f"Gateway/{share.link}"):
-            if share.reason in REFUSALS and "trust-domain" in problem.field:
-                text, fix = problem.message, problem.fix
-    return _CLEAR, Hop(Step.GATEWAY, Result.FAILED, text, fix, cluster, Fraction())
+        problem = CallProblem.NoPathToCluster.of(f"{cluster} {share.text}", _FIXES.get(share.reason, CHECK))
+        of_link = home.served.problems_of(f"Gateway/{share.link}") if share.reason in REFUSALS else ()
+        problem = next((each for each in of_link if each.field == TRUST_DOMAIN.field), problem)
+    return _CLEAR, failure(problem).at(Step.GATEWAY, cluster, Fraction())
 
 
 def _inside(cluster: str, far: View | None, called: Service, port: int, home: View) -> _Ranked:
     service = None if far is None else far.same(called)
     if far is None or service is None:
         text = f"{cluster} offers no ready endpoint for port {port}"
-        return _UNSEEN, Hop(Step.PODS, Result.FAILED, text, unseen(cluster, home), cluster, Fraction())
+        problem = CallProblem.NoUsableEndpoint.of(text, unseen(cluster, home))
+        return _UNSEEN, failure(problem).at(Step.PODS, cluster, Fraction())
     for address in far.records.waypoints(service):
         if not waypoint.pods(far, None, address):
             return _CLEAR, waypoint.down(far, address, Fraction())
@@ -104,21 +107,18 @@ def _causes(service: Service, port: int, view: View, *, from_afar: bool) -> Iter
     ready = [each for each in view.records.ready(service) if each.cluster_id == view.cluster]
     with_port = [each for each in ready if own_port(service, each, port) is not None]
     if all(each.service_port != port for each in service.ports) and service.addresses:
-        yield MissingEndpoint(*no_port(view.cluster, port))
+        problem = CallProblem.ClusterLacksPort.of(view.cluster, port)
+        yield MissingEndpoint(problem.message, problem.fix, code=problem.code)
     if ready and not with_port:
         targets = {each["port"]: each.get("targetPort") for each in dig(tree, "spec", "ports") or ()}
         if isinstance(name := targets.get(port), str):
-            yield _of_problem(what, ReachProblem.NoTargetPort("", "", port, name))
+            yield _of_problem(what, ReachProblem.NoTargetPort.of(port, name))
         yield MissingEndpoint(
             f"no Pod of {what} has a port behind port {port}", "correct the Service's ports"
         )
     objects = ["/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry")]
     for problem in view.served.problems_of(*objects) if with_port and from_afar else ():
-        if ReachProblem.has(problem) and PROBLEMS[problem.code].reason in {
-            "OutsideMesh",
-            "Sidecars",
-            "Waypoint",
-        }:
+        if ReachProblem.has(problem) and PROBLEMS[problem.code].reason in _ONLY_FROM_AFAR:
             yield _of_problem(what, problem)
     if with_port and (service.load_balancing or LoadBalancing()).mode is Mode.STRICT:
         text = f"{what} has internalTrafficPolicy Local, and no ready Pod on the caller's node"
@@ -139,13 +139,13 @@ def _causes(service: Service, port: int, view: View, *, from_afar: bool) -> Iter
 def _of_selector(what: str, service: Tree, view: View) -> Iterator[MissingEndpoint]:
     namespace, selector = service["metadata"]["namespace"], dig(service, "spec", "selector")
     if not selector:
-        yield _of_problem(what, ReachProblem.NoSelector("", ""))
+        yield _of_problem(what, ReachProblem.NoSelector.of())
     pods = [pod for pod in view.objects.of("Pod", namespace) if dig(pod, "status", "phase") != "Succeeded"]
     for pod in pods:
         if selector.items() <= (dig(pod, "metadata", "labels") or {}).items():
             yield _unready(what, pod, namespace, pod["metadata"]["name"])
     written = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
-    yield _of_problem(what, ReachProblem.SelectorMatchesNothing("", "", written))
+    yield _of_problem(what, ReachProblem.SelectorMatchesNothing.of(written))
 
 
 def _of_problem(what: str, problem: Diagnostic) -> MissingEndpoint:

@@ -12,7 +12,7 @@ from peerd.explain import attached, name, waypoint
 from peerd.explain.arrival import arrive, policy_hops
 from peerd.explain.bridge import behind_bridge, bridge_hop
 from peerd.explain.caller import Caller, find_caller
-from peerd.explain.clusters import CHECK, clusters_hop, gateway_hop, no_port, unseen
+from peerd.explain.clusters import clusters_hop, gateway_hop, unseen
 from peerd.explain.derived import Routed, routed
 from peerd.explain.facts import Call
 from peerd.explain.hops import Explanation, Hop, Result, Step, listed
@@ -30,8 +30,8 @@ from peerd.explain.request import Request
 from peerd.explain.view import View
 from peerd.model.address import AppProtocol, GatewayAddress, LoadBalancing, Mode, Service, Workload
 from peerd.model.audience import EVERYBODY
-from peerd.model.keys import EXPORT_TO, IMPORTERS
 from peerd.model.mode import RunMode
+from peerd.model.problems.calls import CHECK, CallProblem
 
 _ALL = Fraction(1)
 
@@ -45,8 +45,8 @@ def explain(call: Call, home: View, others: Sequence[View] = ()) -> Explanation:
     host = target.hostname if isinstance(target, Service) else call.host
     is_global = home.is_global(host) or (bool(home.served.shares) and not name.is_ordinary(host, home))
     if caller.identity is None and is_global:
-        text = f"{first.text}, and only Pods in the mesh can call {host}"
-        return Explanation((home.hop(Step.CALLER, Result.FAILED, text, first.fix),))
+        problem = CallProblem.NameNeedsMesh.of(first.text, host, first.fix)
+        return Explanation((home.fails(Step.CALLER, problem),))
     if target is None:
         return Explanation((first, *_unresolved(call, caller, home, others)), exact=not home.from_objects)
     port = call.port
@@ -83,7 +83,7 @@ def _headers(call: Call, port: int) -> dict[str, str]:
 
 
 class _Trace:
-    """Each method yields the hops of the *share* of all calls that takes its way."""
+    """Each method yields the hops of the *share* of all calls that takes its path."""
 
     def __init__(self, home: View, others: Sequence[View], port: int, headers: dict[str, str]) -> None:
         self._headers = headers
@@ -135,7 +135,7 @@ class _Trace:
             yield home.hop(Step.PODS, Result.UNKNOWN, "a ServiceEntry has no effect outside the mesh")
             return
         if service.waypoint is not None:
-            yield home.hop(Step.WAYPOINT, Result.WARNING, "a caller outside the mesh bypasses the waypoint")
+            yield home.warns(Step.WAYPOINT, CallProblem.CallerBypassesWaypoint.of())
         yield from self._to_own(home, caller, service, _ALL)
 
     # -- waypoints ---------------------------------------------------------------------------------------
@@ -173,8 +173,8 @@ class _Trace:
         if not routes:
             yield from self._onward(view, proxy, service, share)
             return
-        hop, rule = attached.choose_rule(routes, self._request(view, caller, service), view, share)
-        yield hop
+        finding, rule = attached.choose_rule(routes, self._request(view, caller, service))
+        yield finding.at(Step.WAYPOINT, view.cluster, share)
         if rule is None:
             return
         headers = self._headers | {each.name: each.value for each in rule.sets}
@@ -204,9 +204,9 @@ class _Trace:
         self, view: View, caller: Caller, service: Service | None, pod: Workload, share: Fraction
     ) -> Generator[Hop, None, bool]:
         """Yield what the policies of a waypoint say, and return whether the request may go on."""
-        findings = attached.policy_findings(service, pod, self._request(view, caller, service), view)
-        yield from (view.hop(Step.POLICY, *each, share) for each in findings)
-        return all(result is not Result.FAILED for result, _, _ in findings)
+        if finding := attached.judge_policies(service, pod, self._request(view, caller, service), view):
+            yield finding.at(Step.POLICY, view.cluster, share)
+        return finding is None or finding.result is not Result.FAILED
 
     def to_backend(
         self, view: View, proxy: Caller, called: Service, backend: Backend, share: Fraction
@@ -270,7 +270,8 @@ class _Trace:
         """Without peerd, the status tells which clusters get calls, but not how many."""
         home = self._home
         if status.fault:
-            yield home.hop(Step.GATEWAY, Result.FAILED, status.message, f"let an operator {CHECK}", share)
+            problem = CallProblem.NoPathToCluster.of(status.message, f"let an operator {CHECK}")
+            yield home.fails(Step.GATEWAY, problem, share)
             return
         # A cluster without a usable endpoint gets no calls, whatever the status calls it.
         others = [each for each in status.others if self._may_serve(each, service)]
@@ -344,15 +345,16 @@ class _Trace:
             yield closed
             return
         if service is None or all(each.service_port != self._port for each in service.ports):
-            missing = f"{cluster} no longer serves {called.hostname}", f"if that lasts, {CHECK}"
-            text, fix = missing if service is None else no_port(cluster, self._port)
-            yield far.hop(Step.GATEWAY, Result.FAILED, text, fix, share)
+            if service is None:
+                problem = CallProblem.ImportOutdated.of(f"{cluster} no longer serves {called.hostname}")
+            else:
+                problem = CallProblem.ClusterLacksPort.of(cluster, self._port)
+            yield far.fails(Step.GATEWAY, problem, share)
             return
         admitted = far.served.importers if far.served.exported_to is None else far.served.exported_to
         if {EVERYBODY, self._home.cluster}.isdisjoint(admitted):
-            text = f"{cluster} does not let {self._home.cluster} call {called.hostname}"
-            fix = f"add {self._home.cluster} to the annotation {EXPORT_TO} or {IMPORTERS} there"
-            yield far.hop(Step.GATEWAY, Result.FAILED, text, fix, share)
+            problem = CallProblem.ClusterNotAdmitted.of(cluster, self._home.cluster, called.hostname)
+            yield far.fails(Step.GATEWAY, problem, share)
             return
         caller = msgspec.structs.replace(caller, address=None)
         if waypoints := far.records.waypoints(service):
@@ -386,7 +388,7 @@ class _Trace:
             if strangers:
                 text = f"{self._home.cluster} has not heard that {identity_of(strangers[0])} serves the name"
                 part = sum((chosen.pop(each) for each in strangers), Fraction())
-                yield far.hop(Step.PODS, Result.FAILED, text, f"if that lasts, {CHECK}", part)
+                yield far.fails(Step.PODS, CallProblem.ImportOutdated.of(text), part)
         yield from self._arrive(far, caller, service, chosen)
 
     def _behind_gateway(self, far: View, service: Service) -> list[Workload]:

@@ -5,10 +5,11 @@ from fractions import Fraction
 
 from peerd.derive import labels
 from peerd.explain.facts import Call, Objects, Served, Tree, dig
-from peerd.explain.hops import Hop, Result, Step
+from peerd.explain.hops import Hop, Result, Step, failure, warning
 from peerd.explain.hostnames import GLOBAL_DOMAINS, object_of
 from peerd.explain.records import Records
 from peerd.model.address import Service, Workload
+from peerd.model.diagnostic import Diagnostic
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.authorization import decode_policy
 
@@ -78,3 +79,9 @@ class View:
 
     def hop(self, step: Step, result: Result, text: str, fix: str = "", share: Fraction = Fraction(1)) -> Hop:
         return Hop(step, result, text, fix, self.cluster, share)
+
+    def fails(self, step: Step, problem: Diagnostic, share: Fraction = Fraction(1)) -> Hop:
+        return failure(problem).at(step, self.cluster, share)
+
+    def warns(self, step: Step, problem: Diagnostic, share: Fraction = Fraction(1)) -> Hop:
+        return warning(problem).at(step, self.cluster, share)

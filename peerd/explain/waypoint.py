@@ -4,11 +4,12 @@ from fractions import Fraction
 
 from peerd.derive.policy.normal_forms import Place
 from peerd.explain.attached import authorization_policies
-from peerd.explain.hops import Hop, Result, Step, listed
+from peerd.explain.hops import ASK_OPERATOR, Hop, Result, Step, listed
 from peerd.explain.records import key_of
 from peerd.explain.view import View
 from peerd.model import keys
 from peerd.model.address import GatewayAddress, Service, Workload
+from peerd.model.problems.calls import CallProblem
 from peerd.model.routing import Reason
 
 
@@ -23,9 +24,8 @@ def pods(view: View, caller: Workload | None, address: GatewayAddress) -> list[W
 
 
 def down(view: View, address: GatewayAddress, share: Fraction) -> Hop:
-    text = f"the waypoint {key_of(address).partition('/')[2]} has no ready Pod"
-    fix = f"repair it, or remove the label {keys.USE_WAYPOINT}"
-    return view.hop(Step.WAYPOINT, Result.FAILED, text, fix, share)
+    name = key_of(address).partition("/")[2]
+    return view.fails(Step.WAYPOINT, CallProblem.WaypointHasNoPod.of(name), share)
 
 
 def without_waypoint(service: Service, view: View, share: Fraction) -> Hop:
@@ -36,14 +36,13 @@ def without_waypoint(service: Service, view: View, share: Fraction) -> Hop:
         namespace = view.inherited(tree, "labels", keys.USE_WAYPOINT_NAMESPACE) or service.namespace
         if not view.objects.has("Gateway", namespace):
             text = f"the Service names the waypoint {namespace}/{name}, and you may not list Gateways there"
-            return view.hop(Step.WAYPOINT, Result.UNKNOWN, text, "let an operator run this command", share)
+            return view.hop(Step.WAYPOINT, Result.UNKNOWN, text, ASK_OPERATOR, share)
     for problem in view.served.problems_of(f"Service/{service.namespace}/{service.name}"):
         if problem.field == f"metadata.labels[{keys.USE_WAYPOINT}]":
-            return view.hop(Step.WAYPOINT, Result.WARNING, problem.message, problem.fix, share)
+            return view.warns(Step.WAYPOINT, problem, share)
     target = Place("Service", service.namespace, service.name)
     if idle := [each.key for each in authorization_policies(view, {target})]:
-        text = f"there is no waypoint, so nothing enforces AuthorizationPolicy {listed(idle)}"
-        return view.hop(Step.WAYPOINT, Result.WARNING, text, f"label the Service {keys.USE_WAYPOINT}", share)
+        return view.warns(Step.WAYPOINT, CallProblem.PolicyWithoutWaypoint.of(listed(idle)), share)
     return view.hop(Step.WAYPOINT, Result.OK, "none", share=share)
 
 
@@ -52,5 +51,4 @@ def replaced(view: View, share: Fraction) -> Hop:
     if any(not each.link and each.reason == Reason.NO_ENDPOINTS for each in view.served.shares):
         text = "the Service has no ready Pod here, so the waypoints of other clusters take over"
         return view.hop(Step.WAYPOINT, Result.OK, text, share=share)
-    text = "it has no ready Pod, so the waypoints of other clusters take over"
-    return view.hop(Step.WAYPOINT, Result.WARNING, text, "repair the waypoint", share)
+    return view.warns(Step.WAYPOINT, CallProblem.WaypointReplaced.of(), share)

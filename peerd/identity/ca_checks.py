@@ -15,6 +15,8 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from peerd.identity import pem
+from peerd.model.problems.base import Problem
+from peerd.model.problems.checks import CheckProblem
 from peerd.transport.tls import extension
 
 _MUTUAL_TLS = {ExtendedKeyUsageOID.SERVER_AUTH: "serverAuth", ExtendedKeyUsageOID.CLIENT_AUTH: "clientAuth"}
@@ -132,6 +134,8 @@ def ends_soon(left: float, lifetime: float) -> bool:
     return left < min(30 * DAY, lifetime / 5)
 
 
-def ends_very_soon(left: float, lifetime: float) -> bool:
-    """Whether expiry is urgent: *left* (in seconds) is under 7 days and under a tenth of *lifetime*."""
-    return left < min(7 * DAY, lifetime / 10)
+def expiry_problem(left: float, lifetime: float) -> Problem[str, str, str, str] | None:
+    """Judge a CA that ends in *left* seconds. Under 7 days and under a tenth of *lifetime*, it is urgent."""
+    if left < min(7 * DAY, lifetime / 10):
+        return CheckProblem.CaEndsVerySoon
+    return CheckProblem.CaEndsSoon if ends_soon(left, lifetime) else None

@@ -2,9 +2,9 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from enum import IntEnum
 
 from peerd.limits import DESCRIBED_ROOTS, hit
+from peerd.model.diagnostic import Level
 from peerd.model.federation import Root, Trust
 from peerd.model.printable import moment, some
 from peerd.model.record import Record
@@ -41,21 +41,13 @@ class Member(Record, frozen=True):
         return any(each.name == domain and root in {None, each.root} for each in listed)
 
 
-class Urgency(IntEnum):
-    """How bad an obstacle is now, before the next step."""
-
-    WAITS = 0  # only waiting is needed
-    UNKNOWN = 1
-    LACKS = 2
-
-
 class Obstacle(Record, frozen=True):
     """A cluster that a rotation step would or might cut off, with the reason and the fix."""
 
     cluster: str
     text: str
     fix: str
-    urgency: Urgency = Urgency.LACKS
+    level: Level = Level.WARNING  # before the step is taken; INFO if only waiting is needed
 
     def __str__(self) -> str:
         return f"{self.cluster}: {self.text}; {self.fix}"
@@ -85,14 +77,12 @@ def _before_signing(
                 # If this root was added after the cluster's oldest root, some workload surely lacks it. In a
                 # new cluster, all roots were added at the same time.
                 late = in_use and held.since > min(each.since for each in trust.roots)
-                yield Obstacle(
-                    member.cluster, text, "wait until then", Urgency.UNKNOWN if late else Urgency.WAITS
-                )
+                yield Obstacle(member.cluster, text, "wait until then", Level.UNKNOWN if late else Level.INFO)
             elif trust.behind:
                 text = "some ConfigMaps istio-ca-root-cert still have other roots"
                 fix = "see peerd's log there (`root_not_written`)"
                 # Perhaps the ConfigMaps differ only in a root that does not matter here.
-                yield Obstacle(member.cluster, text, fix, Urgency.UNKNOWN)
+                yield Obstacle(member.cluster, text, fix, Level.UNKNOWN)
 
 
 def before_removal(members: Iterable[Member], root: Root, now: float) -> tuple[Obstacle, ...]:
@@ -115,10 +105,10 @@ def _before_removal(members: Iterable[Member], root: Root, now: float) -> Iterat
             yield Obstacle(member.cluster, f"signs under the root {root.name!r}", fix)
         elif trust is not None and not trust.issuer:
             text = "signs under a root that is not in its own file of roots"
-            yield Obstacle(member.cluster, text, "add that root there", Urgency.UNKNOWN)
+            yield Obstacle(member.cluster, text, "add that root there", Level.UNKNOWN)
         elif trust is not None and (until := trust.issuer_since + trust.lifetime) > now:
             text = f"its workloads may have certificates under the root {root.name!r} until {moment(until)}"
-            yield Obstacle(member.cluster, text, "wait until then", Urgency.WAITS)
+            yield Obstacle(member.cluster, text, "wait until then", Level.INFO)
 
 
 def _worst(obstacles: Iterable[Obstacle]) -> tuple[Obstacle, ...]:
@@ -126,7 +116,7 @@ def _worst(obstacles: Iterable[Obstacle]) -> tuple[Obstacle, ...]:
     worst: dict[str, Obstacle] = {}
     for each in obstacles:
         before = worst.get(each.cluster)
-        if before is None or (each.urgency, each.text) > (before.urgency, before.text):
+        if before is None or (each.level, each.text) > (before.level, before.text):
             worst[each.cluster] = each
     return tuple(worst.values())
 
@@ -144,10 +134,10 @@ def _silent(member: Member, doubt: str) -> Obstacle | None:
     if member.unknown_since is not None:
         since = f"since {moment(member.unknown_since)}" if member.unknown_since else "since the start"
         fix = "connect it again, or add its context to --contexts; if it is gone, delete the links to it"
-        return Obstacle(member.cluster, f"unknown {since}, {doubt}", fix, Urgency.UNKNOWN)
+        return Obstacle(member.cluster, f"unknown {since}, {doubt}", fix, Level.UNKNOWN)
     if member.trust is None:
         fix = "name its context with --contexts; if you have done so, upgrade its peerd"
-        return Obstacle(member.cluster, f"does not say which roots it has, {doubt}", fix, Urgency.UNKNOWN)
+        return Obstacle(member.cluster, f"does not say which roots it has, {doubt}", fix, Level.UNKNOWN)
     return None
 
 
@@ -162,7 +152,7 @@ class Stage(Record, frozen=True):
     @property
     def broken(self) -> tuple[Obstacle, ...]:
         """The clusters that refuse certificates now."""
-        return tuple(each for each in self.obstacles if self.in_use and each.urgency is Urgency.LACKS)
+        return tuple(each for each in self.obstacles if self.in_use and each.level is Level.WARNING)
 
 
 def stages(members: Sequence[Member], now: float) -> tuple[Stage, ...]:

@@ -42,6 +42,13 @@ def moment(seconds: float) -> str:
         return "an unknown time"
 
 
+def columns(rows: Sequence[Sequence[str]], gap: int) -> tuple[str, ...]:
+    """Return the lines of a table with *gap* blanks between its columns."""
+    cells = [[printable(cell) for cell in row] for row in rows]
+    widths = [max(map(len, column)) + gap for column in zip(*cells, strict=True)]
+    return tuple("".join(map(str.ljust, row, widths)).rstrip() for row in cells)
+
+
 def some(names: Sequence[str], total: int = 0, most: int = 3) -> str:
     """List the first few *names*, and count the others. Pass the *total* if *names* are only the first."""
     more = (total or len(names)) - most

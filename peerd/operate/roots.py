@@ -5,7 +5,8 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from cryptography import x509
 
 from peerd.identity.pem import name_of
-from peerd.identity.rotation import Member, Obstacle, Urgency, before_signing
+from peerd.identity.rotation import Member, Obstacle, before_signing
+from peerd.model.diagnostic import Level
 from peerd.model.federation import ListedDomain, Root, Trust
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, find_replicas, read_page, searched
@@ -55,7 +56,7 @@ async def obstacles(
 
 
 def _not_asked(cluster: Cluster, text: str) -> Obstacle:
-    return Obstacle(cluster.context, text, "start or upgrade its peerd", Urgency.UNKNOWN)
+    return Obstacle(cluster.context, text, "start or upgrade its peerd", Level.UNKNOWN)
 
 
 def members(pages: Iterable[Sequence[Tree]]) -> tuple[Member, ...]:

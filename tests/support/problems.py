@@ -11,6 +11,8 @@ from msgspec.structs import replace
 
 from peerd.model.federation import FederatedName
 from peerd.model.problems.base import Problem
+from peerd.model.problems.calls import CallProblem
+from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.links import PeerProblem
 
@@ -47,7 +49,8 @@ def pytest_runtest_call(item):
         missing = {code for each in marked for code in _codes(each)}.difference(*(e.made for e in marked))
         assert not missing, f"the test does not provoke {missing}"
     for problem in map(made.get, item.made):
-        if not PeerProblem.has(problem):  # these come from the state of a link; their test compares them
+        # A PeerProblem comes from the state of a link, and has its own test. Only commands find the others.
+        if not any(area.has(problem) for area in (PeerProblem, CheckProblem, CallProblem)):
             _assert_shown(replace(problem, object=problem.object or "Service/shop/web"))
     return result
 

@@ -46,6 +46,10 @@ class Problem(Generic[*Arguments]):
         text, fix = self.text.format_map(values), self.fix.format_map(values)
         return Diagnostic(obj, field, text, fix, self.severity, where, blocks_start, self.code)
 
+    def of(self, *arguments: *Arguments) -> Diagnostic:
+        """Return the record of a problem that no single object has."""
+        return self("", "", *arguments)
+
 
 class Error(Problem[*Arguments]):
     """Calls fail, or peerd ignores the object or a part of it. `peerd multicluster check` fails."""

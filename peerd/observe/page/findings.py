@@ -4,14 +4,16 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from peerd.identity.ca_checks import DAY, ends_soon, ends_very_soon
-from peerd.identity.rotation import Stage, Urgency, stages
+from peerd.identity.ca_checks import DAY, expiry_problem
+from peerd.identity.rotation import Stage, stages
 from peerd.model.diagnostic import Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.printable import some
+from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.names import ConflictProblem
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, AUTHORIZATION, SHORT_NAMES
@@ -90,10 +92,8 @@ def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> 
         return Finding(Level.ERROR, "expired", first.subject, advice)
     days = int(left // DAY)
     word = f"{days} days left" if days > 1 else f"{int(left // 3600)} hours left"
-    if ends_very_soon(left, lifetime):
-        return Finding(Level.ERROR, word, first.subject, advice)
-    if ends_soon(left, lifetime):
-        return Finding(Level.WARNING, word, first.subject, advice)
+    if problem := expiry_problem(left, lifetime):
+        return Finding(problem.severity, word, first.subject, advice)
     return Finding(Level.OK, word, first.subject)
 
 
@@ -117,12 +117,8 @@ def rotation(roots: Sequence[Stage]) -> Finding | None:
     waiting = [each for stage in roots for each in stage.obstacles]
     if not waiting:
         return Finding(Level.OK, "ready for the next step", summary)
-    first = max(waiting, key=lambda each: each.urgency)
-    level = {
-        Urgency.WAITS: Level.OK,
-        Urgency.UNKNOWN: Level.UNKNOWN,
-        Urgency.LACKS: Level.WARNING,
-    }[first.urgency]
+    first = max(waiting, key=lambda each: each.level)
+    level = max(first.level, Level.OK)
     return Finding(level, "not ready for the next step", f"{first}; {summary}", "rotation")
 
 
@@ -152,15 +148,17 @@ def peer(snapshot: PeerSnapshot, whole: Snapshot | Paths) -> tuple[Finding, ...]
     if snapshot.remote.draining:
         findings.append(_draining(snapshot.remote.draining))
     if snapshot.remote.outdated:
-        findings.append(Finding(Level.WARNING, "old address", snapshot.remote.outdated, "drift"))
+        findings.append(
+            Finding(LinkProblem.LinkOutdated.severity, "old address", snapshot.remote.outdated, "drift")
+        )
     if path is Path.UNREACHABLE:
         findings.append(_silent(affected, flat=flat))
     elif path is Path.UNTRUSTED:
         text = f"it would refuse our certificates, because of its trust domain or root{_affected(affected)}"
-        findings.append(Finding(Level.ERROR, "untrusted", text, "trust"))
+        findings.append(Finding(LinkProblem.PodsDistrustUs.severity, "untrusted", text, "trust"))
     elif path is Path.RENEWING:
         text = f"it gets calls when all proxies have the new trust domain or root{_affected(affected)}"
-        findings.append(Finding(Level.WARNING, "renewing", text, "trust"))
+        findings.append(Finding(LinkProblem.TrustIsRenewing.severity, "renewing", text, "trust"))
     elif path is Path.RECOVERING:
         text = "it answers again, and gets its calls back when it has been stable"
         findings.append(Finding(Level.WARNING, "recovering", text))
@@ -200,7 +198,7 @@ def _connection(snapshot: PeerSnapshot) -> Finding:
     state, error, refused = snapshot.status.state, snapshot.status.last_error, snapshot.counts.refused
     if state is PeerState.LIVE and refused:
         text = f"{len(refused)} not imported, such as {refused[0][0]}: {refused[0][1]}"
-        return Finding(Level.WARNING, "incomplete", text, "imports")
+        return Finding(CheckProblem.ImportsRefused.severity, "incomplete", text, "imports")
     if (fault := connection_problem(state, error)) is None:
         return _STATES[state]
     word = "not connected" if state is PeerState.CONNECTING else state.value
@@ -219,7 +217,8 @@ def member(cluster: MeshCluster) -> Finding:
     if cluster.trouble:
         first = cluster.trouble[0]
         text = f"its link to {some([each.cluster for each in cluster.trouble], most=1)}: {first.state}"
-        return Finding(Level.WARNING, "links broken", f"{text}, {first.reason}" if first.reason else text)
+        text += f", {first.reason}" if first.reason else ""
+        return Finding(CheckProblem.PeerHasBrokenLinks.severity, "links broken", text)
     return Finding(Level.OK, "linked")
 
 
@@ -286,7 +285,7 @@ def served_name(name: ServedName) -> tuple[Finding, ...]:
         )
     if name.differences:
         text = f"it has {'; '.join(map(str, name.differences))}"
-        found.append(Finding(Level.WARNING, "differs", text, "differences"))
+        found.append(Finding(CheckProblem.PoliciesDiffer.severity, "differs", text, "differences"))
     return worst_first(*found)
 
 
@@ -304,7 +303,9 @@ def serving(cluster: ServingCluster) -> Finding:
 def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Finding:
     faults = [f"{each.cluster} {each.reason.text}" for each in clusters if each.reason not in _NO_FAULTS]
     if effect is Effect.FAILING:
-        return Finding(Level.ERROR, "not reachable", some(faults), "services-unreachable")
+        return Finding(
+            CheckProblem.CallsHaveNoPath.severity, "not reachable", some(faults), "services-unreachable"
+        )
     called = [each for each in clusters if each.healthy and each.share]
     if not called:
         if any(each.healthy is None for each in clusters):
@@ -313,7 +314,7 @@ def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Finding:
         return Finding(level, "not served", "no cluster has a healthy endpoint", "services")
     if effect is Effect.MOVED:
         text = f"{some(faults)}; calls go to {some([each.cluster for each in called])}"
-        return Finding(Level.WARNING, "moved", text, "services-unreachable")
+        return Finding(CheckProblem.CallsAvoidCluster.severity, "moved", text, "services-unreachable")
     return _staleness(clusters, called)
 
 

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator, Sequence
 
-from peerd.model.diagnostic import Level
 from peerd.model.printable import some
+from peerd.model.problems.checks import CheckProblem
 from peerd.model.routing import REFUSALS, WORKLOADS_FIX, Effect, Reason
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Line, summary
+from peerd.operate.check.findings import Finding, Line, found, line_of
 from peerd.operate.trees import Tree
 
 _NAMED = 5  # the maximum number of names in a finding's text; its details have all
@@ -39,24 +39,21 @@ def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
                 fault = name["effect"], each["cluster"], each["gateway"], each["reason"]
                 faults.setdefault(fault, {})[name["host"]] = name
     findings = [_finding(*fault, list(names.values())) for fault, names in sorted(faults.items())]
-    yield Line(summary(findings, "no fault of a cluster moves or stops calls"), tuple(findings))
+    yield line_of(findings, "no fault of a cluster moves or stops calls")
 
 
 def _finding(effect: str, cluster: str, gateway: str, reason: str, names: Sequence[Tree]) -> Finding:
     hosts = some([name["host"] for name in names], most=_NAMED)
-    fails = effect == Effect.FAILING
-    others = ", ".join(sorted({each for name in names for each in _called(name)}))
-    return Finding(
-        Level.ERROR if fails else Level.WARNING,
-        f"calls to {hosts} {'have no path that works' if fails else f'avoid {cluster}'}",
-        f"Gateway/{gateway}" if gateway else f"Service/{names[0]['namespace']}/{names[0]['name']}",
-        reason=f"{cluster} {_FAULTS[reason].text}",
-        works="" if fails else f"the calls, which go to {others}",
-        fix=_FIXES[_FAULTS[reason]].format(cluster=cluster),
-        details=tuple(
-            f"{name['host']}: calls go to {', '.join(_called(name)) or 'no cluster'}" for name in names
-        ),
+    where = f"Gateway/{gateway}" if gateway else f"Service/{names[0]['namespace']}/{names[0]['name']}"
+    why, fix = f"{cluster} {_FAULTS[reason].text}", _FIXES[_FAULTS[reason]].format(cluster=cluster)
+    details = tuple(
+        f"{each['host']}: calls go to {', '.join(_called(each)) or 'no cluster'}" for each in names
     )
+    if effect == Effect.FAILING:
+        return found(CheckProblem.CallsHaveNoPath(where, "", hosts, fix), reason=why, details=details)
+    others = ", ".join(sorted({each for name in names for each in _called(name)}))
+    problem = CheckProblem.CallsAvoidCluster(where, "", hosts, cluster, fix)
+    return found(problem, reason=why, works=f"the calls, which go to {others}", details=details)
 
 
 def _called(name: Tree) -> list[str]:

@@ -4,15 +4,16 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from itertools import permutations
 
-from peerd.identity.ca_checks import ends_soon, ends_very_soon
+from peerd.identity.ca_checks import expiry_problem
 from peerd.identity.pem import PemError, read_certificates
-from peerd.identity.rotation import Stage, Urgency
+from peerd.identity.rotation import Stage
 from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
 from peerd.model.diagnostic import Level
 from peerd.model.mode import RunMode
+from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Line, summary
+from peerd.operate.check.findings import Finding, Line, found, line_of
 from peerd.operate.roots import members as read_members
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, key_of
@@ -40,10 +41,10 @@ def _holder(here: ClusterFacts) -> str:
 def certs(mesh: Mesh) -> Iterator[Line]:
     """Check that no CA expires soon, and that linked clusters trust each other's CAs."""
     findings = [finding for here in mesh.clusters for finding in _expiry(here)]
-    findings += [finding for here, other in _pairs(mesh) for finding in _trusts(here, other)]
+    findings += [_distrust(here, other) for here, other in _pairs(mesh) if here.trusts(other) is False]
     findings += _absent(mesh)
     fine = "the CAs are valid, and linked clusters trust each other's CAs"
-    yield Line(summary(findings, fine if len(mesh.clusters) > 1 else "the CA is valid"), tuple(findings))
+    yield line_of(findings, fine if len(mesh.clusters) > 1 else "the CA is valid")
 
 
 def _expiry(here: ClusterFacts) -> Iterator[Finding]:
@@ -59,19 +60,17 @@ def _expiry(here: ClusterFacts) -> Iterator[Finding]:
     for issuer in {each["keySha256"]: each for each in own}.values():
         end = seconds_of(issuer["notAfter"])
         left, lifetime = end - here.now, end - seconds_of(issuer.get("notBefore"))
-        if not ends_soon(left, lifetime):
+        if (kind := expiry_problem(left, lifetime)) is None:
             continue
         state = f"ends in {age(left)}" if left > 0 else "has expired"
-        yield Finding(
-            Level.ERROR if ends_very_soon(left, lifetime) else Level.WARNING,
-            f"the CA {issuer['subject']} of {here.name} {state}",
-            _holder(here),
+        fix = f"renew the issuer of the CA at {_external_ca(here)}"
+        if _holder(here):
+            fix = "make a new CA with `peerd certs rotate`, and put its files into the Secret"
+        yield found(
+            kind(_holder(here), "", issuer["subject"], here.name, state, fix),
             reason="" if left > 0 else "new connections between clusters and between Pods fail",
             since="" if left > 0 else issuer["notAfter"],
             works="everything until then" if left > 0 else "open connections",
-            fix="make a new CA with `peerd certs rotate`, and put its files into the Secret"
-            if _holder(here)
-            else f"renew the issuer of the CA at {_external_ca(here)}",
         )
 
 
@@ -102,34 +101,20 @@ def _linked(here: ClusterFacts, other: ClusterFacts) -> bool:
         return False
 
 
-def _trusts(here: ClusterFacts, other: ClusterFacts) -> Iterator[Finding]:
-    try:
-        ours, theirs = here.overview("certificates"), other.overview("certificates")
-        domain = other.overview("trustDomain")
-    except UnknownError:
-        return  # `_expiry` reports this
-    root, own_domain = theirs.get("root"), here.overview("trustDomain")
-    held = {each["trustDomain"] for each in ours["roots"] if each["keySha256"] == root}
-    listed = {each["root"] for each in here.listed if each["name"] == domain}
-    if not root or domain in held or root in listed or ("" in listed and own_domain in held):
-        return
+def _distrust(here: ClusterFacts, other: ClusterFacts) -> Finding:
+    root, domain = other.overview("certificates")["root"], other.overview("trustDomain")
     link = f"peerd multicluster link --contexts {here.context},{other.context}"
-    if own_domain in held:
-        text = f"{here.name} does not list {domain}, the trust domain of {other.name}"
-        yield Finding(Level.ERROR, text, works="calls inside each cluster", fix=f"{link} --add-trust-domains")
-        return
-    yield Finding(
-        Level.ERROR,
-        f"{here.name} does not trust the root of {other.name}",
-        _holder(here),
-        ROOTS_KEY if _holder(here) else "",
-        reason=f"SHA-256 of its key: {root}",
-        works="calls inside each cluster",
-        fix="give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
+    holder, works = _holder(here), "calls inside each cluster"
+    if here.has_root(root, here.overview("trustDomain")):
+        return found(CheckProblem.TrustDomainNotListed.of(here.name, domain, other.name, link), works=works)
+    fix = (
+        "give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
         f" or add the other cluster's root (`peerd certs rotate`), or approve it (`{link} --approve-root`)"
-        if _holder(here)
-        else _add_to_external(here),
+        if holder
+        else _add_to_external(here)
     )
+    problem = CheckProblem.RootNotTrusted(holder, ROOTS_KEY if holder else "", here.name, other.name, fix)
+    return found(problem, reason=f"SHA-256 of its key: {root}", works=works)
 
 
 def roots(mesh: Mesh) -> Iterator[Line]:
@@ -146,17 +131,17 @@ def roots(mesh: Mesh) -> Iterator[Line]:
         if stages
         else "all ztunnels and gateways have the roots that are in use"
     )
-    yield Line(summary(findings, fine), tuple(findings), listed=bool(stages))
-
-
-_LEVELS = {Urgency.WAITS: Level.INFO, Urgency.UNKNOWN: Level.UNKNOWN, Urgency.LACKS: Level.WARNING}
+    yield line_of(findings, fine, listed=bool(stages))
 
 
 def _stage(stage: Stage) -> Iterator[Finding]:
     yield Finding(Level.INFO, f"{stage.root.name}: {stage.text}")
     for each in stage.obstacles:
-        level = Level.ERROR if each in stage.broken else _LEVELS[each.urgency]
-        yield Finding(level, f"{each.cluster}: {each.text}", fix=each.fix)
+        if each.level is Level.WARNING:
+            kind = CheckProblem.RotationBreaksCalls if each in stage.broken else CheckProblem.RotationBlocked
+            yield found(kind.of(each.cluster, each.text, each.fix))
+        else:
+            yield Finding(each.level, f"{each.cluster}: {each.text}", fix=each.fix)
 
 
 def _outdated(here: ClusterFacts) -> Iterator[Finding]:
@@ -195,15 +180,10 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
         held = _keys(tree)
         for key, cluster in needed.items():
             if key and key not in held and all(each["root"] != key for each in here.listed):
-                yield Finding(
-                    Level.ERROR,
-                    f"ztunnels and gateways of {here.name} lack the root of {cluster}",
-                    f"ConfigMap/{key_of(tree)}",
-                    f"data.{ROOTS_KEY}",
-                    reason=f"SHA-256 of its key: {key}",
-                    works="connections that are open",
-                    fix=_add_root(here, cluster) if _holder(here) else _add_to_external(here),
-                )
+                where = f"ConfigMap/{key_of(tree)}", f"data.{ROOTS_KEY}"
+                fix = _add_root(here, cluster) if _holder(here) else _add_to_external(here)
+                problem = CheckProblem.ProxiesLackRoot(*where, here.name, cluster, fix)
+                yield found(problem, reason=f"SHA-256 of its key: {key}", works="connections that are open")
 
 
 def _add_root(here: ClusterFacts, signer: str) -> str:

@@ -5,11 +5,12 @@ from collections.abc import Iterable, Iterator
 
 from peerd.model import keys
 from peerd.model.diagnostic import Level
-from peerd.model.printable import some
+from peerd.model.printable import columns, some
+from peerd.model.problems.checks import CheckProblem
 from peerd.model.resource import AUTHORIZATION
 from peerd.model.ztunnel_features import lacking, release_of
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
-from peerd.operate.check.findings import Finding, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, conditions, is_ready, key_of, label
 
@@ -43,14 +44,10 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         if value.lower() == "true":
             yield only(Level.OK, "AMBIENT_DNS_CAPTURE is true", f"ConfigMap/{key_of(tree)}")
             continue
-        yield only(
-            Level.ERROR,
-            f"AMBIENT_DNS_CAPTURE is {value or 'not set'}, so *.mesh.internal does not resolve",
-            f"ConfigMap/{key_of(tree)}",
-            "data.AMBIENT_DNS_CAPTURE",
-            works="cluster-local names of Services",
-            fix=here.helm("istio-cni", "istio/cni", tree["metadata"]["namespace"], "ambient.dnsCapture=true"),
-        )
+        where = f"ConfigMap/{key_of(tree)}", "data.AMBIENT_DNS_CAPTURE"
+        fix = here.helm("istio-cni", "istio/cni", tree["metadata"]["namespace"], "ambient.dnsCapture=true")
+        problem = CheckProblem.DnsCaptureOff(*where, value or "not set", fix)
+        yield line_of([found(problem, works="cluster-local names of Services")])
 
 
 def pods(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -85,17 +82,13 @@ def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         int(match[1]): part for part, used in tags.items() for tag in used if (match := _MINOR.match(tag))
     }
     if minors and max(minors) - min(minors) > 1:
-        yield only(
-            Level.WARNING,
-            f"versions are far apart: {text}",
-            reason="Istio supports a gap of at most one minor version",
-            fix=f"upgrade {minors[min(minors)]}",
-        )
+        problem = CheckProblem.VersionsFarApart.of(text, minors[min(minors)])
+        yield line_of([found(problem, reason="Istio supports a gap of at most one minor version")])
     else:
         yield only(Level.OK, text or "no version is known")
     if findings := tuple(_lacks(here)):
         fine = "some ztunnels lack features, but peerd withholds nothing from them"
-        yield Line(summary(findings, fine), findings, "(ztunnel features)", listed=True)
+        yield line_of(findings, fine, "(ztunnel features)", listed=True)
 
 
 def _lacks(here: ClusterFacts) -> Iterator[Finding]:
@@ -131,13 +124,13 @@ def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) 
         if not tree["metadata"].get("deletionTimestamp") and tree["status"].get("phase") != "Succeeded"
     ]
     if not present:
-        return only(Level.ERROR, "there are no Pods", fix=needed, part=f"({part})")
+        return line_of([found(CheckProblem.NoPods.of(needed))], part=f"({part})")
     ready = any(is_ready(tree) for tree in present)
     findings = [finding for tree in present if (finding := _pod(here, tree, others_ready=ready)) is not None]
     findings += _without_pod(here, part)
     fine = "its Pod is ready" if len(present) == 1 else f"all {len(present)} Pods are ready"
     table = Finding(Level.OK, fine, details=_table(present, here.now))
-    return Line(summary(findings, fine), (table, *findings), f"({part})")
+    return line_of((table, *findings), fine, f"({part})")
 
 
 def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | None:
@@ -149,15 +142,13 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
         for each in statuses:
             ended = (each.get("lastState") or {}).get("terminated") or {}
             if ended and here.now - seconds_of(ended.get("finishedAt")) < _RESTART_SECONDS:
-                return Finding(
-                    Level.WARNING,
-                    f"{metadata['name']} has restarted",
-                    name,
+                fix = here.kubectl(*logs, "--previous", "--container", each["name"])
+                return found(
+                    CheckProblem.PodRestarted(name, "", metadata["name"], fix),
                     reason=f"container {each['name']}: {ended.get('reason', 'ended')}, exit code"
                     f" {ended.get('exitCode', '?')}",
                     since=str(ended.get("finishedAt", "")),
                     works="it is ready again",
-                    fix=here.kubectl(*logs, "--previous", "--container", each["name"]),
                 )
         return None
     waiting = [
@@ -170,14 +161,13 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
     is_starting = not waiting and others_ready and here.now - started < _START_SECONDS
     scheduled = conditions(tree).get("PodScheduled") or {}
     unscheduled = scheduled.get("message", "") if scheduled.get("status") == "False" else ""
-    return Finding(
-        Level.WARNING if is_starting else Level.ERROR,
-        f"{metadata['name']} {'is starting' if is_starting else 'is not ready'}",
-        name,
+    kind = CheckProblem.PodStarting if is_starting else CheckProblem.PodNotReady
+    fix = here.describe(tree, "pod") if unscheduled or waiting else here.kubectl(*logs)
+    return found(
+        kind(name, "", metadata["name"], fix),
         reason="; ".join(waiting) or unscheduled or str(condition.get("message", "")),
         since=str(condition.get("lastTransitionTime") or ""),
         works="the other Pods" if others_ready else "",
-        fix=here.describe(tree, "pod") if unscheduled or waiting else here.kubectl(*logs),
     )
 
 
@@ -188,12 +178,8 @@ def _without_pod(here: ClusterFacts, part: str) -> Iterator[Finding]:
         status = tree.get("status") or {}
         missing = status.get("desiredNumberScheduled", 0) - status.get("currentNumberScheduled", 0)
         if wanted and template.get(wanted[0]) == wanted[1] and missing > 0:
-            yield Finding(
-                Level.ERROR,
-                f"{missing} Nodes have no Pod of {tree['metadata']['name']}",
-                f"DaemonSet/{key_of(tree)}",
-                fix=here.describe(tree, "daemonset"),
-            )
+            name, fix = tree["metadata"]["name"], here.describe(tree, "daemonset")
+            yield found(CheckProblem.NodesWithoutPod(f"DaemonSet/{key_of(tree)}", "", missing, name, fix))
 
 
 def _table(trees: Iterable[Tree], now: float) -> tuple[str, ...]:
@@ -210,7 +196,4 @@ def _table(trees: Iterable[Tree], now: float) -> tuple[str, ...]:
                 age(now - seconds_of(tree["metadata"]["creationTimestamp"])),
             )
         )
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return tuple(
-        "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows
-    )
+    return columns(rows, 2)

@@ -9,11 +9,12 @@ from peerd.model.diagnostic import Level
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode
+from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, containers
-from peerd.operate.check.findings import Finding, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.times import seconds_of
 from peerd.operate.trees import Tree, annotation, key_of
 from peerd.sources.validation import without_nulls
@@ -56,7 +57,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     set_flag = here.kubectl(
         "set", "env", f"deployment/{name}", f"{flags.flag}={value}", "--namespace", namespace
     )
-    yield only(
+    finding = Finding(
         IstiodProblem.IstiodFlagsWrong.severity,
         flags.problem,
         flags.where,
@@ -67,6 +68,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         else "wait for the rollout, or set --istiod-flags of peerd",
         code=IstiodProblem.IstiodFlagsWrong.code,
     )
+    yield line_of([finding])
 
 
 def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -84,18 +86,12 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         here.page("overview")
     missing = (each for each in here.diagnostics if each.code == ProcessProblem.PermissionMissing.code)
     refused = next((each for each in missing if "leases" in each.field), None)
-    is_changing = is_renewed and refused is None
+    kind = CheckProblem.WriterChanges if is_renewed and refused is None else CheckProblem.NoWriter
     logs = "logs", "--selector", "app.kubernetes.io/name=peerd", "--namespace", here.system_namespaces[0]
-    yield only(
-        Level.WARNING if is_changing else Level.ERROR,
-        "another replica takes over" if is_changing else "no peerd writes into this cluster",
-        f"Lease/{here.system_namespaces[0]}/peerd",
-        "spec.holderIdentity",
-        reason="" if refused is None else refused.message,
-        since=renewed,
-        works="ztunnels and peers are served; status, Events and new global names are delayed",
-        fix=here.kubectl(*logs) if refused is None else refused.fix,
-    )
+    reason, fix = ("", here.kubectl(*logs)) if refused is None else (refused.message, refused.fix)
+    problem = kind(f"Lease/{here.system_namespaces[0]}/peerd", "spec.holderIdentity", fix)
+    works = "ztunnels and peers are served; status, Events and new global names are delayed"
+    yield line_of([found(problem, reason=reason, since=renewed, works=works)])
 
 
 def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -104,7 +100,7 @@ def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     fine = "nothing is left over"
     if any(not view.get("listsSecrets", True) for view in _writers(here)):
         fine += "; peerd looks for Istio's remote Secrets only with the chart's value rights.listSecrets"
-    yield Line(summary(findings, fine), findings)
+    yield line_of(findings, fine)
 
 
 def _misplaced(here: ClusterFacts) -> Iterator[Finding]:
@@ -132,23 +128,14 @@ def _entries(here: ClusterFacts) -> Iterator[Finding]:
         if annotation(tree, ENTRY_GATEWAY) and annotation(tree, ENTRY_GATEWAY) not in gateways
     ]
     if left:
-        yield Finding(
-            Level.WARNING,
-            f"{len(left)} generated WorkloadEntries belong to links that do not exist",
-            f"WorkloadEntry/{key_of(left[0])}",
-            f"metadata.annotations[{ENTRY_GATEWAY}]",
-            reason=f"there is no Gateway {annotation(left[0], ENTRY_GATEWAY)}",
-            fix="a running peerd deletes them; without peerd, run `peerd uninstall`",
-        )
+        where = f"WorkloadEntry/{key_of(left[0])}", f"metadata.annotations[{ENTRY_GATEWAY}]"
+        reason = f"there is no Gateway {annotation(left[0], ENTRY_GATEWAY)}"
+        yield found(CheckProblem.EntriesOfFormerLinks(*where, len(left)), reason=reason)
 
 
 def _secrets(here: ClusterFacts) -> Iterator[Finding]:
     namespace = here.overview("systemNamespace")
     for name in dict.fromkeys(name for view in _writers(here) for name in view.get("leftoverSecrets", ())):
-        yield Finding(
-            Level.WARNING,
-            f"Secret {name} still holds credentials of another cluster",
-            f"Secret/{namespace}/{name}",
-            reason="peering does not need them, and they cause istiod to watch that cluster",
-            fix=here.kubectl("delete", "secret", name, "--namespace", namespace),
-        )
+        fix = here.kubectl("delete", "secret", name, "--namespace", namespace)
+        problem = CheckProblem.RemoteSecretLeft(f"Secret/{namespace}/{name}", "", name, fix)
+        yield found(problem, reason="peering does not need them, and they cause istiod to watch that cluster")

@@ -10,7 +10,7 @@ from contextlib import suppress
 from peerd.model.older_versions import dial_cause
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.links import Link
-from peerd.operate.trees import Tree, conditions
+from peerd.operate.trees import Tree, is_ready
 from peerd.peering.core.session import PeerState
 from peerd.transport.dial import Cause, Step
 
@@ -72,7 +72,7 @@ class _FailedDial:
     def fix(self) -> str:
         if self._is_outdated() or self._dial["failed"] == Step.IDENTITY:
             return self._relink
-        is_known_root = self._cause == Cause.UNKNOWN_ROOT and _trusts(self._here, self._peer)
+        is_known_root = self._cause == Cause.UNKNOWN_ROOT and self._peer and self._here.trusts(self._peer)
         if fix := _FIXES.get(Cause.WRONG_SERVER if is_known_root else self._cause):
             return fix.format(peer=self._name, address=self._dial["address"], relink=self._relink)
         match self._dial["failed"]:
@@ -124,7 +124,7 @@ class _FailedDial:
             return (
                 f"{self._name}'s {program} is overloaded or frozen, or packets are lost; see its CPU and log"
             )
-        if _trusts(self._peer, self._here) is False:
+        if self._peer and self._peer.trusts(self._here) is False:
             return _FIXES[Cause.OUR_ROOT_UNKNOWN].format(peer=self._name)
         return f"see the log of {self._name}'s {program} for the reason why it ends the connection"
 
@@ -152,8 +152,7 @@ class _FailedDial:
             return None
         if any(replica.pages for replica in self._peer.replicas):
             return True
-        ready = (conditions(pod).get("Ready") or {} for pod in self._peer.items("peerd pods"))
-        return None if any(each.get("status") == "True" for each in ready) else False
+        return None if any(map(is_ready, self._peer.items("peerd pods"))) else False
 
     def _see_peerd(self) -> str:
         if self._peer is None:
@@ -168,17 +167,3 @@ class _FailedDial:
             for gateway in self._peer.gateways:
                 return f"; see {self._peer.describe(gateway, 'service')}"
         return f"; see {self._peer.kubectl('get', 'services', '--all-namespaces')}"
-
-
-def _trusts(one: ClusterFacts | None, other: ClusterFacts | None) -> bool | None:
-    """Return whether *one* trusts the root of *other*, or None if that is not known."""
-    if one is None or other is None:
-        return None
-    try:
-        root, domain = other.overview("certificates").get("root"), other.overview("trustDomain")
-        trusted = one.overview("certificates")["roots"]
-    except UnknownError:
-        return None
-    return (
-        any((each["keySha256"], each["trustDomain"]) == (root, domain) for each in trusted) if root else None
-    )

@@ -6,9 +6,10 @@ A dial is a new test connection from a peerd to one of its peers.
 from collections.abc import Iterator
 
 from peerd.model.diagnostic import Level
+from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.dial_fixes import fix_of_dial, relink
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.links import Link
 from peerd.operate.trees import Tree, conditions
 from peerd.publish.conditions import CONNECTED, DATA_PLANE
@@ -24,7 +25,7 @@ def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
     if not findings:
         yield only(Level.INFO, "no other cluster is linked")
         return
-    yield Line(summary(findings, f"every peer's {_NAMES[plane]} answers"), tuple(findings))
+    yield line_of(findings, f"every peer's {_NAMES[plane]} answers")
 
 
 def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
@@ -40,29 +41,21 @@ def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
     failed = {each["address"]: each for each in tried if each["failed"]}
     details = tuple(dict.fromkeys(f"{each['address']}: {_describe_steps(each)}" for each in tried))
     if not tried:
-        return Finding(
-            Level.ERROR,
-            f"no address of {link.peer}'s gateway is known",
-            link.object,
-            "spec.listeners",
-            reason="the link has no HBONE listener, and the peer announces no address",
-            works=f"{link.peer}'s control plane",
-            fix=relink(here, mesh, link),
-        )
+        fix = relink(here, mesh, link)
+        problem = CheckProblem.NoAddressToDial(link.object, "spec.listeners", link.peer, fix)
+        reason = "the link has no HBONE listener, and the peer announces no address"
+        return found(problem, reason=reason, works=f"{link.peer}'s control plane")
     if not failed:
         addresses = ", ".join(dict.fromkeys(each["address"] for each in tried))
         return Finding(Level.OK, f"{link.peer} answers at {addresses}", link.object, details=details)
     every = all(each["failed"] for each in tried)
     first = next(iter(failed.values()))
-    return Finding(
-        Level.ERROR if every else Level.WARNING,
-        f"{link.peer}'s {_NAMES[plane]} does not answer at {', '.join(failed)}",
-        link.object,
-        _field(first["failed"], plane),
-        reason=f"{first['address']}: {_describe_steps(first)}",
-        works="" if every else "other addresses or replicas",
-        fix=fix_of_dial(here, mesh, link, first, plane),
-        details=details,
+    kind = CheckProblem.AllDialsFail if every else CheckProblem.SomeDialsFail
+    field, fix = _field(first["failed"], plane), fix_of_dial(here, mesh, link, first, plane)
+    problem = kind(link.object, field, link.peer, _NAMES[plane], ", ".join(failed), fix)
+    reason = f"{first['address']}: {_describe_steps(first)}"
+    return found(
+        problem, reason=reason, works="" if every else "other addresses or replicas", details=details
     )
 
 
@@ -77,14 +70,9 @@ def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
     """Use the Gateway's status for a link that was not dialled. A good status may be outdated."""
     condition = conditions(link.tree).get(_CONDITIONS[plane]) or {}
     if condition.get("status") == "False":
-        return Finding(
-            Level.ERROR,
-            f"{link.peer}'s {_NAMES[plane]} does not answer",
-            link.object,
-            reason=condition["message"],
-            since=condition["lastTransitionTime"],
-            fix=here.describe(link.tree),
-        )
+        fix = here.describe(link.tree)
+        problem = CheckProblem.AllDialsFail(link.object, "", link.peer, _NAMES[plane], "any address", fix)
+        return found(problem, reason=condition["message"], since=condition["lastTransitionTime"])
     problems = [each.problems["probe"] for each in here.replicas if "probe" in each.problems]
     why = problems[0] if problems else here.unknown.get("peerd", "peerd could not be reached")
     status_note = f"; its status says {condition['reason']}" if condition else ""

@@ -9,9 +9,10 @@ from peerd.model.diagnostic import Level
 from peerd.model.differences import AppliedPolicy, Aspect, Difference, Gap
 from peerd.model.keys import MAY_DIFFER
 from peerd.model.printable import some
+from peerd.model.problems.checks import CheckProblem
 from peerd.model.record import Record
 from peerd.operate.check.facts import Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Line, summary
+from peerd.operate.check.findings import Finding, Line, found, line_of
 
 _GAPS = {
     Gap.SILENT: (Level.UNKNOWN, "if {cluster} is connected, upgrade its peerd or remove share-view: off"),
@@ -65,7 +66,8 @@ def differences(mesh: Mesh) -> Iterator[Line]:
             views.setdefault(each.host, {})[cluster] = each
     findings += [_differing(mesh, each) for _, each in sorted(views.items())]
     if more := max((page.more for page in pages.values()), default=0):
-        findings.append(Finding(Level.WARNING, f"{more:,} more services differ", fix="mend the others first"))
+        kind, text = CheckProblem.PoliciesDiffer, f"{more:,} more services differ"
+        findings.append(Finding(kind.severity, text, fix="mend the others first", code=kind.code))
     gaps = sorted((gap for page in pages.values() for gap in page.not_compared), key=lambda gap: gap.count)
     findings += [
         _not_compared(gap) for _, gap in sorted({(each.cluster, each.reason): each for each in gaps}.items())
@@ -75,7 +77,7 @@ def differences(mesh: Mesh) -> Iterator[Line]:
         fine = "no global service has several clusters to compare"
     elif gaps:
         fine += "; some are not compared (see --verbose)"
-    yield Line(summary(findings, fine), tuple(findings))
+    yield line_of(findings, fine)
 
 
 def _not_compared(gap: _Gap) -> Finding:
@@ -92,12 +94,12 @@ def _differing(mesh: Mesh, views: Mapping[str, _Service]) -> Finding:
     """*views* has what each cluster says about one service. The view with the most clusters counts."""
     seen = sorted((each for view in views.values() for each in view.differences), key=_size)
     widest = {each.aspect: each for each in seen}
-    found = [widest[aspect] for aspect in Aspect if aspect in widest]
+    differing = [widest[aspect] for aspect in Aspect if aspect in widest]
     service = next(iter(views.values())).service
     policies = {cluster: view.policies for cluster, view in views.items() if view.policies is not None}
     notes: list[str] = []
     commands: list[str] = []
-    for each in found:
+    for each in differing:
         # One cluster of each group is enough. A cluster that we can read is better than any other.
         sides = [
             min(group, key=lambda name: (name not in policies, not mesh.find(name))) for group in each.groups
@@ -109,14 +111,12 @@ def _differing(mesh: Mesh, views: Mapping[str, _Service]) -> Finding:
             commands += _policy_commands(mesh, list(known)[:2], named)
         else:
             commands.append(_command(mesh, sides, each.aspect, service))
-    return Finding(
-        Level.WARNING,
-        f"{service} has {'; '.join(map(str, found))}",
-        f"Service/{service}",
+    what, consent = "; ".join(map(str, differing)), f"{MAY_DIFFER}={_words(differing)}"
+    command = "; ".join(dict.fromkeys(commands))
+    return found(
+        CheckProblem.PoliciesDiffer(f"Service/{service}", "", service, what, consent, command),
         reason=f"policies without an equal: {'; '.join(dict.fromkeys(notes))}" if notes else "",
         works="calls, but a caller may be admitted in one cluster and refused in another",
-        fix=f"make them equal, or annotate the Service with {MAY_DIFFER}={_words(found)}."
-        f" To see the difference: {'; '.join(dict.fromkeys(commands))}",
         details=tuple(
             f"{cluster} applies {', '.join(dict.fromkeys(each.object for each in own))}"
             for cluster, own in policies.items()
@@ -129,8 +129,8 @@ def _size(difference: Difference) -> int:
     return sum(map(len, difference.groups))
 
 
-def _words(found: Sequence[Difference]) -> str:
-    return ",".join(dict.fromkeys(each.aspect.removeprefix("waypoint-") for each in found))
+def _words(differing: Sequence[Difference]) -> str:
+    return ",".join(dict.fromkeys(each.aspect.removeprefix("waypoint-") for each in differing))
 
 
 def _odd_policies(aspect: Aspect, policies: Mapping[str, Sequence[AppliedPolicy]]) -> dict[str, list[str]]:

@@ -92,6 +92,20 @@ class ClusterFacts(Record, frozen=True):
         """The trust domains that the operator has listed; raises UnknownError."""
         return list(self.page("overview").get("trustedDomains", ()))
 
+    def trusts(self, other: "ClusterFacts") -> bool | None:
+        """Whether this cluster accepts the root of *other* for its trust domain; None if that is unknown."""
+        try:
+            root, domain = other.overview("certificates").get("root"), other.overview("trustDomain")
+            listed = {each["root"] for each in self.listed if each["name"] == domain}
+            as_own = "" in listed and self.has_root(root, self.overview("trustDomain"))
+            return (self.has_root(root, domain) or root in listed or as_own) if root else None
+        except UnknownError:
+            return None
+
+    def has_root(self, key: str, domain: str) -> bool:
+        roots = self.overview("certificates")["roots"]
+        return any((each["keySha256"], each["trustDomain"]) == (key, domain) for each in roots)
+
     @property
     def name(self) -> str:
         try:

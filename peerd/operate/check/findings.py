@@ -1,9 +1,8 @@
 """The findings of a check."""
 
 from collections.abc import Sequence
-from typing import Any
 
-from peerd.model.diagnostic import Level
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.record import Record
 
 
@@ -43,9 +42,21 @@ class Line(Record, frozen=True):
         return max((finding.level for finding in self.findings), default=Level.OK)
 
 
-def only(level: Level, text: str, *about: Any, part: str = "", **more: Any) -> Line:
-    """*about* and *more* are passed to `Finding`."""
-    return Line(text, (Finding(level, text, *about, **more),), part)
+def found(
+    problem: Diagnostic, *, reason: str = "", since: str = "", works: str = "", details: tuple[str, ...] = ()
+) -> Finding:
+    about = problem.severity, problem.message, problem.object, problem.field
+    return Finding(*about, reason, since, works, problem.fix, details, problem.code)
+
+
+def only(level: Level, text: str, obj: str = "", *, fix: str = "") -> Line:
+    """Return a line that reports no problem."""
+    return Line(text, (Finding(level, text, obj, fix=fix),))
+
+
+def line_of(findings: Sequence[Finding], fine: str = "", part: str = "", *, listed: bool = False) -> Line:
+    """The line says *fine* if no finding is a problem."""
+    return Line(summary(findings, fine), tuple(findings), part, listed)
 
 
 def summary(findings: Sequence[Finding], fine: str) -> str:

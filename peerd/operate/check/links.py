@@ -10,11 +10,12 @@ from peerd.model.diagnostic import Level
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPIRE_AFTER, SERVICE_TYPE
 from peerd.model.printable import some
+from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.operate.check.dial_fixes import fix_of_link, link_command, relink
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
-from peerd.operate.check.findings import Finding, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, found, line_of, only, summary
 from peerd.operate.check.problems import finding_of
 from peerd.operate.check.services import exported
 from peerd.operate.links import Link
@@ -30,13 +31,12 @@ _CONNECT_SECONDS = 120.0  # time for a peerd to reconnect; it tries again after 
 def gateway(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     gateways = here.gateways
     if not gateways:
-        level = Level.WARNING if mesh.precheck else Level.INFO
-        text = "there is no gateway, so only clusters on the same network can call this cluster"
         fix = shlex.join(("peerd", "multicluster", "expose", "--context", here.context))
-        yield only(level, text, fix=fix)
+        problem = CheckProblem.NoGateway.of(fix)
+        yield line_of([found(problem)]) if mesh.precheck else only(Level.INFO, problem.message, fix=fix)
         return
     findings = [_gateway(here, tree) for tree in gateways]
-    yield Line(summary(findings, "every gateway has an address"), tuple(findings), listed=True)
+    yield line_of(findings, "every gateway has an address", listed=True)
 
 
 def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
@@ -51,16 +51,14 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
             Level.OK, f"{key_of(tree)} available at {', '.join(addresses)}", f"Gateway/{key_of(tree)}"
         )
     refused = refused or by_type.get(PROGRAMMED) or {}
-    problem = f"is at {', '.join(addresses)}, but has a problem" if addresses else "has no address"
-    return Finding(
-        Level.ERROR,
-        f"{key_of(tree)} {problem}",
-        f"Gateway/{key_of(tree)}",
-        "spec" if refused.get("type") == ACCEPTED else "status.addresses",
+    state = f"is at {', '.join(addresses)}, but has a problem" if addresses else "has no address"
+    field = "spec" if refused.get("type") == ACCEPTED else "status.addresses"
+    fix = here.describe(tree) if addresses else here.describe(tree, "service")
+    return found(
+        CheckProblem.GatewayNotReady(f"Gateway/{key_of(tree)}", field, key_of(tree), state, fix),
         reason=str(refused.get("message", "")),
         since=str(refused.get("lastTransitionTime") or ""),
         works="calls from this cluster to others",
-        fix=here.describe(tree, "gateway.gateway.networking.k8s.io" if addresses else "service"),
     )
 
 
@@ -106,8 +104,8 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
         if (fault := connection_problem(PeerState(row["state"]), row["reason"])) is not None:
             finding = replace(finding, level=fault.severity, code=fault.code)
         if all(_connects_again(here, link, name, each) for name, each in lost.items()):
-            text = f"Connecting to {link.peer} (address: {link.address})"
-            finding = replace(finding, level=Level.WARNING, text=text, code="")
+            problem = CheckProblem.PeerReconnecting(link.object, "", link.peer, link.address, finding.fix)
+            finding = found(problem, reason=reason, since=row["since"], works=works)
         yield finding
         return
     row = next(iter(rows.values()))
@@ -126,14 +124,8 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
     refused = {name: reason for each in rows.values() for name, reason in each["refused"].items()}
     if refused:
         name, reason = next(iter(refused.items()))
-        yield Finding(
-            Level.WARNING,
-            f"{len(refused)} resources of {link.peer} are refused",
-            link.object,
-            reason=f"{name}: {reason}",
-            works="all others",
-            fix=f"correct them in cluster {link.peer}",
-        )
+        problem = CheckProblem.ImportsRefused(link.object, "", len(refused), link.peer)
+        yield found(problem, reason=f"{name}: {reason}", works="all others")
 
 
 def _connects_again(here: ClusterFacts, link: Link, replica: str, row: Tree) -> bool:
@@ -173,23 +165,11 @@ def _by_conditions(here: ClusterFacts, mesh: Mesh, link: Link) -> Finding:
 
 
 def _disconnected(
-    here: ClusterFacts,
-    mesh: Mesh,
-    link: Link,
-    reason: str,
-    since: str,
-    *,
-    works: str = "",
+    here: ClusterFacts, mesh: Mesh, link: Link, reason: str, since: str, *, works: str = ""
 ) -> Finding:
-    return Finding(
-        Level.ERROR,
-        f"Disconnected from {link.peer} (address: {link.address})",
-        link.object,
-        reason=reason,
-        since=since,
-        works=works,
-        fix=fix_of_link(here, mesh, link),
-    )
+    fix = fix_of_link(here, mesh, link)
+    problem = CheckProblem.PeerDisconnected(link.object, "", link.peer, link.address, fix)
+    return found(problem, reason=reason, since=since, works=works)
 
 
 def _kept(here: ClusterFacts, link: Link, row: Tree) -> str:
@@ -213,14 +193,10 @@ def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
         except UnknownError:
             continue
         if back and names:
-            yield Finding(
-                Level.WARNING,
-                f"{other.name} is linked to {here.name}, but {here.name} is not linked to {other.name}",
-                back[0].object,
-                reason=f"{here.name} cannot call what {other.name} shares: {some(names)}",
-                works=f"calls from {other.name} to {here.name}",
-                fix=link_command(here, other),
-            )
+            fix = link_command(here, other)
+            problem = CheckProblem.LinkIsOneWay(back[0].object, "", other.name, here.name, fix)
+            reason = f"{here.name} cannot call what {other.name} shares: {some(names)}"
+            yield found(problem, reason=reason, works=f"calls from {other.name} to {here.name}")
 
 
 def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
@@ -232,7 +208,7 @@ def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         if problem := outdated.get(link.object):
             text, fix = f"the link to {link.peer} is out of date", relink(here, mesh, link)
             findings.append(replace(finding_of(problem), text=text, reason=problem.message, fix=fix))
-    yield Line(summary(findings, "links use the current addresses of the gateways"), tuple(findings))
+    yield line_of(findings, "links use the current addresses of the gateways")
 
 
 control = partial(dial_findings, plane="controlPlane")
@@ -257,7 +233,7 @@ def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     if not findings:
         yield only(Level.INFO, "no cluster outside this report shares its view")
         return
-    yield Line(summary(findings, "all other clusters are linked"), tuple(findings), listed=True)
+    yield line_of(findings, "all other clusters are linked", listed=True)
 
 
 def _member(row: Tree) -> Finding:
@@ -270,10 +246,5 @@ def _member(row: Tree) -> Finding:
     if not broken:
         return Finding(Level.OK, f"{name}: linked to {len(row['live']) + row['more']} clusters")
     first = broken[0]
-    return Finding(
-        Level.WARNING,
-        f"{name}: {len(broken)} broken links, such as the link to {first['cluster']} ({first['state']})",
-        reason=first["reason"],
-        since=first["since"],
-        fix=f"run `peerd multicluster check` for cluster {name}",
-    )
+    problem = CheckProblem.PeerHasBrokenLinks.of(name, len(broken), first["cluster"], first["state"])
+    return found(problem, reason=first["reason"], since=first["since"])

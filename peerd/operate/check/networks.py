@@ -5,16 +5,20 @@ from collections.abc import Iterator
 from peerd.model import keys
 from peerd.model.diagnostic import Level
 from peerd.model.keys import TRUST_DOMAIN
+from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, variable
-from peerd.operate.check.findings import Finding, Line, summary
+from peerd.operate.check.findings import Finding, Line, found, line_of
 from peerd.operate.links import Link
 from peerd.operate.trees import Tree, annotation, key_of, label
+
+_NETWORK_FIELD = f"metadata.labels[{keys.NETWORK}]"
+_KEPT = "services that were imported before"
 
 
 def trust(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     findings = [finding for link in here.links for finding in _trust_domain(here, mesh, link)]
-    yield Line(summary(findings, "all links have the right trust domain"), tuple(findings))
+    yield line_of(findings, "all links have the right trust domain")
     here.page("diagnostics")  # only peerd knows whether the peer's Pods accept our certificates
 
 
@@ -29,14 +33,9 @@ def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Findin
     written = annotation(link.tree, TRUST_DOMAIN.name) or here.overview("trustDomain")
     actual = peer.overview("trustDomain")
     if peer is not here and written != actual:
-        yield Finding(
-            Level.ERROR,
-            f"the link to {link.peer} names trust domain {written}, but the peer has {actual}",
-            link.object,
-            TRUST_DOMAIN.field,
-            works="services that were imported before",
-            fix=_set(here, link.tree, "annotate", f"{TRUST_DOMAIN}={actual}"),
-        )
+        fix = _set(here, link.tree, "annotate", f"{TRUST_DOMAIN}={actual}")
+        where = link.object, TRUST_DOMAIN.field
+        yield found(CheckProblem.LinkTrustDomainWrong(*where, link.peer, written, actual, fix), works=_KEPT)
 
 
 def _set(here: ClusterFacts, tree: Tree, what: str, value: str) -> str:
@@ -60,7 +59,7 @@ def network(mesh: Mesh) -> Iterator[Line]:
     findings += [finding for here in mesh.clusters for finding in _links(here, mesh, names)]
     details = tuple(f"{here.name}: {names.get(here.context) or 'none'}" for here in mesh.clusters)
     fine = Finding(Level.OK, "network names agree", details=details)
-    yield Line(summary(findings, fine.text), (fine, *findings))
+    yield line_of((fine, *findings), fine.text)
 
 
 def _ids(mesh: Mesh) -> Iterator[Finding]:
@@ -76,15 +75,11 @@ def _ids(mesh: Mesh) -> Iterator[Finding]:
         if other.overview("lineage") == lineage:
             yield Finding(Level.INFO, f"contexts {other.context} and {here.context} are the same cluster")
             continue
-        yield Finding(
-            Level.ERROR,
-            f"the clusters of contexts {other.context} and {here.context} both have the id {name}",
-            f"Deployment/{here.system_namespaces[0]}/peerd",
-            "--cluster-id",
-            reason="peerd refuses a peer that has the same id as its own cluster",
-            works="each cluster by itself",
-            fix=here.helm("peerd", "CHART", here.system_namespaces[0], "clusterId=OTHER"),
-        )
+        where = f"Deployment/{here.system_namespaces[0]}/peerd", "--cluster-id"
+        fix = here.helm("peerd", "CHART", here.system_namespaces[0], "clusterId=OTHER")
+        problem = CheckProblem.ClustersShareId(*where, other.context, here.context, name, fix)
+        reason = "peerd refuses a peer that has the same id as its own cluster"
+        yield found(problem, reason=reason, works="each cluster by itself")
 
 
 def _network(here: ClusterFacts) -> str:
@@ -111,14 +106,10 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
         if differs or lacks_name:
             wanted = name or _guess(here, mesh)
             text = f"is called {written}, but peerd calls it {name}" if written else "has no name"
-            yield Finding(
-                Level.ERROR,
-                f"the network of {here.name} {text}",
-                f"Namespace/{namespace}",
-                f"metadata.labels[{keys.NETWORK}]",
-                works="calls inside the cluster",
-                fix=here.kubectl("label", "namespace", namespace, f"{keys.NETWORK}={wanted}", "--overwrite"),
-            )
+            fix = here.kubectl("label", "namespace", namespace, f"{keys.NETWORK}={wanted}", "--overwrite")
+            where = f"Namespace/{namespace}", _NETWORK_FIELD
+            problem = CheckProblem.NetworkLabelWrong(*where, here.name, text, fix)
+            yield found(problem, works="calls inside the cluster")
     for tree in here.gateways:
         written = label(tree, keys.NETWORK)
         if written and name and written != name:
@@ -126,7 +117,7 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
                 LinkProblem.GatewayNetworkDiffers.severity,
                 f"the gateway of {here.name} names network {written}, but the cluster is on {name}",
                 f"Gateway/{key_of(tree)}",
-                f"metadata.labels[{keys.NETWORK}]",
+                _NETWORK_FIELD,
                 fix=_set(here, tree, "label", f"{keys.NETWORK}={name}"),
                 code=LinkProblem.GatewayNetworkDiffers.code,
             )
@@ -140,14 +131,10 @@ def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
             continue
         written = variable(tree, "NETWORK") or ""
         if written != name and name:
-            yield Finding(
-                Level.ERROR,
-                f"ztunnels of {here.name} have network {written or '(none)'}, but the cluster is on {name}",
-                f"DaemonSet/{key_of(tree)}",
-                "spec.template.spec.containers[istio-proxy].env[NETWORK]",
-                reason="these ztunnels treat the Pods of their own cluster as remote",
-                fix=here.helm(metadata["name"], "istio/ztunnel", metadata["namespace"], f"network={name}"),
-            )
+            where = f"DaemonSet/{key_of(tree)}", "spec.template.spec.containers[istio-proxy].env[NETWORK]"
+            fix = here.helm(metadata["name"], "istio/ztunnel", metadata["namespace"], f"network={name}")
+            problem = CheckProblem.ZtunnelNetworkWrong(*where, here.name, written or "(none)", name, fix)
+            yield found(problem, reason="these ztunnels treat the Pods of their own cluster as remote")
 
 
 def _guess(here: ClusterFacts, mesh: Mesh) -> str:
@@ -167,12 +154,9 @@ def _links(here: ClusterFacts, mesh: Mesh, names: dict[str, str]) -> Iterator[Fi
         written = label(link.tree, keys.NETWORK)
         name = names.get(peer.context, "") if peer is not None else ""
         if written and name and written != name:
-            yield Finding(
-                Level.ERROR,
-                f"{here.name}'s link to {link.peer} names network {written}, but the peer is on {name}",
-                link.object,
-                f"metadata.labels[{keys.NETWORK}]",
-                reason="peerd refuses the peer",
-                works="services that were imported before",
-                fix=_set(here, link.tree, "label", f"{keys.NETWORK}={name}"),
+            where, fix = (
+                (link.object, _NETWORK_FIELD),
+                _set(here, link.tree, "label", f"{keys.NETWORK}={name}"),
             )
+            problem = CheckProblem.LinkNetworkWrong(*where, here.name, link.peer, written, name, fix)
+            yield found(problem, reason="peerd refuses the peer", works=_KEPT)

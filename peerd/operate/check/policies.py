@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 import msgspec
 
-from peerd.model.diagnostic import Level
 from peerd.model.kube.istio import AuthorizationPolicy, PolicyRule, PolicySource
+from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line, summary
+from peerd.operate.check.findings import Finding, Line, found, line_of
 from peerd.sources.validation import without_nulls
 
 
@@ -19,7 +19,7 @@ def policy(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     trees = here.items("policies") if listed else ()
     written = (msgspec.convert(without_nulls(tree), AuthorizationPolicy) for tree in trees)
     findings = [finding for each in written for finding in _changed(each, own, listed)]
-    yield Line(summary(findings, "peerd reports no problem with a policy"), tuple(findings))
+    yield line_of(findings, "peerd reports no problem with a policy")
 
 
 def _changed(policy: AuthorizationPolicy, own: str, listed: set[str]) -> Iterator[Finding]:
@@ -30,14 +30,9 @@ def _changed(policy: AuthorizationPolicy, own: str, listed: set[str]) -> Iterato
     for number, rule in enumerate(spec.rules):
         if _ignores_domain(rule, allows=spec.action == "ALLOW"):
             verb = "admits" if spec.action == "ALLOW" else "spares"
-            yield Finding(
-                Level.WARNING,
-                f"{policy.key} also {verb} callers of {', '.join(sorted(listed))}",
-                where,
-                f"spec.rules[{number}]",
-                reason="a namespace or an account matches in every trust domain",
-                fix=f"if only this cluster is meant, write principals such as {own}/ns/NAMESPACE/*",
-            )
+            field, domains = f"spec.rules[{number}]", ", ".join(sorted(listed))
+            problem = CheckProblem.RuleIgnoresTrustDomain(where, field, policy.key, verb, domains, own)
+            yield found(problem, reason="a namespace or an account matches in every trust domain")
 
 
 def _ignores_domain(rule: PolicyRule, *, allows: bool) -> bool:

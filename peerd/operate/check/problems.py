@@ -2,6 +2,8 @@
 
 from collections.abc import Callable, Iterable, Iterator
 
+from msgspec.structs import replace
+
 from peerd.model.diagnostic import INVENTORY_PLACE, Diagnostic
 from peerd.model.problems.catalogue import AREAS
 from peerd.model.problems.identity import ExternalCaProblem
@@ -10,7 +12,7 @@ from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.process import ProcessProblem, SnapshotProblem
 from peerd.model.problems.renewal import RenewalProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line
+from peerd.operate.check.findings import Finding, Line, found
 
 _CHECK_OF_CODE = {
     IstiodProblem.IstiodFlagsWrong.code: "env",
@@ -42,15 +44,8 @@ def check_of(problem: Diagnostic) -> str:
 
 def finding_of(problem: Diagnostic) -> Finding:
     place = ", ".join(filter(None, (problem.where, problem.object, problem.field)))
-    return Finding(
-        problem.severity,
-        f"{place}: {problem.message}",
-        problem.object,
-        problem.field,
-        works=_STILL_WORKS.get(check_of(problem), ""),
-        fix=problem.fix,
-        code=problem.code,
-    )
+    finding = found(problem, works=_STILL_WORKS.get(check_of(problem), ""))
+    return replace(finding, text=f"{place}: {problem.message}")
 
 
 def not_shown(check: str, clusters: Iterable[ClusterFacts], lines: Iterable[Line]) -> Iterator[Finding]:

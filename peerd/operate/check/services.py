@@ -8,7 +8,7 @@ from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.problems.catalogue import AREAS
 from peerd.model.problems.exports import ReachProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line, only, summary
+from peerd.operate.check.findings import Finding, Line, line_of, only
 from peerd.operate.check.problems import finding_of
 from peerd.operate.trees import Tree, conditions, key_of
 from peerd.publish.conditions import PROBLEM
@@ -53,7 +53,7 @@ def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         f"global services: {len(shared)}",
         details=tuple(conditions(tree)[FEDERATED]["message"] for tree in shared),
     )
-    yield Line(summary(findings, f"{names.text}; none has a problem"), (names, *findings))
+    yield line_of((names, *findings), f"{names.text}; none has a problem")
 
 
 def _service(

@@ -8,8 +8,8 @@ from peerd.operate.connectivity.pods import NoContactError, Pod
 from peerd.operate.connectivity.report import Outcome, Report, Result, Step
 from peerd.operate.connectivity.steps import LARGE, Figures, StepError, Steps
 
-Explain = Callable[[Direction, StepError], Awaitable[str]]
-"""Returns the cause of a failure, and its fix."""
+Explain = Callable[[Direction, StepError], Awaitable[tuple[str, str]]]
+"""Returns the cause of a failure with its fix, and its code."""
 
 
 class Calls:
@@ -85,8 +85,9 @@ class Calls:
             outcomes[step] = Outcome(Result.UNKNOWN, seen=str(error))
         except StepError as error:
             self._tell(f"  {direction}: failed; looking for the cause")
-            outcomes[step] = Outcome(Result.FAILED, seen=str(error))  # stays if Ctrl-C comes now
-            outcomes[step] = Outcome(Result.FAILED, {}, str(error), await self._explain(direction, error))
+            # This outcome stays if Ctrl-C comes now.
+            outcomes[step] = Outcome(Result.FAILED, seen=str(error), code=error.problem.code)
+            outcomes[step] = Outcome(Result.FAILED, {}, str(error), *await self._explain(direction, error))
         else:
             if not is_preparation:
                 outcomes[step] = Outcome(Result.PASSED, figures)

@@ -1,7 +1,7 @@
 """Finds the cause of a failed step with `peerd explain`, while the test's Pods still exist."""
 
 from peerd.explain.facts import Call
-from peerd.explain.hops import Explanation, Step
+from peerd.explain.hops import Step
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.operate.connectivity.plan import Direction
 from peerd.operate.connectivity.steps import StepError
@@ -9,28 +9,19 @@ from peerd.operate.errors import explain
 from peerd.operate.explain import explain_call
 
 
-async def cause_of(namespace: str, direction: Direction, error: StepError) -> str:
+async def cause_of(namespace: str, direction: Direction, error: StepError) -> tuple[str, str]:
+    """Return the cause with its fix, and its code."""
     source, target = direction.source.side.cluster, direction.target.side.cluster
     call = Call(error.call.host, error.call.port, namespace, error.call.pod)
     try:
         # The Pods have passed their probes, so their programs listen.
         explanation, _ = await explain_call(call, source, [target], connect=False)
     except (ApiError, ApiUnreachableError) as problem:
-        return f"The cause is not known: {explain(problem)}."
-    return " ".join(
-        [*_sentences(explanation, direction, error), *(f"Note: {each}." for each in explanation.notes)]
-    )
-
-
-def _sentences(explanation: Explanation, direction: Direction, error: StepError) -> list[str]:
-    hint = error.hint or (
-        f"Run `peerd multicluster check`, and read the logs of the ztunnels in {direction.source.name} and of"
-        f" the gateway and the ztunnels in {direction.target.name}."
-    )
-    hop = explanation.decisive
+        return f"The cause is not known: {explain(problem)}.", error.problem.code
+    hop, notes = explanation.decisive, "".join(f" Note: {each}." for each in explanation.notes)
     if hop is not None and not explanation.fails:  # something could not be read
-        return [explanation.verdict, hint]
+        return f"{explanation.verdict} {error.problem.fix}{notes}", error.problem.code
     should_end_at = Step.POLICY if error.call.is_denied else None
     if (hop and hop.step) == should_end_at:
-        return ["The configuration is as it should be.", hint]
-    return [explanation.verdict]
+        return f"The configuration is as it should be. {error.problem.fix}{notes}", error.problem.code
+    return explanation.verdict + notes, (hop or error.problem).code

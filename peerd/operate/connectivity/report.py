@@ -44,6 +44,7 @@ class Outcome(Record, frozen=True):
     figures: Figures = {}
     seen: str = ""
     cause: str = ""
+    code: str = ""
 
 
 @dataclass
@@ -110,7 +111,8 @@ def text(report: Report) -> Iterator[str]:
 
 def tree(report: Report) -> Tree:
     def step_tree(outcome: Outcome) -> Tree:
-        return {"result": outcome.result, **outcome.figures, "seen": outcome.seen, "cause": outcome.cause}
+        problem = {"seen": outcome.seen, "cause": outcome.cause, "code": outcome.code}
+        return {"result": outcome.result, **outcome.figures, **problem}
 
     return {
         "passed": report.has_passed,

@@ -3,6 +3,8 @@
 import asyncio
 from statistics import median
 
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.calls import CallProblem
 from peerd.model.record import Record
 from peerd.operate.connectivity.objects import answerer
 from peerd.operate.connectivity.plan import CLIENT, GUARDED, NEIGHBOUR, OPEN, SERVER, Direction
@@ -36,12 +38,12 @@ class Call(Record, frozen=True):
 
 
 class StepError(Exception):
-    """`call` did not do what it should. `hint` is advice for the case that the configuration is right."""
+    """`call` did not do what it should. The fix of `problem` applies if the configuration is right."""
 
-    def __init__(self, call: Call, what: str, hint: str = "") -> None:
-        super().__init__(f"{call}: {what}")
+    def __init__(self, call: Call, problem: Diagnostic) -> None:
+        super().__init__(problem.message)
         self.call = call
-        self.hint = hint
+        self.problem = problem
 
 
 class Steps:
@@ -69,16 +71,16 @@ class Steps:
         return {"medianSeconds": median(times), "longestSeconds": max(times)}
 
     async def transfer(self) -> Figures:
-        hint = (
-            "Small calls pass, so look for a wrong MTU between the clusters, or a firewall that drops ICMP."
-        )
-        answer = await self._answered(Call(CLIENT, self._remote), LARGE, hint)
+        call = Call(CLIENT, self._remote)
+        answer = await self._make(call, LARGE)
+        if answer.by != self._server:
+            raise StepError(call, CallProblem.LargeTransferFailed.of(call, _instead(answer, self._server)))
         return {"bytesPerSecond": 2 * LARGE / answer.seconds}
 
     async def denied(self) -> Figures:
         """The neighbour calls the port that only clients may call.
 
-        A broken way also refuses calls. So the port must answer the client, and the name must answer the
+        A broken path also refuses calls. So the port must answer the client, and the name must answer the
         neighbour on the other port.
         """
         await self._settle(Call(NEIGHBOUR, self._remote), self._server, 1, may_fail=True)
@@ -87,10 +89,9 @@ class Steps:
             await self._answered(Call(CLIENT, self._remote, GUARDED))
             answer = await self._make(call)
             if not answer.error:
-                hint = "The server's ztunnel does not enforce the policy; run `peerd proxy-status` there."
-                raise StepError(call, "was answered, although an AuthorizationPolicy denies it", hint)
+                raise StepError(call, CallProblem.PolicyNotEnforced.of(call))
             if not answer.refused:
-                raise StepError(call, f"should be refused at once, but: {answer.error}")
+                raise self._failed(call, f"should be refused at once, but: {answer.error}")
         return {}
 
     async def before_failover(self) -> Figures:
@@ -108,11 +109,15 @@ class Steps:
     async def _make(self, call: Call, size: int = 1) -> Answer:
         return await self._pods[call.pod].call(call.host, call.port, size)
 
-    async def _answered(self, call: Call, size: int = 1, hint: str = "") -> Answer:
-        answer = await self._make(call, size)
+    async def _answered(self, call: Call) -> Answer:
+        answer = await self._make(call)
         if answer.by != self._server:
-            raise StepError(call, _instead(answer, self._server), hint)
+            raise self._failed(call, _instead(answer, self._server))
         return answer
+
+    def _failed(self, call: Call, what: str) -> StepError:
+        source, target = self.direction.source.name, self.direction.target.name
+        return StepError(call, CallProblem.TestCallFailed.of(call, what, source, target))
 
     async def _settle(self, call: Call, wanted: str, count: int, *, may_fail: bool = False) -> float:
         """Call until *wanted* has answered *count* times in a row. Return when the first of these began."""
@@ -125,10 +130,10 @@ class Steps:
             if row == count:
                 return since - began
             if answer.error and not may_fail:
-                raise StepError(call, answer.error)
+                raise self._failed(call, answer.error)
             if not row:
                 if loop.time() - began >= self._patience:
-                    raise StepError(call, f"{_instead(answer, wanted)} (tried for {self._patience:.0f} s)")
+                    raise self._failed(call, f"{_instead(answer, wanted)} (tried for {self._patience:.0f} s)")
                 await asyncio.sleep(_PAUSE_SECONDS * (5 if answer.error else 1))
                 since = loop.time()
 

@@ -35,6 +35,7 @@ def mesh(callers, *objects):
         ("", [GATEWAY], "failed pods west", "annotation peering.peerd.io/bridge"),
     ],
 )
+@pytest.mark.provokes("BridgeRefusesCaller")
 def test_explain_follows_a_call_over_the_bridge(callers, objects, expected, text, developer):
     explanation = mesh(callers, *objects).explain(NAME, developer=developer)
     assert expected in [f"{hop.result} {hop.step} {hop.cluster}" for hop in explanation.hops]

@@ -64,6 +64,7 @@ def result(*arguments, **options):
         (attached("WasmPlugin", targetRefs=[TO_WAYPOINT]), "GET /", "unknown"),
     ],
 )
+@pytest.mark.provokes("WaypointDenies", "WaypointDoesNotAllow")
 def test_policies(tree, line, expected):
     assert result([tree], line) == expected
 
@@ -119,5 +120,6 @@ def test_routes_share_a_request_among_their_backends():
         ),
     ],
 )
+@pytest.mark.provokes("NoRouteMatches")
 def test_a_request_that_no_rule_matches_fails(tree):
     assert [result([tree], f"GET {path}", ORDINARY) for path in ("/api/x", "/apis")] == ["ok", "failed"]

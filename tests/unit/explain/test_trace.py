@@ -125,6 +125,8 @@ IN_WEST = {
 
 
 @pytest.mark.parametrize(("objects", "expected", "words"), IN_WEST.values(), ids=IN_WEST)
+@pytest.mark.provokes("NameDoesNotResolve", "PortNotDeclared", "NetworkPolicyCloses", "WaypointHasNoPod")
+@pytest.mark.provokes("PolicyDenies", "PolicyDoesNotAllow")
 def test_a_mistake_in_another_cluster_is_named_to_operators_and_developers(objects, expected, words):
     mesh = in_west(*objects)
     explanation = mesh.explain(NAME)
@@ -150,6 +152,7 @@ HEALTHY = {
 
 
 @pytest.mark.parametrize("objects", HEALTHY.values(), ids=HEALTHY)
+@pytest.mark.provokes("CalledPodOutsideMesh")
 def test_a_healthy_variant_works(objects):
     mesh = in_west(*objects)
     assert mesh.explain(NAME).verdict == "The call works, and is answered in west."
@@ -186,6 +189,7 @@ def test_the_name_of_a_pod_fails_with_that_pod_even_if_others_are_ready():
     assert outcome(mesh.explain(f"reviews-1.west.{NAME}")) == "works"
 
 
+@pytest.mark.provokes("ClusterNotAdmitted")
 def test_a_name_that_is_withdrawn_while_the_link_is_down_fails_at_the_gateway():
     mesh = in_west(REVIEWS, server())
     chosen = service("reviews", GLOBAL, annotations={EXPORT_TO.name: "north"})
@@ -218,6 +222,7 @@ def test_names_in_the_domain_of_a_segment_are_global_names():
     assert outcome(explain(Call("reviews.shop.mesh.acme"), view)) == "failed name east"
 
 
+@pytest.mark.provokes("NoUsableEndpoint")
 def test_without_contexts_knowledge_ends_at_the_gateway():
     explanation = in_west(REVIEWS, server(), policy()).explain(NAME, contexts=False)
     assert (outcome(explanation), explanation.fails) == ("unknown pods west", False)
@@ -235,12 +240,14 @@ def test_what_cannot_be_judged_is_named_and_not_guessed():
 @pytest.mark.parametrize(
     ("objects", "words"), [([GUARDED], "does not exist"), ([REVIEWS, FOR_WAYPOINT], "nothing enforces")]
 )
+@pytest.mark.provokes("PolicyWithoutWaypoint")
 def test_a_missing_waypoint_is_a_warning(objects, words):
     explanation = in_west(server(), *objects).explain(NAME)
     assert outcome(explanation) == "works"
     assert [words in hop.text for hop in explanation.hops if hop.result == "warning"] == [True]
 
 
+@pytest.mark.provokes("WaypointReplaced")
 def test_a_dead_waypoint_of_ours_is_replaced_by_that_of_another_cluster():
     mesh = in_west(GUARDED, server(), *waypoint(), east=[GUARDED, server(), *waypoint(ready=False)])
     assert mesh.explain(NAME).verdict == "The call works, and is answered in west."
@@ -266,6 +273,7 @@ def test_a_dead_waypoint_of_ours_is_replaced_by_that_of_another_cluster():
         ("192.0.2.1:80", "unknown name east", "plain TCP"),
     ],
 )
+@pytest.mark.provokes("NameLacksPort")
 def test_forms_of_names(name, expected, words):
     headless = service("each", clusterIP="None", selector={"app": "reviews"})
     explanation = in_west(service("far", GLOBAL), east=[REVIEWS, headless, server()]).explain(name)
@@ -273,6 +281,7 @@ def test_forms_of_names(name, expected, words):
     assert words in explanation.verdict
 
 
+@pytest.mark.provokes("CallerOutsideMesh", "NameNeedsMesh", "StrictModeRefuses")
 def test_a_caller_outside_the_mesh_reaches_only_ordinary_names_without_strict_mode():
     objects = [pod("client", "client", "10.0.0.1", ambient=False), REVIEWS, server()]
     assert outcome(Mesh(east=objects).explain(NAME)) == "failed caller east"
@@ -300,6 +309,7 @@ def test_a_caller_outside_the_mesh_reaches_only_ordinary_names_without_strict_mo
         ({"listening": {Door("west", "shop", "reviews-0", 8080): True}}, "works", "west"),
     ],
 )
+@pytest.mark.provokes("NoZtunnelOnNode", "NothingListens")
 def test_facts_from_outside_peerd(facts, expected, words):
     explanation = in_west(REVIEWS, server(node="node-2", ports={})).explain(NAME, **facts)
     assert outcome(explanation) == expected
@@ -320,6 +330,7 @@ def block(mesh, cluster, address):
     mesh.links[cluster] = LinkStatus(f"istio-system/{cluster}", cluster, unreachable=True)
 
 
+@pytest.mark.provokes("NoPathToCluster")
 def test_a_gateway_that_does_not_answer_fails_the_call_only_if_no_other_cluster_serves_the_name():
     alone = in_west(REVIEWS, server(), east=[REVIEWS])
     block(alone, "west", "198.51.100.1")
@@ -332,6 +343,7 @@ def test_a_gateway_that_does_not_answer_fails_the_call_only_if_no_other_cluster_
     assert reasons == {"east": "serving", "north": "farther", "west": "unreachable"}
 
 
+@pytest.mark.provokes("ClusterLacksPort")
 def test_a_port_that_the_other_cluster_lacks_fails_at_its_gateway():
     older = service("reviews", GLOBAL, ports=(80, 81), created="2020-01-01T00:00:00Z")
     mesh = in_west(service("reviews", GLOBAL, created="2021-01-01T00:00:00Z"), server(), east=[older])
@@ -412,3 +424,25 @@ def test_the_exporter_says_why_a_cluster_does_not_get_a_name(export_to, develope
     chosen = service("reviews", GLOBAL, annotations={"peering.peerd.io/export-to": export_to})
     trace = Mesh(east=[CLIENT], west=[chosen, server()]).explain(NAME, developer=developer)
     assert cause in trace.hops[-1].text
+
+
+def codes(explanation):
+    return [hop.code for hop in explanation.hops if hop.code]
+
+
+@pytest.mark.provokes("CallerNotRunning", "CallerUnknown", "CalledPodNotReady", "CallerBypassesWaypoint")
+def test_callers_and_pods_that_take_no_full_part_in_the_mesh():
+    ended = changed(pod("ended", "job", "10.0.0.7"), "status", phase="Succeeded")
+    outside = pod("outside", "job", "10.0.0.8", ambient=False)
+    mesh = Mesh(east=[CLIENT, ended, outside, GUARDED, server(ready=False), *waypoint()])
+    assert codes(mesh.explain(NAME, "ended")) == ["CallerNotRunning"]
+    assert codes(mesh.explain(NAME, "new")) == ["CallerUnknown"]
+    assert codes(mesh.explain("10.1.0.1:8080")) == ["CalledPodNotReady"]
+    assert codes(mesh.explain("reviews", "outside"))[:2] == ["CallerOutsideMesh", "CallerBypassesWaypoint"]
+
+
+@pytest.mark.provokes("ImportOutdated")
+def test_an_import_that_its_cluster_no_longer_serves_fails():
+    mesh = in_west(REVIEWS, server())
+    mesh.clusters["west"] = in_west().clusters["west"]
+    assert codes(mesh.explain(NAME)) == ["ImportOutdated"]

@@ -4,7 +4,8 @@ import msgspec
 import pytest
 
 from peerd import limits
-from peerd.identity.rotation import Member, Urgency, before_removal, before_signing, stages
+from peerd.identity.rotation import Member, before_removal, before_signing, stages
+from peerd.model.diagnostic import Level
 from peerd.model.federation import ListedDomain, PeerInfo, Root, Trust
 from peerd.observe.mesh import mesh_page
 from peerd.observe.metrics import Metrics
@@ -37,47 +38,43 @@ def since(trust, *, root=None, issuer=None):
 
 
 @pytest.mark.parametrize(
-    ("other", "urgency", "text"),
+    ("other", "level", "text"),
     [
         (member("west", BOTH), None, ""),
-        (member("west", ONLY_OLD), Urgency.LACKS, "does not trust the root 'CN=new'"),
+        (member("west", ONLY_OLD), Level.WARNING, "does not trust the root 'CN=new'"),
         (
             member("west", since(BOTH, root=NEW)),
-            Urgency.WAITS,
+            Level.INFO,
             "its workloads may not have the root 'CN=new' until",
         ),
-        (member("west", BOTH, NOW - 60), Urgency.UNKNOWN, "unknown since 2027-01-15 07:59:00 UTC"),
-        (member("west", None, 0.0), Urgency.UNKNOWN, "unknown since the start"),
-        (member("west", None), Urgency.UNKNOWN, "does not say which roots it has"),
-        (member("west", msgspec.structs.replace(BOTH, behind=True)), Urgency.UNKNOWN, "some ConfigMaps"),
+        (member("west", BOTH, NOW - 60), Level.UNKNOWN, "unknown since 2027-01-15 07:59:00 UTC"),
+        (member("west", None, 0.0), Level.UNKNOWN, "unknown since the start"),
+        (member("west", None), Level.UNKNOWN, "does not say which roots it has"),
+        (member("west", msgspec.structs.replace(BOTH, behind=True)), Level.UNKNOWN, "some ConfigMaps"),
     ],
     ids=["ready", "lacks it", "new there", "cut off", "never heard", "an older version", "not written"],
 )
-def test_a_new_issuer_waits_for_clusters_that_lack_its_root(other, urgency, text):
+def test_a_new_issuer_waits_for_clusters_that_lack_its_root(other, level, text):
     obstacles = before_signing([member("east", BOTH), other], NEW, NOW)
-    assert [(each.cluster, each.urgency) for each in obstacles] == (
-        [] if urgency is None else [("west", urgency)]
-    )
+    assert [(each.cluster, each.level) for each in obstacles] == ([] if level is None else [("west", level)])
     assert all(text in each.text and each.fix for each in obstacles)
 
 
 @pytest.mark.parametrize(
-    ("other", "urgency", "text"),
+    ("other", "level", "text"),
     [
         (member("west", CHANGED), None, ""),
-        (member("west", BOTH), Urgency.LACKS, "signs under the root 'CN=old'"),
-        (member("west", since(CHANGED, issuer=True)), Urgency.WAITS, "under the root 'CN=old' until"),
-        (member("west", CHANGED, NOW - 60), Urgency.UNKNOWN, "unknown since"),
-        (member("west", msgspec.structs.replace(CHANGED, issuer="")), Urgency.UNKNOWN, "not in its own file"),
+        (member("west", BOTH), Level.WARNING, "signs under the root 'CN=old'"),
+        (member("west", since(CHANGED, issuer=True)), Level.INFO, "under the root 'CN=old' until"),
+        (member("west", CHANGED, NOW - 60), Level.UNKNOWN, "unknown since"),
+        (member("west", msgspec.structs.replace(CHANGED, issuer="")), Level.UNKNOWN, "not in its own file"),
         (member("west", BOTH, domain="other.org"), None, ""),
     ],
     ids=["ready", "signs under it", "changed today", "cut off", "unknown root", "another trust domain"],
 )
-def test_a_root_is_removed_when_no_cluster_needs_it(other, urgency, text):
+def test_a_root_is_removed_when_no_cluster_needs_it(other, level, text):
     obstacles = before_removal([member("east", CHANGED), other], OLD, NOW)
-    assert [(each.cluster, each.urgency) for each in obstacles] == (
-        [] if urgency is None else [("west", urgency)]
-    )
+    assert [(each.cluster, each.level) for each in obstacles] == ([] if level is None else [("west", level)])
     assert all(text in each.text and each.fix for each in obstacles)
 
 
@@ -142,10 +139,10 @@ def test_an_old_root_is_old_even_if_it_lasts_longer():
 def test_an_issuer_that_was_changed_too_early_is_not_called_fine():
     early = since(CHANGED, root=NEW)
     (first,) = stages([member("east", early)], NOW)[1].obstacles
-    assert (first.urgency, "may not have the root 'CN=new' until" in first.text) == (Urgency.UNKNOWN, True)
+    assert (first.level, "may not have the root 'CN=new' until" in first.text) == (Level.UNKNOWN, True)
     # A cluster that was created today has had all its roots from its start.
     fresh = since(since(CHANGED, root=NEW), root=OLD)
-    assert [each.urgency for each in stages([member("east", fresh)], NOW)[1].obstacles] == [Urgency.WAITS]
+    assert [each.level for each in stages([member("east", fresh)], NOW)[1].obstacles] == [Level.INFO]
 
 
 def test_config_maps_that_are_being_written_are_no_error():
@@ -206,10 +203,10 @@ def test_a_cluster_that_lists_a_trust_domain_takes_part_in_its_rotation():
         return member("west", msgspec.structs.replace(trust, roots=roots, listed=listed), domain="west")
 
     def obstacles(other):
-        return [(each.urgency, each.fix) for each in before_signing([other], NEW, NOW)]
+        return [(each.level, each.fix) for each in before_signing([other], NEW, NOW)]
 
     assert obstacles(west(BOTH)) == obstacles(west(ONLY_OLD, NEW.key_sha256)) == []
-    assert obstacles(west(since(BOTH, root=NEW))) == [(Urgency.WAITS, "wait until then")]
+    assert obstacles(west(since(BOTH, root=NEW))) == [(Level.INFO, "wait until then")]
     assert "--add-root" in obstacles(west(ONLY_OLD))[0][1]
     assert "--approve-root" in obstacles(west(ONLY_OLD, OLD.key_sha256))[0][1]
 

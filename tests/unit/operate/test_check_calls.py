@@ -1,6 +1,7 @@
 """The check `calls` names the names that a fault affects, and says where their calls go."""
 
 import msgspec
+import pytest
 
 from peerd.model.diagnostic import Level
 from peerd.model.federation import ServedName, ServingCluster
@@ -32,12 +33,14 @@ def test_without_affected_names_nothing_is_reported():
     assert problems(lines([])) == []
 
 
+@pytest.mark.provokes("CallsAvoidCluster")
 def test_moved_calls_are_a_warning_even_if_only_one_replica_moves_them():
     _, finding = one(lines([], [name("a", Effect.MOVED, north(0), WEST)]))
     assert (finding.level, finding.text) == (Level.WARNING, "calls to a.shop.mesh.internal avoid north")
     assert (finding.reason, finding.works) == ("north does not answer probes", "the calls, which go to west")
 
 
+@pytest.mark.provokes("CallsHaveNoPath")
 def test_names_without_another_path_are_an_error():
     _, finding = one(lines([name(f"s{number}", Effect.FAILING, north(100)) for number in range(7)]))
     assert (finding.level, finding.object) == (Level.ERROR, "Gateway/istio-system/north")

@@ -32,6 +32,7 @@ def test_a_healthy_cluster_has_no_problem():
 
 
 @pytest.mark.parametrize("data", [{"AMBIENT_DNS_CAPTURE": "false"}, {}])
+@pytest.mark.provokes("DnsCaptureOff")
 def test_dns_capture_must_be_on(data):
     maps = ({"metadata": metadata("istio-cni-config", "kube-system"), "data": data},)
     line, problem = one(lines(components.dns, cluster("east", istio_cni_configuration=maps)))
@@ -45,6 +46,7 @@ def test_dns_capture_is_unknown_without_istios_cni():
         lines(components.dns, cluster("east", istio_cni_configuration=()))
 
 
+@pytest.mark.provokes("PodNotReady")
 def test_an_unready_pod_is_an_error_with_its_reason_and_age():
     statuses = [{"name": "main", "state": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off"}}}]
     pods = (pod("ztunnel-a"), pod("ztunnel-b", ready=False, containerStatuses=statuses))
@@ -55,6 +57,7 @@ def test_an_unready_pod_is_an_error_with_its_reason_and_age():
     assert problem.fix == "kubectl --context east describe pod ztunnel-b --namespace istio-system"
 
 
+@pytest.mark.provokes("PodStarting")
 def test_a_new_pod_may_be_unready_while_others_serve():
     new = pod("peerd-1", ready=False, startTime=SECONDS_AGO)
     _, problem = one(lines(components.pods, cluster("east", peerd_pods=(pod("peerd-0"), new))))
@@ -63,6 +66,7 @@ def test_a_new_pod_may_be_unready_while_others_serve():
     assert problem.level is Level.ERROR
 
 
+@pytest.mark.provokes("PodRestarted")
 def test_a_restart_within_the_hour_is_a_warning():
     def restarted(at):
         ended = {"finishedAt": at, "reason": "OOMKilled", "exitCode": 137}
@@ -75,6 +79,7 @@ def test_a_restart_within_the_hour_is_a_warning():
     assert problems(lines(components.pods, cluster("east", peerd_pods=(restarted(HOURS_AGO),)))) == []
 
 
+@pytest.mark.provokes("NoPods", "NodesWithoutPod")
 def test_a_program_without_pods_and_a_node_without_a_pod_are_errors():
     line, problem = one(lines(components.pods, cluster("east", ztunnel_pods=())))
     assert (line.part, problem.fix) == ("(ztunnel)", "install Istio's chart ztunnel")
@@ -109,6 +114,7 @@ def test_an_unschedulable_pod_is_reported_with_the_reason():
 @pytest.mark.parametrize(
     ("tag", "level"), [("1.31.2", Level.OK), ("1.30.1-distroless", Level.WARNING), ("main", Level.OK)]
 )
+@pytest.mark.provokes("VersionsFarApart")
 def test_istios_programs_are_at_most_one_minor_version_apart(tag, level):
     new, old = pod("ztunnel-a"), pod("istio-cni-a")
     new["spec"]["containers"][0]["image"] = "registry:5000/istio/ztunnel:1.32.0@sha256:0"

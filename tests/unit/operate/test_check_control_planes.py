@@ -82,6 +82,7 @@ def test_right_flags_and_the_operators_own_setting_are_fine():
     assert problems(lines(control_planes.env, beside("beside", arguments=["--istiod-flags=right"]))) == []
 
 
+@pytest.mark.provokes("NoWriter")
 def test_one_replica_must_write():
     idle = overview("east", writer={"holder": "", "here": False, "pending": 3})
     here = cluster("east", replicas=(replica("east", overview=idle, diagnostics=[REFUSED]),))
@@ -92,6 +93,7 @@ def test_one_replica_must_write():
     assert problems(lines(control_planes.writer, cluster("east", replicas=(*here.replicas, second)))) == []
 
 
+@pytest.mark.provokes("WriterChanges")
 def test_a_change_of_the_writer_is_no_error():
     idle = overview("east", writer={"holder": "peerd-9_1", "here": False, "pending": 0})
     lease = {"metadata": metadata("peerd"), "spec": {"renewTime": "2025-12-22T10:39:50.000000Z"}}
@@ -101,6 +103,7 @@ def test_a_change_of_the_writer_is_no_error():
     assert one(lines(control_planes.writer, here))[1].level is Level.ERROR
 
 
+@pytest.mark.provokes("RemoteSecretLeft", "EntriesOfFormerLinks")
 def test_leftovers_are_warnings_with_the_command_that_deletes_them():
     writer = {"holder": "a", "here": True, "pending": 0, "leftoverSecrets": ["istio-remote-secret-west"]}
     here = cluster("east", replicas=(replica("east", overview=overview("east", writer=writer)),))

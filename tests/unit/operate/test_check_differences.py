@@ -1,6 +1,7 @@
 """The check `differences`, on the debug pages of derived clusters."""
 
 import msgspec
+import pytest
 
 from peerd import limits
 from peerd.model.diagnostic import Level
@@ -72,6 +73,7 @@ def test_several_contexts_name_the_policies_that_differ_and_no_others():
     assert finding.fix.endswith(f"diff <(kubectl --context to-west {get}) <(kubectl --context to-east {get})")
 
 
+@pytest.mark.provokes("PoliciesDiffer")
 def test_a_difference_that_only_one_cluster_sees_has_a_command_too():
     west = serving("west", labelled_pod(2, version="v2"), policy("v2", A, labels={"version": "v2"}))
     _, finding = one(differences(checked([serving("east"), west], 2)))

@@ -45,6 +45,7 @@ def test_linked_clusters_are_fine():
     assert [each.text for each in line.findings] == ["Connected to west via 203.0.113.7"]
 
 
+@pytest.mark.provokes("PeerDisconnected")
 def test_a_lost_peer_is_named_with_reason_age_and_what_stays():
     rows = [peer_row("istio-system/west", "west", "stale", reason="no heartbeat for 45 seconds")]
     lost = replica("east", peers=rows)
@@ -96,6 +97,7 @@ def test_without_peerds_pages_the_conditions_count():
         ("answer", "it refuses our certificate (unknown ca)", "trust the root of this cluster"),
     ],
 )
+@pytest.mark.provokes("AllDialsFail")
 def test_each_step_of_a_dial_has_its_fix(step, reason, part_of_fix):
     peerd = replica("east", "west")
     peerd.probes["istio-system/west"] = probe([dial("203.0.113.7:15012", step, reason)])
@@ -107,6 +109,7 @@ def test_each_step_of_a_dial_has_its_fix(step, reason, part_of_fix):
     assert problems(lines(links.data, east, west)) == []
 
 
+@pytest.mark.provokes("SomeDialsFail")
 def test_one_dead_address_of_several_is_a_warning():
     peerd = replica("east", "west")
     peerd.probes["istio-system/west"] = probe(
@@ -122,6 +125,7 @@ def test_clusters_on_one_network_need_no_gateway():
     assert problems(lines(links.data, cluster("east", "west", replicas=(peerd,)))) == []
 
 
+@pytest.mark.provokes("LinkIsOneWay")
 def test_a_link_in_one_direction_is_a_warning_if_the_other_cluster_shares_something():
     east, west = cluster("east", "west"), cluster("west")
     assert problems(lines(links.peers, west, east)) == []
@@ -132,6 +136,7 @@ def test_a_link_in_one_direction_is_a_warning_if_the_other_cluster_shares_someth
     assert "shop/a" in problem.reason
 
 
+@pytest.mark.provokes("GatewayNotReady")
 def test_a_gateway_without_an_address_is_an_error_and_a_node_port_is_fine():
     lost = east_west("east")
     lost["status"] = {"conditions": [condition("Programmed", "False", "its Service has no address yet")]}
@@ -147,6 +152,7 @@ def test_a_gateway_without_an_address_is_an_error_and_a_node_port_is_fine():
     assert line.findings[0].text == "istio-system/istio-eastwest available at 10.0.0.1:31008"
 
 
+@pytest.mark.provokes("NoGateway")
 def test_a_cluster_without_a_gateway_is_fine_unless_it_is_to_be_linked():
     here = cluster("east", gateways=())
     assert problems(lines(links.gateway, here)) == []
@@ -170,6 +176,7 @@ def test_a_peer_whose_services_are_still_being_read_is_not_known_yet():
     assert (problem.level, problem.reason) == (Level.UNKNOWN, "its services are still being read")
 
 
+@pytest.mark.provokes("ImportsRefused")
 def test_refused_resources_of_a_connected_peer_are_a_warning():
     rows = [peer_row("istio-system/west", "west", refused={"shop/a": "a port is named twice"})]
     here = cluster("east", "west", replicas=(replica("east", "west", peers=rows),))
@@ -185,6 +192,7 @@ def test_refused_resources_of_a_connected_peer_are_a_warning():
         (SECONDS_AGO, REFUSED, Level.ERROR),
     ],
 )
+@pytest.mark.provokes("PeerReconnecting")
 def test_a_connection_that_is_being_made_again_is_no_error(since, dialled, level):
     rows = [peer_row("istio-system/west", "west", "connecting", since=since)]
     lost = replica("east", peers=rows)
@@ -192,6 +200,7 @@ def test_a_connection_that_is_being_made_again_is_no_error(since, dialled, level
     assert one(lines(links.peers, cluster("east", "west", replicas=(lost,))))[1].level is level
 
 
+@pytest.mark.provokes("PeerHasBrokenLinks")
 def test_clusters_that_were_not_asked_are_checked_by_their_shared_views():
     def row(name, *peers, heard=True, known_by="", shown=True):
         broken = [
@@ -234,3 +243,10 @@ def test_clusters_that_were_not_asked_are_checked_by_their_shared_views():
     assert line.level is Level.OK, "one connected replica is enough"
     (line,) = lines(links.other_clusters, cluster("east", "west"))
     assert line.level is Level.INFO, "an older peerd has no such page"
+
+
+@pytest.mark.provokes("NoAddressToDial")
+def test_a_link_without_a_gateway_address_is_an_error():
+    east = cluster("east", "west")
+    east.replicas[0].probes["istio-system/west"]["dataPlane"] = []
+    assert one(lines(links.data, east))[1].code == "NoAddressToDial"

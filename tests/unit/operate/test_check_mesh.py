@@ -50,6 +50,7 @@ def test_equal_clusters_are_fine():
         ("2025-12-21", "2025-12-24", None),  # it is valid for three days, of which two remain
     ],
 )
+@pytest.mark.provokes("CaEndsVerySoon", "CaEndsSoon")
 def test_an_expiring_ca_is_reported_in_time(begin, end, level):
     certs = overview("east")["certificates"]
     ca = {**certs["chain"][0], "notBefore": f"{begin}T00:00:00Z", "notAfter": f"{end}T00:00:00Z"}
@@ -59,6 +60,7 @@ def test_an_expiring_ca_is_reported_in_time(begin, end, level):
         assert "peerd certs rotate" in bad[0].fix
 
 
+@pytest.mark.provokes("RootNotTrusted")
 def test_linked_clusters_must_trust_each_others_root():
     west = under_another_root("west", "east")
     texts = [each.text for each in problems(certificates.certs(mesh(EAST, west)))]
@@ -82,6 +84,7 @@ def test_another_trust_domain_has_roots_of_its_own():
     assert problems(certificates.certs(mesh(east, west))) == []
 
 
+@pytest.mark.provokes("ProxiesLackRoot")
 def test_data_planes_need_a_root_before_it_is_used():
     """West signs with a new root. East's control plane already trusts it, but east's ztunnels do not."""
     west = under_another_root("west", "east")
@@ -98,6 +101,7 @@ def test_data_planes_need_a_root_before_it_is_used():
     assert "istiod" not in problem.fix
 
 
+@pytest.mark.provokes("NetworkLabelWrong")
 def test_a_missing_network_label_has_its_command():
     bare = ({"metadata": {"name": "istio-system"}},)
     east = cluster(
@@ -120,6 +124,7 @@ def test_a_cluster_alone_needs_no_network():
     assert len(problems(networks.network(mesh(here, precheck=True)))) == 1
 
 
+@pytest.mark.provokes("ZtunnelNetworkWrong", "LinkNetworkWrong")
 def test_gateway_link_and_ztunnel_must_say_the_same_network():
     def ztunnel(network):
         env = [{"name": "NETWORK", "value": network}]
@@ -144,6 +149,7 @@ def test_gateway_link_and_ztunnel_must_say_the_same_network():
     )
 
 
+@pytest.mark.provokes("ClustersShareId")
 def test_two_clusters_with_one_id_are_an_error_and_one_cluster_named_twice_is_not():
     first, twin = cluster("east"), telling("east", lineage="another")
     _, problem = one(networks.network(mesh(first, twin)))
@@ -151,6 +157,7 @@ def test_two_clusters_with_one_id_are_an_error_and_one_cluster_named_twice_is_no
     assert problems(networks.network(mesh(first, cluster("east")))) == []
 
 
+@pytest.mark.provokes("LinkTrustDomainWrong")
 def test_a_link_must_name_the_peers_trust_domain():
     west = telling("west", trustDomain="west.local")
     _, problem = one(networks.trust(EAST, mesh(EAST, west)))
@@ -169,3 +176,11 @@ def test_one_context_of_several_clusters_says_what_was_not_compared():
     lost = replica("east", peers=[peer_row("istio-system/west", "west", "refused")])
     here = cluster("east", "west", replicas=(lost,))
     assert one(networks.trust(here, mesh(here)))[1].level is Level.UNKNOWN
+
+
+@pytest.mark.provokes("TrustDomainNotListed")
+def test_a_trust_domain_under_our_root_must_be_listed():
+    west = telling("west", "east", trustDomain="west.local")
+    assert one(certificates.certs(mesh(EAST, west)))[1].code == "TrustDomainNotListed"
+    east = telling("east", "west", trustedDomains=[{"name": "west.local", "root": ""}])
+    assert problems(certificates.certs(mesh(east, west))) == []

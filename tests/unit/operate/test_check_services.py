@@ -82,6 +82,7 @@ def test_without_peerds_problems_the_conditions_count(conditions, level):
         ("DENY", {"from": [{"source": {"namespaces": ["web"]}}]}, ""),
     ],
 )
+@pytest.mark.provokes("RuleIgnoresTrustDomain")
 def test_policies_that_a_listed_trust_domain_widens_are_named(action, rule, words):
     policy = {"metadata": metadata("allow", "shop"), "spec": {"action": action, "rules": [rule]}}
     page = overview("east", trustedDomains=[{"name": "west.local", "root": ""}])

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from peerd.identity.rotation import Urgency, before_removal, before_signing
+from peerd.identity.rotation import before_removal, before_signing
 from peerd.model.diagnostic import Level
 from peerd.operate import roots
 from peerd.operate.check.certificates import roots as check
@@ -67,9 +67,9 @@ async def test_a_root_that_all_clusters_use_is_not_removed(ask):
     """The CA files for step 2 of the rotation exist, but nobody has put them into the Secrets."""
     pages = {name: [row(name, new=YESTERDAY)] for name in ("east", "west")}
     obstacles = await ask(before_removal, pages)
-    assert [(each.cluster, each.urgency) for each in obstacles] == [
-        ("east", Urgency.LACKS),
-        ("west", Urgency.LACKS),
+    assert [(each.cluster, each.level) for each in obstacles] == [
+        ("east", Level.WARNING),
+        ("west", Level.WARNING),
     ]
     assert await ask(before_signing, pages) == (), "a new key under the same root changes nothing for others"
 
@@ -90,7 +90,7 @@ async def test_a_root_matters_only_in_the_trust_domains_of_clusters_that_change(
 async def test_a_cluster_that_does_not_answer_blocks_the_step(ask, answer):
     """The command reports such a cluster and does not abort, so `--force` can still take the step."""
     (obstacle,) = await ask(before_signing, {"east": [row("east", new=YESTERDAY)], "west": answer}, key=NEW)
-    assert (obstacle.cluster, obstacle.urgency) == ("west", Urgency.UNKNOWN)
+    assert (obstacle.cluster, obstacle.level) == ("west", Level.UNKNOWN)
 
 
 def findings(*rows, **certificates):
@@ -116,12 +116,14 @@ def test_the_check_says_nothing_of_a_rotation_while_there_is_one_root():
     ],
     ids=["lacks it", "new there", "not heard", "an older version", "ready"],
 )
+@pytest.mark.provokes("RotationBlocked")
 def test_the_check_names_who_blocks_the_next_issuers(west, level, text):
     levels = findings(row("east", new=YESTERDAY), west)
     assert {each for message, each in levels.items() if message.startswith(text)} == {level}, levels
     assert max(levels.values()) == level
 
 
+@pytest.mark.provokes("RotationBreaksCalls")
 def test_the_check_fails_while_somebody_refuses_certificates():
     levels = findings(row("east", NEW, new=YESTERDAY, changed=TODAY), row("west"))
     assert levels["west: does not trust the root 'CN=new'"] == Level.ERROR

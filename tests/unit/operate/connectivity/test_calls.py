@@ -26,7 +26,11 @@ def outcome_of(mesh, *members):
     }
 
     async def explain(direction, error):
-        return error.hint or f"the cause in {direction.target.name}"
+        is_general = error.problem.code == "TestCallFailed"
+        return (
+            f"the cause in {direction.target.name}" if is_general else error.problem.fix,
+            error.problem.code,
+        )
 
     run(Calls(result, explain, lambda _line: None).make(directions, pods, 60))
     return result
@@ -113,6 +117,7 @@ FAULTS = {
 
 
 @pytest.mark.parametrize(("fault", "expected", "words"), FAULTS.values(), ids=FAULTS)
+@pytest.mark.provokes("TestCallFailed", "LargeTransferFailed", "PolicyNotEnforced")
 def test_a_fault_fails_its_step_and_no_other_direction(fault, expected, words):
     result = outcome_of(in_east(fault))
     assert results(result) == expected

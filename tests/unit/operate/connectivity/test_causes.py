@@ -3,6 +3,7 @@
 import pytest
 
 from peerd.explain.hops import Explanation, Hop, Result, Step
+from peerd.model.diagnostic import Diagnostic
 from peerd.operate.connectivity import causes
 from peerd.operate.connectivity.plan import Direction
 from peerd.operate.connectivity.steps import Call, StepError
@@ -30,8 +31,9 @@ FINE = "The configuration is as it should be. Look at the MTU."
 )
 async def test_the_hint_is_given_only_if_explain_knows_no_cause(call, step, result, cause, monkeypatch):
     async def explain_call(*_, **__):
-        return Explanation((Hop(step, result, "it is so", cluster="west"),)), True
+        return Explanation((Hop(step, result, "it is so", cluster="west", code="OfHop"),)), True
 
     monkeypatch.setattr(causes, "explain_call", explain_call)
-    error = StepError(call, "no answer", "Look at the MTU.")
-    assert await causes.cause_of("t", Direction(member("east"), member("west")), error) == cause
+    error = StepError(call, Diagnostic("", "", "no answer", "Look at the MTU.", code="OfStep"))
+    code = "OfHop" if cause.startswith("The call fails") else "OfStep"
+    assert await causes.cause_of("t", Direction(member("east"), member("west")), error) == (cause, code)

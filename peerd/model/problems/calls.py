@@ -1,0 +1,97 @@
+"""Problems of one call, which `peerd explain` and `peerd multicluster test` find."""
+
+from peerd.model.keys import BRIDGE, EXPORT_TO, IMPORTERS, USE_WAYPOINT
+from peerd.model.problems.base import Area, Error, Warn
+
+CHECK = "run `peerd multicluster check`"
+
+
+class CallProblem(Area):
+    """Found by `peerd explain` and `peerd multicluster test`."""
+
+    guide = "apps/explain.md"
+
+    CallerNotRunning = Error[str, str](
+        "{pod} does not run (it is {phase})", "see its Events, or name a Pod that runs"
+    )
+    CallerUnknown = Error[str, str](
+        "ztunnels do not know {pod}",
+        "if the Pod is not new, check that discoverySelectors select namespace {namespace}",
+    )
+    CallerOutsideMesh = Warn[str, str, str]("{pod} {cause}", "{fix}")
+    NameNeedsMesh = Error[str, str, str]("{cause}, and only Pods in the mesh can call {host}", "{fix}")
+    NoZtunnelOnNode = Error[str, str](
+        "node {node} of {pods} has no ready ztunnel",
+        "see the Pods of the DaemonSet ztunnel, and whether it tolerates the node's taints",
+    )
+    NameDoesNotResolve = Error[str, str, str]("{host} does not resolve, because {cause}", "{fix}")
+    NameLacksPort = Error[str, int, str]("{host} has no TCP port {port}", "{fix}")
+    CalledPodNotReady = Warn[str, str]("{host} is {pods}, which is not ready", "see its Events and logs")
+
+    WaypointHasNoPod = Error[str](
+        "the waypoint {name} has no ready Pod", f"repair it, or remove the label {USE_WAYPOINT}"
+    )
+    WaypointReplaced = Warn[()](
+        "it has no ready Pod, so the waypoints of other clusters take over", "repair the waypoint"
+    )
+    CallerBypassesWaypoint = Warn[()](
+        "a caller outside the mesh bypasses the waypoint", "add the caller to the mesh"
+    )
+    PolicyWithoutWaypoint = Warn[str](
+        "there is no waypoint, so nothing enforces AuthorizationPolicy {policies}",
+        f"label the Service {USE_WAYPOINT}",
+    )
+    WaypointDenies = Error[str, str](
+        "at the waypoint, {policy} denies {request}", "change or delete that policy"
+    )
+    WaypointDoesNotAllow = Error[str, str](
+        "at the waypoint, no rule of {policies} allows {request}", "add such a rule"
+    )
+    NoRouteMatches = Error[str, object](
+        "no rule of {routes} matches {request}, so it gets status 404", "add a rule without matches"
+    )
+
+    NoPathToCluster = Error[str, str]("{cause}", "{fix}")
+    ClusterLacksPort = Error[str, int](
+        "the Service in {cluster} has no port {port}", "give it the same ports in all clusters"
+    )
+    ImportOutdated = Error[str]("{what_has_changed}", f"if that lasts, {CHECK}")
+    ClusterNotAdmitted = Error[str, str, str](
+        "{peer} does not let {cluster} call {host}",
+        f"add {{cluster}} to the annotation {EXPORT_TO} or {IMPORTERS} there",
+    )
+    BridgeRefusesCaller = Error[str](
+        "the bridge to Pods with a sidecar refuses {account}", f"add it to the annotation {BRIDGE} there"
+    )
+
+    NoUsableEndpoint = Error[str, str]("{cause}", "{fix}")
+    NetworkPolicyCloses = Error[str, int, str, str](
+        "NetworkPolicy {policies} does not open port {port} of {pods}", "{fix}"
+    )
+    NothingListens = Error[str, str]("nothing listens on {port}", "{fix}")
+    PortNotDeclared = Error[str, str]("no container declares {port}", "{fix}")
+    CalledPodOutsideMesh = Warn[str](
+        "the call reaches {pods} as plain TCP, outside the mesh, where no policy applies",
+        "add them to the mesh",
+    )
+    StrictModeRefuses = Error[()](
+        "a PeerAuthentication in mode STRICT refuses callers outside the mesh", "add the caller to the mesh"
+    )
+    PolicyDenies = Error[str, str, str]("{policy} denies {caller}", "{fix}")
+    PolicyDoesNotAllow = Error[str, str, int, str](
+        "no rule of {policies} allows {caller} on port {port}", "{fix}"
+    )
+
+    TestCallFailed = Error[object, str, str, str](
+        "{call}: {what_happened}",
+        "Run `peerd multicluster check`, and read the logs of the ztunnels in {source} and of the gateway and"
+        " the ztunnels in {target}.",
+    )
+    LargeTransferFailed = Error[object, str](
+        "{call}: {what_happened}",
+        "Small calls pass, so look for a wrong MTU between the clusters, or a firewall that drops ICMP.",
+    )
+    PolicyNotEnforced = Error[object](
+        "{call}: was answered, although an AuthorizationPolicy denies it",
+        "The server's ztunnel does not enforce the policy; run `peerd proxy-status` there.",
+    )
