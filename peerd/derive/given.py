@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from peerd.derive.inputs import Inputs
+from peerd.derive.local.address_rights import AddressRights
 from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.own_addresses import OwnAddresses
 from peerd.derive.local.services import Services
@@ -12,7 +13,7 @@ from peerd.model.mesh import Settings
 
 @dataclass(frozen=True)
 class Given:
-    """The steps after `combined` get more: combined/given_names.py."""
+    """Later steps get more: combined/given_names.py, and then exports/given_workloads.py."""
 
     settings: Settings
     inputs: Inputs
@@ -20,3 +21,4 @@ class Given:
     waypoints: Waypoints
     services: Services
     own_addresses: OwnAddresses
+    rights: AddressRights

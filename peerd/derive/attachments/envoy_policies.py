@@ -6,12 +6,11 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.attachments.targets import GATEWAY, GATEWAY_CLASS, WAYPOINT_CLASS, targets_of
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.inputs import Inputs
-from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.services import ServiceInfo
-from peerd.derive.local.waypoints import Waypoint, Waypoints
+from peerd.derive.local.waypoints import Waypoint
 from peerd.derive.policy import conditions
 from peerd.derive.policy.conditions import Condition, conditions_of
 from peerd.derive.policy.normal_forms import PODS, Place, hash_of, of_authorization
@@ -57,9 +56,10 @@ class PolicyGroup(Record, frozen=True):
 class EnvoyPolicies:
     """Finds the policies that istiod gives to the waypoints and sidecars of a service."""
 
-    def __init__(self, engine: Engine, inputs: Inputs, mesh: Mesh, waypoints: Waypoints) -> None:
-        self._mesh = mesh
-        self._waypoints = waypoints
+    def __init__(self, engine: Engine, given: Given) -> None:
+        inputs = given.inputs
+        self._mesh = given.mesh
+        self._waypoints = given.waypoints
         policies = (
             engine.derive("authorization policies of Envoys", inputs.authorizations, _of_authorization),
             engine.derive("other policies of Envoys", inputs.attached, _of_attached),

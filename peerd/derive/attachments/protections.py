@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 
 from peerd.derive.attachments.envoy_policies import EnvoyPolicies, EnvoyPolicy
+from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.inputs import Inputs
-from peerd.derive.local.mesh import ONLY, Mesh
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.generated_names import service_entry_name
@@ -17,7 +17,6 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
 from peerd.model.keys import POLICY_GAPS
 from peerd.model.kube.meta import ObjectMeta
-from peerd.model.mesh import Settings
 from peerd.model.problems.waypoints import ClosedProblem
 from peerd.model.protection import Protection
 from peerd.model.record import Record
@@ -46,21 +45,12 @@ class Pairing(Record, frozen=True):
 class Protections:
     """`table` is keyed like `hostnames.table`. Only the Envoys of an istiod misread placeholders."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        inputs: Inputs,
-        mesh: Mesh,
-        policies: EnvoyPolicies,
-        hostnames: Hostnames,
-        *,
-        settings: Settings,
-    ) -> None:
-        self._inputs = inputs
-        self._mesh = mesh
-        self._settings = settings
+    def __init__(self, engine: Engine, given: Given, hostnames: Hostnames) -> None:
+        self._inputs = given.inputs
+        self._mesh = given.mesh
+        self._settings = given.settings
         self._hostnames = hostnames
-        self.policies = policies
+        self.policies = EnvoyPolicies(engine, given)
         self.table = engine.derive("protections", hostnames.table, self._protection)
 
     def hosts_of(self, ctx: Context, info: ServiceInfo) -> tuple[ServiceInfo, ...]:

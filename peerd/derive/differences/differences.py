@@ -2,16 +2,16 @@
 
 from collections.abc import Iterable, Iterator
 
-from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.differences.comparison import Exporter, Pod, compare
 from peerd.derive.differences.digests import Digests, OwnPolicies, label_hashes
 from peerd.derive.differences.groups import Groups
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.summaries import Summaries
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import Labels, contains
 from peerd.derive.local.pod_facts import PodShape
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.policy.normal_forms import Meaning, Place, combine, unpack
-from peerd.derive.workloads.endpoints import Endpoints
 from peerd.model.differences import AppliedPolicy, Aspect, Comparison, PolicyDigests
 from peerd.model.federation import FederatedService
 
@@ -22,27 +22,19 @@ class Differences:
     """Reads the derived tables. Any thread may use this class, as with `ServedNames`."""
 
     def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        exports: Collection[str, FederatedService],
-        groups: Groups,
-        digests: Digests,
-        shapes: Collection[PodShape, PodShape],
-        endpoints: Endpoints,
+        self, engine: Engine, given: GivenWorkloads, groups: Groups, digests: Digests, exports: Summaries
     ) -> None:
         self._cluster = given.settings.cluster_id
-        self._endpoints = endpoints
+        self._endpoints = given.endpoints
         self._definitions = given.global_services.definitions.values
         self._imports = given.global_services.imports.values
-        self._exports = exports.values
+        self._exports = exports.table.values
         self._members = groups.members.values
         self._own = digests.table.values
         self._exported = engine.derive_many(
             "local names of exported services", digests.table, lambda _ctx, _key, own: {own.service: True}
         )
-        labels = engine.derive_many("labels of exported Pods", shapes, self._labels_by_service)
+        labels = engine.derive_many("labels of exported Pods", given.kinds.shapes, self._labels_by_service)
         self._labels = engine.index("labels by service", labels, lambda key, _labels: (key[0],)).values
 
     def _labels_by_service(self, ctx: Context, shape: PodShape, _shape: PodShape) -> dict[_Key, Labels]:

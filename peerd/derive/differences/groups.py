@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from peerd.derive.given import Given
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import Labels, Selection, SelectorIndex
 from peerd.derive.policy.normal_forms import (
@@ -17,7 +17,6 @@ from peerd.derive.policy.normal_forms import (
     pack,
     unpack,
 )
-from peerd.derive.policy.policies import Policies
 from peerd.limits import COMPARED_LABELS, COMPARED_SELECTORS, hit
 from peerd.model.differences import Digest
 from peerd.model.kube.istio import AuthorizationPolicy, PeerAuthentication
@@ -57,9 +56,9 @@ _NO_GROUP = Group(Place(PODS, ""), 0, frozenset(), ())
 class Groups:
     """`table` has the Group of each Place, and `members` its policies."""
 
-    def __init__(self, engine: Engine, given: Given, *, policies: Policies) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._mesh = given.mesh
-        self._policies = policies
+        self._policies = given.policies
         meanings = (
             engine.derive_many(
                 "meanings of authorization policies", given.inputs.authorizations, self._authorization

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 
 import msgspec
 
-from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -54,22 +54,15 @@ class _Choice(Record, frozen=True):
 class Audiences:
     """`importers` has a record under `ONLY` unless every cluster may import."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        peers: Collection[str, RemotePeer],
-        sidecar_port: Collection[str, int],
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
         self._namespaces = given.inputs.namespaces
         self._views = given.inputs.views
         self._own_issuer = given.inputs.own_issuer
-        self._sidecar_port = sidecar_port
+        self._sidecar_port = given.info.sidecar_port
         self._listed = engine.derive("list of importers", given.mesh.facts, self._list_of_importers)
-        links = engine.derive("issuers of links", peers, self._link, joined=(given.inputs.views,))
+        links = engine.derive("issuers of links", given.peers.table, self._link, joined=(given.inputs.views,))
         self._links = engine.index("all issuers of links", links, lambda _key, _link: (ONLY,))
         self._peers = engine.memo("issuers of all peers", self._all_peers)
         self._choices = engine.memo("chosen clusters", self._choose)

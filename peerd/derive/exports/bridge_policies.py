@@ -2,10 +2,9 @@
 
 from collections.abc import Iterator, Sequence
 
-from peerd.derive.exports.endpoint_kinds import EndpointKinds
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.bridge_routes import answering_namespaces
-from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import Mesh
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.authorization import is_dry_run
 from peerd.derive.policy.hidden_callers import is_bypassed
@@ -18,12 +17,12 @@ from peerd.model.kube.istio import AuthorizationPolicy
 class BridgePolicies:
     """Reads policies as they were written, because sidecars and waypoints enforce more than ztunnels do."""
 
-    def __init__(
-        self, engine: Engine, mesh: Mesh, policies: Collection[str, AuthorizationPolicy], kinds: EndpointKinds
-    ) -> None:
-        self._mesh = mesh
-        self._kinds = kinds.kinds
-        self._policies = engine.index("policies that bridges must keep", policies, _namespace)
+    def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
+        self._mesh = given.mesh
+        self._kinds = given.kinds.kinds
+        self._policies = engine.index(
+            "policies that bridges must keep", given.inputs.authorizations, _namespace
+        )
 
     def bypassed(
         self, ctx: Context, scoped: ScopedService, callers: Sequence[Callers], gateways: Sequence[Callers]

@@ -2,10 +2,9 @@
 
 from itertools import product
 
-from peerd.derive.exports.endpoint_kinds import EndpointKinds
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.refusals import Refusals, policy_names
 from peerd.derive.exports.summaries import waypoints_of
-from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
@@ -23,26 +22,15 @@ _READS_SERIALS = 37  # the first minor version that can read the serial number o
 
 
 class BridgeRefusals:
-    """`table` has the obstacles of each such Service, under its `<namespace>/<name>`.
-
-    *inexact* has the policies that ztunnels do not get as written.
-    """
+    """`table` has the obstacles of each such Service, under its `<namespace>/<name>`."""
 
     def __init__(
-        self,
-        engine: Engine,
-        given: Given,
-        *,
-        scoped: Collection[str, ScopedService],
-        bridges: Collection[str, Bridge],
-        endpoints: EndpointKinds,
-        refusals: Refusals,
-        inexact: Collection[str, bool],
+        self, engine: Engine, given: GivenWorkloads, bridges: Collection[str, Bridge], refusals: Refusals
     ) -> None:
-        self._scoped = scoped
-        self._endpoints = endpoints
+        self._scoped = refusals.scoped
+        self._endpoints = given.kinds
         self._refusals = refusals
-        self._inexact = inexact
+        self._inexact = given.policies.inexact  # the policies that ztunnels do not get as written
         self._has_revocations = given.inputs.has_revocations
         self._is_envoy_old = is_older_envoy(given.settings.envoy_image, _READS_SERIALS)
         self.table = engine.derive("refusals of bridges", bridges, self._obstacles)

@@ -5,9 +5,9 @@ stands between a caller and the Service. So the bridge stays closed whenever tha
 whenever another rule depends on the caller's certificate.
 """
 
-from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridge_policies import BridgePolicies
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -19,32 +19,19 @@ from peerd.model.bridge import Bridge, Callers
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import SpiffeId
 from peerd.model.keys import BRIDGE
-from peerd.model.kube.gateway import Gateway
 from peerd.model.problems.base import Problem
 from peerd.model.problems.exports import ExportProblem
 
 
 class Bridges:
-    """`table` has the open bridges, under the Service's `<namespace>/<name>`.
+    """`table` has the open bridges, under the Service's `<namespace>/<name>`."""
 
-    *gateways* has all our east-west gateways under `ONLY`.
-    """
-
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        gateways: Collection[str, tuple[Gateway, ...]],
-        sidecar_port: Collection[str, int],
-        audiences: Audiences,
-        policies: BridgePolicies,
-    ) -> None:
-        self._policies = policies
+    def __init__(self, engine: Engine, given: GivenWorkloads, audiences: Audiences) -> None:
+        self._policies = BridgePolicies(engine, given)
         self._mesh = given.mesh
         self._scoped = given.global_services.scoped
-        self._gateways = gateways
-        self._sidecar_port = sidecar_port
+        self._gateways = given.info.gateways
+        self._sidecar_port = given.info.sidecar_port
         self._audiences = audiences
         asked = engine.derive(
             "bridges asked for",

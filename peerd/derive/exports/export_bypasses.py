@@ -7,11 +7,11 @@ The wider export is not withdrawn: it may belong to another tenant. The search s
 service, so other services cause no work.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
@@ -24,23 +24,19 @@ from peerd.model.problems.exports import ExportProblem
 
 
 class ExportBypasses:
-    """*members* returns the workloads to which the gateway may forward calls for a service."""
+    """Looks at the workloads to which *gateway* may forward the calls of each service."""
 
     def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        audiences: Audiences,
-        summaries: Summaries,
-        members: Callable[[Context, str], Iterable[Workload]],
+        self, engine: Engine, given: GivenNames, summaries: Summaries, gateway: GatewayConfig
     ) -> None:
-        self._audiences = audiences
+        self._audiences = summaries.audiences
         self._hostnames = given.hostnames
         self._summaries = summaries
-        self._members = members
+        self._members = gateway.members
         self._exports = engine.index("exports by name and waypoint", given.global_services.scoped, _entrances)
-        self.diagnostics = engine.derive_many("ways round export-to", audiences.restricted, self._check)
+        self.diagnostics = engine.derive_many(
+            "ways round export-to", summaries.audiences.restricted, self._check
+        )
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         audience = self._audiences.of(ctx, scoped)

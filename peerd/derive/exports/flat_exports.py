@@ -2,9 +2,9 @@
 
 import msgspec
 
-from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.audiences import Audiences
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.address import Port, ServicePorts, TunnelProtocol, Workload, WorkloadStatus
@@ -27,14 +27,7 @@ class FlatExports:
     Neither has the names that only chosen clusters get. `chosen` has the workloads that serve such a name.
     """
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        workloads: tuple[Collection[str, Workload], ...],
-        audiences: Audiences,
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads, audiences: Audiences) -> None:
         self._mesh = given.mesh
         self._audiences = audiences
         local = f".svc.{given.settings.domain}"
@@ -42,7 +35,7 @@ class FlatExports:
         self._names = engine.derive_many("exported names", given.global_services.scoped, self._exported_name)
         # Most workloads serve only local names, and are left out here.
         candidates = engine.filter(
-            "candidates of flat exports", workloads, lambda workload: _is_candidate(workload, local)
+            "candidates of flat exports", given.workloads, lambda workload: _is_candidate(workload, local)
         )
         exported = engine.derive("flat exports", candidates, self._export)
         self.segment = engine.derive("flat exports for our segment", exported, _for_segment)

@@ -3,11 +3,12 @@
 import shlex
 from collections.abc import Callable, Iterator, Sequence
 
-from peerd.derive.exports.endpoint_kinds import EndpointKinds, Outsider
+from peerd.derive.exports.bridge_refusals import BridgeRefusals
+from peerd.derive.exports.endpoint_kinds import Outsider
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.refusals import Refusals
 from peerd.derive.exports.summaries import Summaries, waypoints_of
-from peerd.derive.given import Given
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -28,7 +29,7 @@ _WITHOUT_ZTUNNEL = {
 }
 
 
-def is_exported(scoped: ScopedService) -> bool:
+def _is_exported(scoped: ScopedService) -> bool:
     """The name of one cluster or Pod shares the obstacles of its whole service."""
     return scoped.definition is not None and not is_narrow(scoped.definition.name)
 
@@ -36,30 +37,26 @@ def is_exported(scoped: ScopedService) -> bool:
 class Obstacles:
     """`table` has the obstacles of each service that has any, the worst first, under `<namespace>/<name>`.
 
-    *scoped* has the exported services. *is_imported* says whether a peer has endpoints for a global name.
+    *is_imported* says whether a peer has endpoints for a global name.
     """
 
     def __init__(
         self,
         engine: Engine,
-        given: Given,
-        *,
-        scoped: Collection[str, ScopedService],
+        given: GivenWorkloads,
         summaries: Summaries,
-        endpoints: EndpointKinds,
-        refusals: Refusals,
-        bridge_refusals: Collection[str, tuple[Diagnostic, ...]],
-        sidecar_port: Collection[str, int],
         is_imported: Callable[[Context, str], bool],
     ) -> None:
+        scoped = engine.filter("exported services", (given.global_services.scoped,), _is_exported)
+        refusals = Refusals(engine, given, scoped)
+        bridge_refusals = BridgeRefusals(engine, given, summaries.bridges, refusals).table
         self._mesh = given.mesh
         self._namespaces = given.inputs.namespaces
-        self._scoped = scoped
         self._summaries = summaries
-        self._endpoints = endpoints
+        self._endpoints = given.kinds
         self._refusals = refusals
         self._bridge_refusals = bridge_refusals
-        self._sidecar_port = sidecar_port
+        self._sidecar_port = given.info.sidecar_port
         self._is_imported = is_imported
         self._waypoints_know_names = given.settings.mode.waypoints_know_names
         # Only the rules in `_all` read numbers of endpoints, and so run whenever a Pod changes.

@@ -5,9 +5,9 @@ Behind a waypoint, Pods see only the waypoint's identity. So services with a way
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from peerd.derive.exports.endpoint_kinds import EndpointKinds, Kind
+from peerd.derive.exports.endpoint_kinds import Kind
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import waypoints_of
-from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
@@ -38,25 +38,17 @@ class Refusal(Record, frozen=True):
 class Refusals:
     """`table` has a Refusal under the `<namespace>/<name>` of each service that has one."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: Given,
-        *,
-        scoped: Collection[str, ScopedService],
-        endpoints: EndpointKinds,
-        policies: Collection[str, Authorization],
-        peers: Collection[str, RemotePeer],
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads, scoped: Collection[str, ScopedService]) -> None:
+        self.scoped = scoped
         self._mesh = given.mesh
         self._listed = engine.derive("listed trust domains", given.inputs.trust, _listed)
-        self._endpoints = endpoints
-        self._policies = policies
-        self._unselective = engine.index("policies without a selector", policies, _scopes)
-        sums = engine.aggregate("peers by trust domain", (peers,), _domain)
+        self._endpoints = given.kinds
+        self._policies = given.policies.wire
+        self._unselective = engine.index("policies without a selector", given.policies.wire, _scopes)
+        sums = engine.aggregate("peers by trust domain", (given.peers.table,), _domain)
         domains = engine.derive("trust domains of peers", sums, _itself)
         self._domains = engine.index("all trust domains of peers", domains, lambda _key, _domain: (ONLY,))
-        beyond = engine.derive("peers in other networks", peers, self._in_other_network)
+        beyond = engine.derive("peers in other networks", given.peers.table, self._in_other_network)
         count = engine.aggregate("number of peers in other networks", (beyond,), lambda _k, _v: ((ONLY, 1),))
         self._uses_gateway = engine.view("whether peers use our gateway", count, lambda _old, _new: True)
         self.table = engine.derive("refusals", scoped, self._refusal)

@@ -7,18 +7,17 @@ other Pod is read again (decision D3).
 from collections import Counter
 from collections.abc import Iterable
 
-from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.audiences import Audiences
+from peerd.derive.exports.bridges import Bridges
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
-from peerd.derive.workloads.ownership import Ownership
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Workload, WorkloadStatus
-from peerd.model.bridge import Bridge
 from peerd.model.federation import Capacity, FederatedService, NamedPod
 from peerd.model.identity import SpiffeId
 from peerd.model.record import Record
@@ -73,38 +72,27 @@ def _sidecars_of(_uid: str, workload: Workload) -> Iterable[tuple[_CapacityKey, 
 class Summaries:
     """FederatedService records under `<namespace>/<name>`. Peers do not get those of narrow names."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        workloads: tuple[Collection[str, Workload], ...],
-        without_ztunnel: Collection[str, Workload],
-        ownership: Ownership,
-        sidecar_port: Collection[str, int],
-        audiences: Audiences,
-        bridges: Collection[str, Bridge],
-    ) -> None:
-        self._sidecar_port = sidecar_port
-        self._audiences = audiences
-        self.ownership = ownership
-        self.bridges = bridges
+    def __init__(self, engine: Engine, given: GivenWorkloads, audiences: Audiences, bridges: Bridges) -> None:
+        self._sidecar_port = given.info.sidecar_port
+        self.audiences = audiences
+        self.ownership = given.ownership
+        self.bridges = bridges.table
         self._mesh = given.mesh
         self._waypoints_know_names = given.settings.mode.waypoints_know_names
         self._global_services = given.global_services
         capacity = engine.derive(
-            "capacity", engine.aggregate("capacity sums", workloads, _capacity_of), self._usable
+            "capacity", engine.aggregate("capacity sums", given.workloads, _capacity_of), self._usable
         )
         # Key: the local Service's resource name, and whether the endpoints accept calls from a gateway.
         self._capacity = engine.index("capacity of services", capacity, lambda key, _capacity: (key[::3],))
         accounts = engine.derive(
-            "accounts", engine.aggregate("account sums", workloads, _accounts_of), _account
+            "accounts", engine.aggregate("account sums", given.workloads, _accounts_of), _account
         )
         # Key: the local Service's resource name, and whether the endpoints have only a sidecar.
         self._accounts = engine.index("accounts of services", accounts, lambda key, _account: (key[::3],))
         with_sidecar = engine.derive(
             "capacity with sidecars",
-            engine.aggregate("sidecar sums", (without_ztunnel,), _sidecars_of),
+            engine.aggregate("sidecar sums", (given.kinds.without_ztunnel,), _sidecars_of),
             self._usable,
         )
         self._with_sidecar = engine.index(
@@ -112,7 +100,7 @@ class Summaries:
         )
         scoped = given.global_services.scoped
         self.table = engine.derive(
-            "summaries", scoped, self._summary, joined=(given.global_services.narrow.table, bridges)
+            "summaries", scoped, self._summary, joined=(given.global_services.narrow.table, bridges.table)
         )
 
     def _usable(self, ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
@@ -155,7 +143,7 @@ class Summaries:
             cluster_name=narrowed.cluster,
             pods=tuple(self._named_pods(ctx, narrowed)),
             steering=scoped.steering,
-            audience=self._audiences.of(ctx, scoped),
+            audience=self.audiences.of(ctx, scoped),
             protection=self._global_services.closed.protection(ctx, scoped, local_host),
         )
 
@@ -198,7 +186,8 @@ class Summaries:
         return tuple(sorted(ctx.find(self._with_sidecar, scoped.info.key)))
 
     def has_sidecar_port(self, ctx: Context, scoped: ScopedService) -> bool:
-        return bool(ctx.get(self._sidecar_port, ONLY)) and self._audiences.allows_sidecar_port(ctx, scoped)
+        port = ctx.get(self._sidecar_port, ONLY)
+        return bool(port) and self.audiences.allows_sidecar_port(ctx, scoped)
 
     def is_waypoint_down(self, ctx: Context, info: ServiceInfo) -> bool:
         """Return whether a service has waypoints, and none that gets calls has a healthy Pod.

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable
 
-from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import bind_addresses, exposed_port, is_own
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.problems import keyed
@@ -41,26 +41,23 @@ def wants_hop(gateway: Gateway) -> bool:
 class HopLinks:
     """`gateways` has our Gateways that listen on the hop's port.
 
-    While there is one, `table` and `callers` have a record under `ONLY`. *own* has all our east-west gateways
-    under that key.
+    While there is one, `table` and `callers` have a record under `ONLY`.
     """
 
-    def __init__(
-        self, engine: Engine, given: GivenNames, *, own: Collection[str, tuple[Gateway, ...]]
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
         self._inputs = given.inputs
         self._pods = engine.index("Pods with the hop's port", given.inputs.pods, _gateway_of)
         self._links = engine.index("all links", given.gateways.remote, lambda _key, _link: (ONLY,))
-        self.gateways = engine.derive_many("gateways with a hop", own, self._listening)
+        self.gateways = engine.derive_many("gateways with a hop", given.info.gateways, self._listening)
         self._all = engine.index("all gateways with a hop", self.gateways, lambda _key, _gateway: (ONLY,))
         self.table = engine.derive("links of the hop", self._all, self._choose)
         self.table.common = True  # every import reads it
         self.callers = engine.derive("callers of the hop", self._all, self._callers)
         self.listeners = engine.derive_many("listeners of the hop", self.gateways, _listeners)
         self.diagnostics = (
-            engine.derive_many("gateways that get no hop", own, self._check_gateways),
+            engine.derive_many("gateways that get no hop", given.info.gateways, self._check_gateways),
             engine.derive_many(
                 "links that get no hop", given.gateways.remote, self._check_link, joined=(given.inputs.views,)
             ),

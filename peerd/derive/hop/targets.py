@@ -14,11 +14,11 @@ from peerd.derive.hop.links import HopLinks, Links
 from peerd.derive.hop.replicas import Replica, Replicas
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.network_gateways import gateway_workload, remote_network
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SAME_ZONE
 from peerd.model.address import NetworkMode, Port, Service, ServicePorts, Workload
-from peerd.model.federation import NetworkGateway, RemotePeer
+from peerd.model.federation import NetworkGateway
 from peerd.model.hop import HOP_PORT, OWN_CLUSTER, HopRelay, HopTarget, hop_host
 from peerd.model.kube.gateway import Gateway
 
@@ -32,21 +32,13 @@ class Targets:
     `relay` is for peerd itself, and has at most one record.
     """
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        links: HopLinks,
-        replicas: Replicas,
-        peers: Collection[str, RemotePeer],
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, links: HopLinks, replicas: Replicas) -> None:
         self._cluster = given.settings.cluster_id
         self._links = links
         self._replicas = replicas
         self._gateways = given.gateways
         self._views = given.inputs.views
-        self._peers = peers
+        self._peers = given.peers.table
         remote = engine.derive(
             "gateways behind the hop", given.gateways.remote, self._remote, joined=(given.inputs.views,)
         )

@@ -19,7 +19,6 @@ from peerd.model.address import NetworkAddress
 from peerd.model.federation import NetworkGateway
 from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.meta import oldest_first
-from peerd.model.mesh import Settings
 
 # Pods are counted by address prefix, to see whether a CIDR block contains any Pod. For each address length,
 # this table lists the prefix lengths that are counted. All lengths are in bytes.
@@ -34,7 +33,6 @@ class Claims:
         self,
         engine: Engine,
         *,
-        settings: Settings,
         mesh: Mesh,
         global_domain: Callable[[Context], str],
         pods: Input[str, PodFacts],
@@ -45,7 +43,7 @@ class Claims:
         allocated: Collection[bytes, str],
         gateways: Collection[Any, NetworkGateway],
     ) -> None:
-        self._settings = settings
+        self._settings = mesh.settings
         self._mesh = mesh
         self._global_domain = global_domain
         self._named = services

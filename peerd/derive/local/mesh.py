@@ -152,8 +152,8 @@ class Mesh:
         namespaces: Input[str, NamespaceFacts],
         config_maps: Input[str, ParsedMesh],
     ) -> None:
-        self._settings = settings
-        self._namespaces = namespaces
+        self.settings = settings
+        self.namespaces = namespaces
         self._config_maps = config_maps
         # `World` puts one record here, so that `facts` is computed even if the cluster has no objects.
         self.anchor: Input[str, str] = engine.input("the mesh")
@@ -171,35 +171,35 @@ class Mesh:
 
     def _parsed(self, ctx: Context) -> Iterator[ParsedMesh]:
         """Yield the mesh ConfigMaps that exist, in order of priority: `istio-<revision>`, then `istio`."""
-        for name in (f"istio-{self._settings.revision}", "istio"):
+        for name in (f"istio-{self.settings.revision}", "istio"):
             parsed = ctx.get(self._config_maps, name)
             if parsed is not None:
                 yield parsed
 
     def source(self, ctx: Context) -> str:
         """Name the ConfigMap whose configuration is used."""
-        name = f"istio-{self._settings.revision}"
+        name = f"istio-{self.settings.revision}"
         parsed = ctx.get(self._config_maps, name)
-        return f"ConfigMap/{self._settings.system_namespace}/{name if parsed and parsed.config else 'istio'}"
+        return f"ConfigMap/{self.settings.system_namespace}/{name if parsed and parsed.config else 'istio'}"
 
     def _facts(self, ctx: Context, _key: str, _record: str) -> MeshFacts:
         config = next((parsed.config for parsed in self._parsed(ctx) if parsed.config), MeshConfig())
         root_is_named = bool(config.root_namespace)
         if not root_is_named:
-            config = msgspec.structs.replace(config, root_namespace=self._settings.system_namespace)
-        domain = self._settings.trust_domain or config.trust_domain
+            config = msgspec.structs.replace(config, root_namespace=self.settings.system_namespace)
+        domain = self.settings.trust_domain or config.trust_domain
         label = self._network_label(ctx)
         return MeshFacts(
             config=config,
             trust_domain="" if domain == "cluster.local" else domain,
             identity_domain=domain,
-            network=self._settings.network if label is None else label,
+            network=self.settings.network if label is None else label,
             root_is_named=root_is_named,
         )
 
     def _network_label(self, ctx: Context) -> str | None:
         """The system namespace's label overrides our network setting (wire-contract §4.2, decision D6)."""
-        system = ctx.get(self._namespaces, self._settings.system_namespace)
+        system = ctx.get(self.namespaces, self.settings.system_namespace)
         return None if system is None else system.labels.get(keys.NETWORK)
 
     def _selected(self, ctx: Context, namespace: str) -> bool:
@@ -208,7 +208,7 @@ class Mesh:
         Objects of the system namespace and the root namespace are always used. Otherwise, discovery selectors
         that match only application namespaces would unlink all peers and disable all mesh-wide policies.
         """
-        always = {self._settings.system_namespace, self.of(ctx).config.root_namespace}
+        always = {self.settings.system_namespace, self.of(ctx).config.root_namespace}
         return namespace in always or ctx.ask(self.discovered, namespace)
 
     def _discovered(self, ctx: Context, namespace: str) -> bool:
@@ -219,14 +219,14 @@ class Mesh:
         selectors = self.of(ctx).config.discovery_selectors
         if not selectors:
             return True
-        facts = ctx.get(self._namespaces, namespace)
+        facts = ctx.get(self.namespaces, namespace)
         return facts is not None and any(selector.matches(facts.labels) for selector in selectors)
 
     def visibility(self, ctx: Context, namespace: str) -> str:
         """Return who sees ServiceEntries of *namespace*: PUBLIC, NAMESPACE or NONE."""
         visibility = self.of(ctx).config.service_entry_visibility
         if visibility.policies:
-            facts = ctx.get(self._namespaces, namespace)
+            facts = ctx.get(self.namespaces, namespace)
             namespace_labels = {} if facts is None else facts.labels
             for policy in visibility.policies:
                 selectors = [rule.namespace_selector for rule in policy.matching_rules]
@@ -236,14 +236,14 @@ class Mesh:
 
     def _diagnostics(self, ctx: Context, _key: str, _record: str) -> dict[str, Diagnostic]:
         diagnostics = [diagnostic for parsed in self._parsed(ctx) for diagnostic in parsed.diagnostics]
-        system, network = self._settings.system_namespace, self._settings.network
+        system, network = self.settings.system_namespace, self.settings.network
         label = self._network_label(ctx)
         if label is not None and network and label != network:
             field = f"metadata.labels[{keys.NETWORK}]"
             diagnostics.append(
                 MeshProblem.NetworkSettingDiffers(f"Namespace/{system}", field, label, network)
             )
-        if self._settings.mode.has_istiod and not ctx.ask(self.discovered, system):
+        if self.settings.mode.has_istiod and not ctx.ask(self.discovered, system):
             diagnostics.append(
                 IstiodProblem.SystemNamespaceNotDiscovered(f"Namespace/{system}", "metadata.labels")
             )

@@ -9,7 +9,7 @@ from peerd.derive.labels import SelectorIndex
 from peerd.derive.local import services
 from peerd.derive.local.claims import Claims
 from peerd.derive.local.istio_export_to import check_export_to
-from peerd.derive.local.mesh import Mesh, NamespaceFacts
+from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.services import (
     SERVICE,
     SERVICE_ENTRY,
@@ -149,17 +149,15 @@ class ServiceEntries:
         self,
         engine: Engine,
         *,
-        revision: str,
         mesh: Mesh,
-        namespaces: Input[str, NamespaceFacts],
         waypoints: Waypoints,
         entries: Input[str, ServiceEntry],
         allocations: Input[str, Allocation],
         claims: Claims,
     ) -> None:
-        self._revision = revision
+        self._revision = mesh.settings.revision
         self._mesh = mesh
-        self._namespaces = namespaces
+        self._namespaces = mesh.namespaces
         self._waypoints = waypoints
         self._allocations = allocations
         self._claims = claims

@@ -6,7 +6,7 @@ from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.incremental.engine import Context, Engine, Input
 from peerd.derive.local.istio_export_to import check_annotation
-from peerd.derive.local.mesh import Mesh, NamespaceFacts
+from peerd.derive.local.mesh import Mesh
 from peerd.derive.local.waypoints import Waypoint, Waypoints, binding_diagnostics, bound
 from peerd.derive.problems import name_of
 from peerd.model.address import (
@@ -196,18 +196,11 @@ class Services:
     """One ServiceInfo for each Service that is not ExternalName, under `<namespace>/<name>`."""
 
     def __init__(
-        self,
-        engine: Engine,
-        *,
-        domain: str,
-        mesh: Mesh,
-        namespaces: Input[str, NamespaceFacts],
-        waypoints: Waypoints,
-        services: Input[str, Service],
+        self, engine: Engine, mesh: Mesh, waypoints: Waypoints, services: Input[str, Service]
     ) -> None:
-        self._domain = domain
+        self._domain = mesh.settings.domain
         self._mesh = mesh
-        self._namespaces = namespaces
+        self._namespaces = mesh.namespaces
         self._waypoints = waypoints
         self.table = engine.derive("services", services, self._info)
 

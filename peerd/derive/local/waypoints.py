@@ -7,7 +7,7 @@ import msgspec
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.mesh import Mesh, NamespaceFacts
+from peerd.derive.local.mesh import Mesh
 from peerd.derive.problems import keyed, name_of
 from peerd.model import keys
 from peerd.model.address import (
@@ -127,15 +127,10 @@ class Waypoints:
     """All waypoints of the cluster, and the look-ups that find the waypoint of an object."""
 
     def __init__(
-        self,
-        engine: Engine,
-        mesh: Mesh,
-        namespaces: Input[str, NamespaceFacts],
-        gateways: Input[str, Gateway],
-        classes: Input[str, GatewayClass],
+        self, engine: Engine, mesh: Mesh, gateways: Input[str, Gateway], classes: Input[str, GatewayClass]
     ) -> None:
         self._mesh = mesh
-        self._namespaces = namespaces
+        self._namespaces = mesh.namespaces
         self._classes = classes
         self.table = engine.derive("waypoints", gateways, self._waypoint)
         self.diagnostics = engine.derive_many("waypoint diagnostics", gateways, self._diagnostics)

@@ -1,32 +1,23 @@
 """The segment of this cluster, and the domains of global names (decision D25)."""
 
 from peerd.derive.incremental.engine import Context, Engine, Input
-from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts, NamespaceFacts
+from peerd.derive.local.mesh import ONLY, Mesh, MeshFacts
 from peerd.derive.names.alias_templates import AliasTemplate, check_template, is_host, valid_templates
 from peerd.derive.problems import keyed, name_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DEFAULT_DOMAIN, Segment
 from peerd.model.keys import SEGMENT
 from peerd.model.kube.istio import Segment as SegmentObject
-from peerd.model.mesh import Settings
 from peerd.model.problems.names import NameProblem
 
 
 class Segments:
     """The segment of this cluster, under `ONLY`. The default segment has an empty name."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        settings: Settings,
-        mesh: Mesh,
-        namespaces: Input[str, NamespaceFacts],
-        segments: Input[str, SegmentObject],
-    ) -> None:
-        self._system = settings.system_namespace
-        self._cluster_domain = settings.domain
-        self._namespaces = namespaces
+    def __init__(self, engine: Engine, mesh: Mesh, segments: Input[str, SegmentObject]) -> None:
+        self._system = mesh.settings.system_namespace
+        self._cluster_domain = mesh.settings.domain
+        self._namespaces = mesh.namespaces
         self._segments = segments
         self.table = engine.derive("own segment", mesh.facts, self._segment)
         self.table.common = True

@@ -15,7 +15,7 @@ from heapq import nsmallest
 
 from msgspec.structs import replace
 
-from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.model.address import NetworkAddress, NetworkMode, Workload, WorkloadStatus
 from peerd.model.federation import NetworkGateway
@@ -63,14 +63,9 @@ class AddressOwners:
     """Decides whether an address belongs to this cluster or to a peer, and to which peer."""
 
     def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        candidates: Collection[tuple[str, str], Candidate],
-        entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
+        self, engine: Engine, given: GivenWorkloads, candidates: Collection[tuple[str, str], Candidate]
     ) -> None:
-        self._entries = entries
+        self._entries = given.ownership.first, given.entries.first
         self._mesh = given.mesh
         self._services = given.global_services.by_address
         self._own = given.own_addresses

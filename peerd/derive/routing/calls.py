@@ -2,18 +2,17 @@
 
 from collections.abc import Callable
 
-from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.hop.links import HopLinks
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.drained_exports import DrainedExports
 from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
-from peerd.derive.routing.steering_policies import SteeringPolicy
+from peerd.derive.routing.steering_policies import SteeringPolicies
 from peerd.derive.routing.unusual_routes import UnusualRoutes
 from peerd.derive.routing.waypoint_failover import Detours
-from peerd.model.address import Service
 
 
 class Calls:
@@ -22,23 +21,22 @@ class Calls:
     def __init__(
         self,
         engine: Engine,
-        given: GivenNames,
-        *,
+        given: GivenWorkloads,
         exports: Summaries,
-        own_draining: Collection[str, int],
-        steering: Collection[str, SteeringPolicy],
-        for_machines: Collection[str, Service],
         hop: HopLinks,
         istiod_has_ours: Callable[[Context, str], bool],
     ) -> None:
-        beside = not given.settings.mode.serves_ztunnels
+        self.exports, self.hop = exports, hop
+        self.for_machines = given.endpoints.outside.services(
+            engine, given.global_services.wire, exports.table
+        )
+        self.steering = SteeringPolicies(engine, given)
+        is_usable = None if given.settings.mode.serves_ztunnels else istiod_has_ours
         self.routing = routing = Routing(
-            engine, given, exports=exports, steering=steering, is_usable=istiod_has_ours if beside else None
+            engine, given, exports=exports, steering=self.steering.table, is_usable=is_usable
         )
         self.conflicts = PolicyConflicts(engine, given.global_services)
-        self.detours = detours = Detours(engine, given, routing=routing, for_machines=for_machines)
+        self.detours = detours = Detours(engine, given, routing=routing, for_machines=self.for_machines)
         self.remote = RemoteEndpoints(engine, given, routing=routing, detours=detours, hop=hop)
         self.unusual = UnusualRoutes(engine, given, routing=routing, detours=detours)
-        self.drained = DrainedExports(
-            engine, given, exports=exports.table, routing=routing, own_draining=own_draining
-        )
+        self.drained = DrainedExports(engine, given, exports, routing)

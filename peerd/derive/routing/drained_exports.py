@@ -4,9 +4,10 @@ from collections.abc import Iterable
 
 import msgspec
 
-from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.narrow_names import is_narrow
@@ -22,21 +23,13 @@ from peerd.model.routing import Reason
 class DrainedExports:
     """`offers` are the exports as peers receive them. Only draining makes them differ from *exports*."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        exports: Collection[str, FederatedService],
-        routing: Routing,
-        own_draining: Collection[str, int],
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads, exports: Summaries, routing: Routing) -> None:
         self._global_services = given.global_services
         self._hostnames = given.hostnames
         self._routing = routing
-        self._own_draining = own_draining
+        self._own_draining = given.info.draining
         drained = engine.aggregate("drained capacity", (given.global_services.imports,), _drained)
-        self.offers = engine.derive("offers", exports, self._offer)
+        self.offers = engine.derive("offers", exports.table, self._offer)
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 
     def _offer(self, ctx: Context, key: str, service: FederatedService) -> FederatedService | None:

@@ -13,11 +13,11 @@ from itertools import chain
 import msgspec
 import xxhash
 
-from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.imported_services import Import, import_key
 from peerd.derive.imports.narrow_imports import narrow_keys
 from peerd.derive.imports.network_gateways import gateway_workload
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.problems import keyed
 from peerd.derive.routing.address_owners import AddressOwners, Candidate, Claimant, Proof
 from peerd.derive.routing.decision import Routing
@@ -51,14 +51,7 @@ class FlatEndpoints:
     gateway addresses too, and these need the same check of ownership.
     """
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        routing: Routing,
-        entries: tuple[Collection[NetworkAddress, tuple[str, str]], ...],
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenWorkloads, routing: Routing) -> None:
         self._global_services = given.global_services
         self._gateways = given.gateways
         self._routing = routing
@@ -79,7 +72,7 @@ class FlatEndpoints:
         candidates = engine.derive(
             "endpoints on our network", given.inputs.imported_workloads, self._candidate
         )
-        self._owners = AddressOwners(engine, given, candidates=candidates, entries=entries)
+        self._owners = AddressOwners(engine, given, candidates)
         self.gateways = engine.union(
             "gateway workloads",
             engine.derive_many("present gateway workloads", given.gateways.table, self._gateway),

@@ -10,17 +10,17 @@ from math import gcd
 
 import msgspec
 
-from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.hop.links import HopLinks
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.hop.targets import Targets
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.ranks import BEST, FAILING, detour_key, rank_of
-from peerd.derive.routing.steering_policies import SteeringPolicy
+from peerd.derive.routing.weights import Weights
 from peerd.model.address import LoadBalancing, Locality, Scope, Service, Workload
 from peerd.model.federation import FederatedService, count_healthy
-from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute, HopTarget, is_hop
+from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute, is_hop
 from peerd.model.record import Record
 from peerd.model.routing import Reason
 
@@ -40,33 +40,22 @@ class _Candidate(Record, frozen=True, order=True):
 
 
 class HopRoutes:
-    """`table` has the routes by `<host>:<port>`. `services` replace some of the given *services*.
-
-    *services* and *workloads* are those that ztunnels get. The first table that has a Service wins.
-    """
+    """`table` has the routes by `<host>:<port>`. `services` replace some of those that ztunnels get."""
 
     def __init__(
-        self,
-        engine: Engine,
-        *,
-        links: HopLinks,
-        targets: Collection[str, HopTarget],
-        names: GlobalServices,
-        routing: Routing,
-        steering: Collection[str, SteeringPolicy],
-        exports: Collection[str, FederatedService],
-        services: Sequence[Collection[str, Service]],
-        workloads: Sequence[Collection[str, Workload]],
+        self, engine: Engine, given: GivenNames, calls: Calls, targets: Targets, weights: Weights
     ) -> None:
-        self._links = links
-        self._targets = engine.view("which targets the hop has", targets, lambda _old, _new: True)
-        self._names = names
-        self._routing = routing
+        steering, workloads = calls.steering.table, (calls.remote.wire, weights.copies)
+        services = weights.services, weights.usual  # the first table that has a Service wins
+        self._links = calls.hop
+        self._targets = engine.view("which targets the hop has", targets.table, lambda _old, _new: True)
+        self._names = given.global_services
+        self._routing = calls.routing
         self._steering = steering
-        self._exports = exports
+        self._exports = calls.exports.table
         self._services = services
         self._endpoints = engine.index("endpoints behind the hop", workloads, _names_behind_hop)
-        imported = engine.derive("names of the hop", names.names, self._imported)
+        imported = engine.derive("names of the hop", given.global_services.names, self._imported)
         self._own = engine.derive("our exports behind the hop", imported, self._export)
         self.table = engine.derive_many(
             "routes of the hop", imported, self._routes, joined=(*services, steering, self._own)

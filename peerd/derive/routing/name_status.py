@@ -1,36 +1,29 @@
 """Which clusters serve each global name, for the status of its Service."""
 
-from peerd.derive.combined.global_services import GlobalServices
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.obstacles import Obstacles
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition
-from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.calls import Calls
 from peerd.limits import STATUS_NAMES
-from peerd.model.bridge import Bridge
-from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
-from peerd.model.routing import ClusterRoute, Effect, Reason, effect_of
+from peerd.model.routing import Effect, Reason, effect_of
 
 
 class NameStatus:
     """One FederatedName for each global name, under `<namespace>/<host>`."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        *,
-        global_services: GlobalServices,
-        routing: Routing,
-        unusual: Collection[str, tuple[ClusterRoute, ...]],
-        obstacles: Collection[str, tuple[Diagnostic, ...]],
-        bridges: Collection[str, Bridge],
-    ) -> None:
-        self._bridges = bridges
-        self._routing = routing
-        self._unusual = unusual
-        self._obstacles = obstacles
+    def __init__(self, engine: Engine, given: GivenNames, calls: Calls, obstacles: Obstacles) -> None:
+        self._bridges = calls.exports.bridges
+        self._routing = calls.routing
+        self._unusual = calls.unusual.by_name
+        self._obstacles = obstacles.table
         self.table = engine.derive(
-            "status of names", global_services.definitions, self._status, joined=(unusual, routing.plans)
+            "status of names",
+            given.global_services.definitions,
+            self._status,
+            joined=(calls.unusual.by_name, calls.routing.plans),
         )
 
     def _status(self, ctx: Context, key: str, definitions: tuple[Definition, ...]) -> FederatedName:

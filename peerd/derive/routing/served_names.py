@@ -8,16 +8,14 @@ from collections.abc import Iterator
 
 import msgspec
 
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.differences.differences import Differences
-from peerd.derive.incremental.engine import Collection
-from peerd.derive.local.mesh import ONLY, Mesh
-from peerd.derive.local.service_entries import Hostnames
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
-from peerd.derive.routing.shares import Plan
+from peerd.derive.routing.calls import Calls
 from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
-from peerd.model.routing import WHOLE, ClusterRoute, Effect, Route, effect_of
+from peerd.model.routing import WHOLE, Effect, Route, effect_of
 
 
 class ServedNames:
@@ -27,28 +25,17 @@ class ServedNames:
     the number of healthy endpoints is not derived yet.
     """
 
-    def __init__(
-        self,
-        cluster: str,
-        global_services: GlobalServices,
-        exports: Collection[str, FederatedService],
-        hostnames: Hostnames,
-        *,
-        unusual: Collection[str, tuple[ClusterRoute, ...]],
-        plans: Collection[str, Plan],
-        differences: Differences,
-        mesh: Mesh,
-    ) -> None:
-        self._mesh = mesh.facts.values
+    def __init__(self, given: GivenNames, calls: Calls, differences: Differences) -> None:
+        self._mesh = given.mesh.facts.values
         self.differences = differences
-        self._cluster = cluster
-        self._names = global_services.names.values
-        self._definitions = global_services.definitions.values
-        self._imports = global_services.imports.values
-        self._exports = exports.values
-        self._hostnames = hostnames.table.values
-        self._unusual = unusual.values
-        self._plans = plans.values
+        self._cluster = given.settings.cluster_id
+        self._names = given.global_services.names.values
+        self._definitions = given.global_services.definitions.values
+        self._imports = given.global_services.imports.values
+        self._exports = calls.exports.table.values
+        self._hostnames = given.hostnames.table.values
+        self._unusual = calls.unusual.by_name.values
+        self._plans = calls.routing.plans.values
 
     @property
     def root_namespace(self) -> str:

@@ -14,7 +14,6 @@ from peerd.model.federation import PeerView
 from peerd.model.key import BareMetadata, Metadata
 from peerd.model.keys import ALLOW_STEERING, FAILOVER, MIN_READY, WEIGHTS, relevant
 from peerd.model.kube.gateway import Gateway
-from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.routing import SteeringProblem
 from peerd.model.record import Record
@@ -40,7 +39,7 @@ class _Annotated(BareMetadata, frozen=True):
 class SteeringPolicies:
     """`table` has a SteeringPolicy for each name that is steered, by the name's resource name."""
 
-    def __init__(self, engine: Engine, given: GivenNames, *, entries: Collection[str, ServiceEntry]) -> None:
+    def __init__(self, engine: Engine, given: GivenNames) -> None:
         self._cluster = given.settings.cluster_id
         self._global_services = given.global_services
         # Few objects have the annotations. The filters keep the changes of all others away from the names.
@@ -53,7 +52,9 @@ class SteeringPolicies:
         )
         of_entries = engine.derive(
             "steering of entries",
-            engine.filter("entries that steer", (entries,), lambda each: _steers(each.metadata)),
+            engine.filter(
+                "entries that steer", (given.entries.admitted,), lambda each: _steers(each.metadata)
+            ),
             lambda _ctx, _key, entry: _annotated("ServiceEntry", entry.metadata),
         )
         self._of_objects = engine.union("steering of objects", of_services, of_entries)

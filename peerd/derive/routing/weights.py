@@ -40,7 +40,7 @@ class Weights:
         workloads: Sequence[Collection[str, Workload]],
     ) -> None:
         self._cluster = cluster
-        self._usual = services
+        self.usual = services
         self.plans = engine.filter("weighted plans", (plans,), lambda plan: plan.weighted)
         self._endpoints = engine.index_of("endpoints of steered names", workloads, _names_of, wanted=plans)
         self.services = engine.derive("weighted services", self.plans, self._service, joined=(services,))
@@ -56,7 +56,7 @@ class Weights:
 
     def _service(self, ctx: Context, _key: str, _plan: Plan) -> Service | None:
         """Ztunnel applies a preference before the weights, so the Service must have none."""
-        service = ctx.same(self._usual)
+        service = ctx.same(self.usual)
         balancing = None if service is None else service.load_balancing
         if service is None or balancing is None or balancing.mode is not Mode.FAILOVER:
             return service

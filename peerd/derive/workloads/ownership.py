@@ -6,10 +6,9 @@ address gets the calls to that address, and only the owner may offer it to other
 
 from msgspec.structs import replace
 
-from peerd.derive.given import Given
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.address_rights import AddressRights, Right
-from peerd.derive.local.claims import Claims
+from peerd.derive.local.address_rights import Right
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import Waypoint
@@ -29,18 +28,16 @@ class Ownership:
     def __init__(
         self,
         engine: Engine,
-        given: Given,
+        given: GivenNames,
         *,
-        rights: AddressRights,
-        claims: Claims,
         gateways: Collection[str, tuple[Gateway, ...]],
         entries: tuple[Collection[str, Written], ...],
         slices: Collection[str, Workload],
     ) -> None:
         self._mesh = given.mesh
         self._services = given.own_addresses.services
-        self._rights = rights
-        self._claims = claims
+        self._rights = given.rights
+        self._claims = given.claims
         self._has_gateway = engine.derive("whether peerd configures a gateway", gateways, _has_own)
         by_place = engine.index("entries by address", entries, lambda _uid, written: written.places)
         self.first = engine.derive("first entries by address", by_place, self._first)

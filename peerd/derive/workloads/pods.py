@@ -4,7 +4,6 @@ from msgspec.structs import replace
 
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.address_rights import AddressRights
 from peerd.derive.local.pod_facts import PodFacts, pod_uid
 from peerd.derive.local.services import SERVICE, hostname
 from peerd.derive.workloads.endpoints import Endpoints, pod_ports
@@ -24,11 +23,9 @@ from peerd.model.address import (
 class Pods:
     """`wire` has the workloads of Pods by uid. `copies` serve the Services of other namespaces."""
 
-    def __init__(
-        self, engine: Engine, given: Given, *, endpoints: Endpoints, slices: Slices, rights: AddressRights
-    ) -> None:
+    def __init__(self, engine: Engine, given: Given, endpoints: Endpoints, slices: Slices) -> None:
         self._pods = given.inputs.pods
-        self._rights = rights
+        self._rights = given.rights
         self._cluster = given.settings.cluster_id
         self._domain = given.settings.domain
         self._localities = given.inputs.localities

@@ -5,7 +5,6 @@ from collections.abc import Iterable, Iterator
 from peerd.derive.addresses import parse_address
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.address_rights import AddressRights
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname, valid_port
 from peerd.derive.problems import keyed, name_of
 from peerd.model import keys
@@ -71,8 +70,8 @@ class Slices:
     are in `foreign`.
     """
 
-    def __init__(self, engine: Engine, given: GivenNames, *, rights: AddressRights) -> None:
-        self._rights = rights
+    def __init__(self, engine: Engine, given: GivenNames) -> None:
+        self._rights = given.rights
         self._cluster = given.settings.cluster_id
         self._domain = given.settings.domain
         self._mesh = given.mesh

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
-from peerd.derive.given import Given
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.service_entries import ServiceEntries, most_endpoints, resolution_of
+from peerd.derive.local.service_entries import most_endpoints, resolution_of
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, valid_port
 from peerd.derive.problems import keyed, name_of
 from peerd.derive.workloads.endpoints import Endpoints, entry_ports
@@ -93,9 +93,7 @@ class _OfEntry(Record, frozen=True):
 class WorkloadEntries:
     """`written` has the workloads of WorkloadEntries and of ServiceEntry endpoints, under their uid."""
 
-    def __init__(
-        self, engine: Engine, given: Given, *, service_entries: ServiceEntries, endpoints: Endpoints
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, endpoints: Endpoints) -> None:
         self._cluster = given.settings.cluster_id
         self._revision = given.settings.revision
         self._endpoints = endpoints
@@ -103,7 +101,7 @@ class WorkloadEntries:
         entries_written = engine.derive_many("written entry workloads", admitted, self._entry)
         # Endpoints are derived one by one, because a ServiceEntry may have thousands of endpoints, and each
         # endpoint serves all hosts of the entry.
-        self._service_entries = service_entries.admitted
+        self._service_entries = given.entries.admitted
         self._common = engine.memo("what endpoints of an entry have in common", self._of_entry)
         inline = engine.derive_many("inline endpoints", self._service_entries, self._inline)
         endpoints_written = engine.derive("written endpoint workloads", inline, self._endpoint)

@@ -340,4 +340,4 @@ def test_any_history_gives_the_digests_of_a_fresh_start(steps):
     east = serving("east")
     for change, is_gone in steps:
         east.apply([gone(change.kind, change.key.namespace, change.key.name) if is_gone else change])
-    assert from_scratch(east.inputs, east.world._settings).exports == east.exports
+    assert from_scratch(east.inputs, east.world.mesh.settings).exports == east.exports

@@ -136,7 +136,9 @@ def test_retries_follow_health_and_the_order_of_the_service():
     assert attempts(mesh) == {"west east west north"}
     mesh.probed("north", FAILING)
     assert attempts(mesh) == {"west east west"}
-    assert from_scratch(mesh.east.inputs, mesh.east.world._settings).everything() == mesh.east.everything()
+    assert (
+        from_scratch(mesh.east.inputs, mesh.east.world.mesh.settings).everything() == mesh.east.everything()
+    )
 
 
 def test_a_retry_never_passes_a_waypoint_by():
