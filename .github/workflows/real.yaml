@@ -1,0 +1,40 @@
+# Checked with actionlint. It has not run on GitHub yet.
+name: real clusters
+
+on:
+  schedule:
+    - cron: "17 3 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test-real:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        istio: ["1.30.3", "1.31.0"] # one for each supported version in docs/start/compatibility.md
+        setup: [three, addon, split, empty]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the upgrade starts from a released commit
+          persist-credentials: false
+      - uses: helm/kind-action@v1
+        with:
+          version: v0.30.0
+          install_only: true
+      - run: sudo apt-get update && sudo apt-get install --yes python3-venv
+      # The defaults are too low for several clusters on one machine.
+      - run: sudo sysctl fs.inotify.max_user_instances=1024 fs.inotify.max_user_watches=1048576
+      - run: .ci/real ${{ matrix.istio }} ${{ matrix.setup }}
+      - if: failure()
+        run: for name in $(kind get clusters); do kind export logs --name "$name" "logs/$name"; done
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ matrix.istio }}-${{ matrix.setup }}
+          path: logs
