@@ -1,4 +1,4 @@
-"""Ends open tunnels that have lost their right, and no others (docs/gateway.md).
+"""Ends open tunnels that have lost their right, and no others (docs/reference/gateway.md).
 
 Envoy checks a tunnel only when it opens, and can end tunnels only by whole listeners. So a script judges each
 open tunnel again when its caller sends data, at most once a second. No caller can stay silent, because a

@@ -1,4 +1,4 @@
-"""The clusters that may import and call a service, if not all of them may (docs/identity.md)."""
+"""The clusters that may import and call a service, if not all may (docs/optional/restricted-exports.md)."""
 
 import msgspec
 

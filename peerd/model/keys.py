@@ -1,6 +1,6 @@
 """Every label and annotation that peerd reads or writes.
 
-Readers, the search for typos (derive/typos.py) and docs/annotations.md all use this table.
+Readers, the search for typos (derive/typos.py) and docs/reference/annotations.md all use this table.
 """
 
 from collections.abc import Callable, Mapping
@@ -48,39 +48,41 @@ def restrictions(*kinds: str) -> list[Key[object]]:
 
 SCOPE = Key(
     "solo.io/service-scope", SERVICES, values.one_of("global", "global-only", "segment", "cluster"), "",
-    "[Who can call the service](global-services.md): `global`, `global-only`, `segment` or `cluster`."
+    "[Who can call the service](names.md): `global`, `global-only`, `segment` or `cluster`."
     " A ServiceEntry does not inherit it", example="global", place=LABELS, may_be_empty=False,
     restriction=Restriction("cluster", "the scope is cluster", "scope", harmless="(?i)(g[lo].*|true|)"))
 TAKEOVER = Key(
     "solo.io/service-takeover", ("Service", "Namespace"), values.boolean, False,
-    "In this cluster, the Service's own name [reaches all clusters](global-services.md)",
+    "In this cluster, the Service's own name [reaches all clusters](names.md)",
     example="true", place=LABELS, if_invalid="it means false")
 EXPORT_TO: Key[ClusterList | None] = Key(
     "peering.peerd.io/export-to", SERVICES, values.clusters, None,
-    "[The clusters that get the service](identity.md#export-to-chosen-clusters), or `*`, or `none`",
+    "[The clusters that get the service](../optional/restricted-exports.md), or `*`, or `none`",
     example="east,north", may_be_empty=False,
     restriction=Restriction(ClusterList(), TO_NOBODY,
         "export|import(ers)?|expose|visib"
         "|shared?(to|with)|restrict|private|only|deny|exclude|allow(ed)?(clu|peer)"))
 FAILOVER: Key[tuple[str, ...]] = Key(
     "peering.peerd.io/failover", SERVICES, values.failover, (),
-    "[The order](steering.md) in which other clusters get the calls", example="west,north")
+    "[The order](../apps/steering.md) in which other clusters get the calls", example="west,north")
 WEIGHTS: Key[tuple[tuple[str, int], ...]] = Key(
     "peering.peerd.io/weights", SERVICES, values.weights, (),
-    "[Each cluster's share](steering.md) of the calls", example="east=90,west=10")
+    "[Each cluster's share](../apps/steering.md) of the calls", example="east=90,west=10")
 MIN_READY = Key(
     "peering.peerd.io/min-ready", SERVICES, values.count, 0,
-    "A cluster with fewer ready Pods [shares its calls](steering.md) with the next", example="3")
+    "A cluster with fewer ready Pods [shares its calls](../apps/steering.md) with the next", example="3")
 ALLOW_STEERING = Key(
     "peering.peerd.io/allow-steering", (*SERVICES, LINK), values.one_of("true", "false"), "",
-    "`true`: [a peer's annotations](steering.md#whose-annotations-count) may take calls from our ready Pods."
+    "`true`: [a peer's annotations](routing.md#whose-annotations-count) may take calls from our ready Pods."
     " `false`: they never count", example="true")
 DISTRIBUTION = Key(
     "networking.istio.io/traffic-distribution", SERVICES, values.one_of(*DISTRIBUTIONS, any_case=True), "",
-    "[Which endpoints callers prefer](global-services.md#prefer-near-endpoints)", example="PreferClose")
+    "[Which endpoints callers prefer](../apps/share-a-service.md#prefer-near-endpoints)",
+    example="PreferClose")
 CLUSTER_NAMES = Key(
     "peering.peerd.io/cluster-names", SERVICES, values.boolean_in_any_case, False,
-    "Adds [a name for this cluster's endpoints](stateful-services.md). A ServiceEntry does not inherit it",
+    "Adds [a name for this cluster's endpoints](../apps/stateful-services.md)."
+    " A ServiceEntry does not inherit it",
     example="true")
 MAY_DIFFER: Key[frozenset[str]] = Key(
     "peering.peerd.io/may-differ", SERVICES, values.set_of(_EXCUSE), frozenset(),
@@ -88,18 +90,19 @@ MAY_DIFFER: Key[frozenset[str]] = Key(
     example="authorization,waypoint", if_invalid=_SKIPPED)
 POLICY_GAPS = Key(
     "peering.peerd.io/policy-gaps", SERVICES, values.one_of("close", "allow"), "close",
-    "`allow`: keep a name open although [it skips a policy](waypoints.md#accept-a-gap). Default: `close`",
+    "`allow`: keep a name open although [it skips a policy](../apps/waypoints.md#accept-a-gap)."
+    " Default: `close`",
     example="allow")
 BRIDGE: Key[tuple[Callers, ...]] = Key(
     "peering.peerd.io/bridge", ("Service",), values.callers, (),
-    "The service accounts that may call over [the bridge for sidecars](sidecars.md), or `*`",
+    "The service accounts that may call over [the bridge for sidecars](../optional/sidecars.md), or `*`",
     example="web/front,shop/*", may_be_empty=False, if_invalid="the bridge is closed")
 
 # -- namespaces ------------------------------------------------------------------------------------------
 
 IMPORTERS: Key[ClusterList | None] = Key(
     "peering.peerd.io/importers", (SYSTEM_NAMESPACE,), values.pinned_clusters, None,
-    "[The clusters that may import](identity.md) from this one, or `*`, or `none`",
+    "[The clusters that may import](../optional/restricted-exports.md) from this one, or `*`, or `none`",
     example="east,north=<SHA-256 of its CA's key>", may_be_empty=False,
     restriction=Restriction(
         ClusterList(), "no cluster may import from this one", "import|allow(ed)?(clu|peer)"))
@@ -108,13 +111,13 @@ SIDECAR_PORT = Key(
     "`open`: despite `importers`, every cluster may call sidecars through port 15443", example="open")
 SEGMENT = Key(
     "admin.solo.io/segment", (SYSTEM_NAMESPACE,), str, "",
-    "The cluster's [segment](global-services.md#segments)", example="blue", place=LABELS)
+    "The cluster's [segment](../optional/segments.md)", example="blue", place=LABELS)
 ALLOW_BRIDGES = Key(
     "peering.peerd.io/allow-bridges", ("AuthorizationPolicy",), values.boolean, False,
-    "[Bridges](sidecars.md#what-the-bridge-lets-through) may let callers past this policy", example="true")
+    "[Bridges](../optional/sidecars.md) may let callers past this policy", example="true")
 MACHINES = Key(
     "peerd.io/machines", ("Namespace", SYSTEM_NAMESPACE), values.boolean, False,
-    "The namespace may have [machines](machines.md)", example="true", place=LABELS)
+    "The namespace may have [machines](../optional/machines.md)", example="true", place=LABELS)
 
 # -- gateways --------------------------------------------------------------------------------------------
 
@@ -156,7 +159,7 @@ ALLOW_TAKEOVER = Key(
     "The peer's services may also answer under their cluster-local names here", example="true")
 DRAINING_WEIGHT = Key(
     "solo.io/draining-weight", (LINK, EAST_WEST), values.percentage, 0,
-    "The percentage of new connections to [take away from the cluster](peering.md#drain-a-cluster)",
+    "The percentage of new connections to [take away from the cluster](../platform/drain.md)",
     example="100", if_invalid="nothing is drained")
 DRAIN_GRACE = Key(
     "peering.peerd.io/drain-grace", (EAST_WEST,), values.seconds, 0,
@@ -172,11 +175,11 @@ PREFERRED_SERVICE_TYPE = Key(
 LOCAL_HOP = Key(
     "peering.peerd.io/local-hop", (EAST_WEST, LINK),
     values.one_of("true", "false", "per-link", any_case=True), "",
-    "Calls to other clusters take [a local hop](local-hop.md) that retries. With `per-link` on the east-west"
-    " Gateway, only links with `true` do", example="true")
+    "Calls to other clusters take [a local hop](../optional/local-hop.md) that retries."
+    " With `per-link` on the east-west Gateway, only links with `true` do", example="true")
 ISSUERS = Key[dict[str, int]](
     "peering.peerd.io/issuers", ("Service",), values.issuers, {},
-    "peerd writes it on a gateway's Service: the [recent keys of our CA](local-hop.md#who-may-use-it)",
+    "peerd writes it on a gateway's Service: the [recent keys of our CA](gateway.md#the-local-hop)",
     example="0123456789abcdef" * 4)
 SERVICE_TYPE = Key(
     "peering.solo.io/data-plane-service-type", (EAST_WEST,), _SERVICE_TYPE, "LoadBalancer",

@@ -86,7 +86,7 @@ class RemoteSecrets:
                 WARNING,
                 "RemoteSecretLeftover",
                 "holds credentials of another cluster; peering does not need them, so delete this Secret once"
-                " all clusters are linked (docs/reference/server.md)",
+                " all clusters are linked (docs/start/replace-remote-secrets.md)",
             )
         return INTERVAL * self._random.uniform(0.9, 1.1)
 

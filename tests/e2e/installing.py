@@ -62,9 +62,10 @@ def section(page, heading):
     return text.partition("\n## ")[0]
 
 
-WITH_HELM = re.split(
-    r"^\*\*", section("docs/platform/install.md", "Install with helm alone"), flags=re.MULTILINE
-)
+WITH_HELM = [
+    section("docs/platform/certificates.md", "Make the certificates"),
+    *section("docs/platform/install.md", "Install with helm alone").split("\n**")[1:],
+]
 """The manual's parts about certificates, the control plane, links, and global services."""
 
 

@@ -28,7 +28,7 @@ from tests.support.waiting import eventually
 
 __all__ = ["clusters", "pytestmark"]
 
-# West's Services for the columns of the tables in docs/optional/sidecars.md.
+# West's Services for the columns of the tables in docs/reference/modes.md.
 MIXED = {
     "plain": "ambient",
     "reviews": "behind a waypoint",
@@ -85,7 +85,7 @@ async def test_sidecars_and_ambient_pods_call_each_other(two_api_servers, cluste
 
 
 def _mix(network, mode, meshes, installed):
-    """Check a table of docs/optional/sidecars.md, with mutual TLS required and a bridge on every Service."""
+    """Check a table of docs/reference/modes.md, with mutual TLS required and a bridge on every Service."""
     (east, in_east), (west, there) = installed["east"], installed["west"]
     in_the_east, in_the_west = meshes
     documented = mixed_table(f"`{mode}`, {'one network' if network else 'two networks'}")
@@ -150,8 +150,8 @@ def _have_reason(shell, reason):
 
 
 def mixed_table(title):
-    """Return the identity that each Service sees of each caller, from docs/optional/sidecars.md."""
-    text = section("docs/optional/sidecars.md", "Who reaches whom")
+    """Return the identity that each Service sees of each caller, from docs/reference/modes.md."""
+    text = section("docs/reference/modes.md", "Which identity arrives")
     lines = text.partition(f"\n| {title} |")[2].partition("\n\n")[0].splitlines()
     head, _, *rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
     assert head == list(MIXED.values())

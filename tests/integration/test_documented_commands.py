@@ -109,7 +109,8 @@ def test_certificates_are_made_and_put_into_the_secret_as_written(tmp_path):
     """The manual's commands, in order, make the files that kubectl then uses."""
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     secrets = 0
-    text = "".join(documented.commands(INSTALL, "Install with helm alone"))
+    (text,) = documented.commands("docs/platform/certificates.md", "Make the certificates")
+    text += "".join(documented.commands(INSTALL, "Install with helm alone"))
     for words in map(shlex.split, text.replace("\\\n", " ").splitlines()):
         if words[:2] == ["peerd", "certs"]:
             subprocess.run(words, cwd=tmp_path, env={**os.environ, "PATH": path}, check=True, timeout=60)

@@ -61,8 +61,8 @@ async def test_a_consul_catalogue_and_a_directory_are_one_cluster(consul, tmp_pa
     (tmp_path / "site" / "system.yaml").write_text(
         "{apiVersion: v1, kind: Namespace, metadata: {name: istio-system}}"
     )
-    page = (ROOT / "docs/optional/inventories.md").read_text("utf-8")
-    (text,) = re.findall(r"--source (dir:site,plugin:consul:\S+)", page)
+    page = (ROOT / "docs/reference/sources.md").read_text("utf-8")
+    (text,) = re.findall(r"--source (dir:site,plugin:consul:[^`]+)", page)
     text = text.replace("dir:site", f"dir:{tmp_path}/site").replace("http://127.0.0.1:8500", consul)
     async with running(choose(text), 60) as sink:
         assert not sink.problems

@@ -1,4 +1,4 @@
-"""`peerd multicluster test` of docs/platform/test.md passes, fails when it should, and cleans up."""
+"""`peerd multicluster test` of docs/platform/link.md passes, fails when it should, and cleans up."""
 
 import json
 import re
@@ -19,7 +19,7 @@ from tests.support.rigs.documented import commands
 @contextmanager
 def started(clusters, *options):
     """Start the documented command for *clusters*. Yield the process, and the name of its namespace."""
-    (text,) = commands("docs/platform/test.md", "Run it")
+    (text,) = commands("docs/platform/link.md", "Test the links")
     _, *words = shlex.split(text.replace("east,west,north", ",".join(each.context for each in clusters)))
     command = [Path(sys.executable).with_name("peerd"), *words, f"--system-namespace={SYSTEM}", *options]
     # Without a buffer, the first line can be read on its own.

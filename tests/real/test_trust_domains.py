@@ -14,6 +14,7 @@ from tests.real import sample
 from tests.real.calls import calling
 from tests.real.clusters import NAMESPACE, SYSTEM, at_once, conditions, until
 from tests.real.pods import named, pod_spec
+from tests.support.rigs.documented import commands
 
 _GET = """
 import sys, urllib.request
@@ -100,7 +101,14 @@ def test_a_trust_domain_is_added_under_traffic(mesh, domains):
     """East first forgets north's trust domain. The caller's account is new, so its certificate lacks it."""
     east, west, north = mesh
     entries = _entries(east, domains[north])
-    link = [str(Path(sys.prefix, "bin/peerd")), "multicluster", "link", "--contexts", f"{east},{north}"]
+    (text,) = commands("docs/optional/trust-domains.md", "Add a trust domain later")
+    ours = {
+        "peerd": str(Path(sys.prefix, "bin/peerd")),
+        "east,west": f"{east},{north}",
+        "east": east.context,
+        "istio-system": east.ztunnel()["metadata"]["namespace"],
+    }
+    link, restart = ([ours.get(word, word) for word in line.split()] for line in text.splitlines())
     restarted = False
     try:
         _put_back(east, domains[north], {})
@@ -109,11 +117,12 @@ def test_a_trust_domain_is_added_under_traffic(mesh, domains):
             east.applied(named("v1", "ServiceAccount", "early")),
             calling(east, sample.SHARED, [west], serviceAccountName="early") as caller,
         ):
-            words = subprocess.check_output([*link, "--add-trust-domains", "--wait=4m"], text=True)
+            words = subprocess.check_output([*link, "--wait=4m"], text=True)
             _put_back(east, domains[north], entries)
             routed = conditions(east.get("service", sample.SHARED))["peering.peerd.io/Routed"]["message"]
             began, restarted = time.monotonic(), True
-            east.roll_out(east.ztunnel())
+            subprocess.run(restart, check=True)
+            east.settle(east.ztunnel())
             until(lambda: caller.calls().answered_by(north), "north answers")
             time.sleep(3)
     finally:

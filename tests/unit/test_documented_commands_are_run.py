@@ -7,7 +7,10 @@ from tests.support.rigs.documented import ROOT, RUN_BY, commands, with_commands
 
 def test_each_block_of_commands_belongs_to_a_test_that_reads_it_from_the_page():
     sections = {(page, heading) for page, heading, _ in with_commands()}
-    assert sections == set(RUN_BY)
+    assert sections >= set(RUN_BY)
+    for page, heading in sections - set(RUN_BY):
+        text = (ROOT / page).read_text("utf-8").partition(f"## {heading}\n")[2].partition("\n## ")[0]
+        assert "needs a cloud" in text, f"no test runs the commands of {page}, {heading}"
     for (page, _), test in RUN_BY.items():
         text = (ROOT / test).read_text("utf-8")
         assert page.removeprefix("docs/") in text, f"{test} does not read {page}"
@@ -24,7 +27,8 @@ def test_make_has_the_two_commands_of_readme():
         assert does in planned.stdout, planned.stderr
 
 
-def test_readme_installs_as_the_tutorial_does():
-    """`make test-real` runs the tutorial."""
-    tutorial = [text for page, _, text in with_commands() if page == "docs/start/tutorial.md"]
-    assert "".join(tutorial).startswith("".join(commands("README.md", "Install")))
+def test_readme_installs_as_the_guides_do():
+    """`make test-real` runs those."""
+    guides = "".join(text for page, _, text in with_commands() if page.startswith("docs/start/"))
+    for text in commands("README.md", "Install"):
+        assert text in guides

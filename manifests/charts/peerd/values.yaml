@@ -3,9 +3,9 @@ clusterId: Kubernetes
 
 # standalone: peerd serves this cluster's ztunnels. Its Service is named istiod.
 # addon: an unmodified istiod keeps all its proxies. peerd gives its Services the endpoints of other clusters.
-# split: peerd serves ztunnels, and an istiod configures waypoints, ingress and sidecars (docs/beside-istiod.md).
+# split: peerd serves ztunnels, and an istiod configures waypoints, ingress and sidecars (docs/reference/modes.md).
 # beside: an unmodified istiod serves ztunnels. peerd writes its imports as ServiceEntries and WorkloadEntries.
-# both: peerd and istiod both serve ztunnels, during a migration (docs/migration.md).
+# both: peerd and istiod both serve ztunnels, during a migration (docs/platform/migration.md).
 # In all modes but standalone, the Service is named peerd.
 mode: standalone
 
@@ -15,12 +15,12 @@ network: ""
 # If empty, the trust domain of the mesh configuration is used, or else cluster.local.
 trustDomain: ""
 
-# Other trust domains whose workloads call ours, or are called by ours (docs/identity.md). Write a name, or for a cluster
+# Other trust domains whose workloads call ours, or are called by ours (docs/optional/trust-domains.md). Write a name, or for a cluster
 # with a root of its own {name: ..., roots: PEM}. Our own trust domain may be in the list.
 trustedDomains: []
 
 # An external CA that speaks Istio's protocol, such as cert-manager-istio-csr.cert-manager.svc:443. peerd then has no
-# signing key and no right on Secrets. Set caAddress of ztunnel's chart to the same (docs/identity.md).
+# signing key and no right on Secrets. Set caAddress of ztunnel's chart to the same (docs/optional/external-ca.md).
 caAddress: ""
 # With caAddress: the TLS Secret with a certificate for peerd's Service, which ztunnels verify. istio-csr makes this one.
 xdsSecret: istiod-tls
@@ -68,11 +68,11 @@ gatewayClasses:
 
 # A snapshot of the services of peers lets a new Pod serve them while a peer's control plane is away. It is in the
 # ConfigMap peerd-imports. If the status of a link says that it does not fit, name a PersistentVolumeClaim here. All
-# replicas mount it, so it must be ReadWriteMany (docs/operations.md#the-snapshot-of-imports).
+# replicas mount it, so it must be ReadWriteMany (docs/reference/server.md#the-snapshot-of-imports).
 imports:
   existingClaim: ""
 
-# Inventories whose workloads join the mesh, by name (docs/inventories.md, docs/aws.md). The namespaces must exist.
+# Inventories whose workloads join the mesh, by name (docs/optional/inventories.md, docs/optional/aws.md). The namespaces must exist.
 #   vms:
 #     ec2: {region: eu-west-1, tags: {mesh: east}}
 #     namespaces: {shop: [legacy]}  # each namespace with the service accounts that tags may choose
@@ -128,7 +128,7 @@ prometheusRule:
   # Labels by which your Prometheus selects rules, such as {release: prometheus}.
   labels: {}
   # Where the project's files are published, such as https://git.example.com/peerd/blob/main/. Empty: alerts name the
-  # page by its path in the project, such as docs/checks.md#peers.
+  # page by its path in the project, such as docs/reference/checks.md#peers.
   docsUrl: ""
 
 # A Grafana dashboard, in a ConfigMap with the label grafana_dashboard: "1", which Grafana's sidecar loads.

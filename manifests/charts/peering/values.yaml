@@ -34,4 +34,4 @@ remote:
   #   region: us-west1
   #   zone: us-west1-a
   #   serviceAccount: istio-eastwest
-  #   annotations: {peering.peerd.io/import-namespaces: "shop,sales"} # docs/reference/links.md lists them
+  #   annotations: {peering.peerd.io/import-namespaces: "shop,sales"} # docs/reference/annotations.md lists them

@@ -11,7 +11,7 @@ _PIN = (
 class ReachProblem(Area):
     """Endpoints that other clusters do not reach."""
 
-    guide = "status.md#why-a-service-is-not-reachable"
+    guide = "reference/status.md#why-a-service-is-not-reachable"
 
     # From the worst to the mildest. No text has a count or names a Pod, so none changes in a rollout.
     WaypointByAddress = Error[str](
@@ -129,7 +129,7 @@ class ReachProblem(Area):
 class ExportProblem(Area):
     """Restricted exports and bridges."""
 
-    guide = "identity.md#export-to-chosen-clusters"
+    guide = "optional/restricted-exports.md#export-to-chosen-clusters"
 
     ClusterNotImporter = Error[str](
         "left out, because peering.peerd.io/importers does not list them: {clusters}", "list them there, too"

@@ -6,7 +6,7 @@ from peerd.model.problems.base import Area, Error, Warn
 class IdentityProblem(Area):
     """Certificates and trust domains."""
 
-    guide = "identity.md"
+    guide = "optional/trust-domains.md"
 
     RevocationsDamaged = Error[str, str](
         "{error}. Gateways refuse {certificates}: they use the readable lists and the last undamaged text",
@@ -43,7 +43,7 @@ class IdentityProblem(Area):
 class ExternalCaProblem(Area):
     """An external CA."""
 
-    guide = "identity.md#no-signing-key-in-peerd"
+    guide = "optional/external-ca.md#no-signing-key-in-peerd"
 
     CaDoesNotSign = Error[str, str, str, str, str](
         "{state}: {error}",

@@ -140,7 +140,7 @@ class ConflictProblem(Area):
 class ServiceExportProblem(Area):
     """ServiceExports."""
 
-    guide = "optional/service-exports.md#kubernetes-multi-cluster-services-api"
+    guide = "optional/service-exports.md"
 
     NoService = Error[()](
         "this cluster has no Service of that name", "create it, or delete the ServiceExport"

@@ -1,4 +1,4 @@
-"""Which versions of Istio, Kubernetes and Helm peerd supports, and what older ones lack (docs/install.md)."""
+"""Which versions of Istio, Kubernetes and Helm peerd supports, and what older ones lack."""
 
 import re
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ _ISTIO = (1, 30)
 _ISTIO_LACKS = (  # the first version that has something, and what happens without it
     ((1, 26), "its ztunnel cannot call other networks"),
     ((1, 27), "its ztunnel breaks calls to other networks that carry large frames"),
-    (_ISTIO, "its ztunnel lacks features (docs/install.md#versions)"),
+    (_ISTIO, "its ztunnel lacks features (docs/start/compatibility.md#versions)"),
 )
 _CLEAR_NAMES = (1, 29, 2)
 

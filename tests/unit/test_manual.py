@@ -1,0 +1,69 @@
+"""The manual matches this version: generated pages, metrics, links."""
+
+import re
+import subprocess
+import sys
+
+import yaml
+
+from peerd.model.generated import IstiodFlags
+from peerd.observe.debug import CaView, PublishingView, Snapshot
+from peerd.observe.metrics import Metrics
+from tests.support.rigs.documented import ROOT, anchors
+
+COMPATIBILITY = ROOT / "docs/start/compatibility.md"
+
+
+def test_generated_pages_are_up_to_date():
+    """After a change of a setting or a limit, `make docs` writes the pages again."""
+    check = subprocess.run(
+        [sys.executable, ROOT / "docs/generate.py", "--check"], capture_output=True, text=True, check=False
+    )
+    assert (check.returncode, check.stdout, check.stderr) == (0, "", "")
+
+
+def test_the_reference_describes_each_metric():
+    page = (ROOT / "docs/reference/metrics.md").read_text("utf-8")
+    publishing = PublishingView(True, "me", 0, (("Service", "apply", "ok", 1),), (("written", 1),))
+    ca = CaView(1, 0, 0, 3.0, 4.0)
+    snapshot = Snapshot(
+        "c", "n", "td", "l", "i", 1, 1.0, 2.0, ca=ca, publishing=publishing, istiod=IstiodFlags(True)
+    )
+    text = Metrics(lambda: snapshot).render().decode()
+    metrics = {line.split()[2] for line in text.splitlines() if line.startswith("# TYPE")}
+    metrics = {name for name in metrics if not name.startswith("process_")}
+    metrics -= {f"{name}_total" for name in metrics}  # istiod's counters also have a name with `_total`
+    assert metrics
+    assert {name for name in metrics if f"`{name}`" not in page} == set()
+
+
+def test_the_index_lists_every_page():
+    """The site's navigation comes from the index."""
+    index = (ROOT / "docs/README.md").read_text("utf-8")
+    pages = (page.relative_to(ROOT / "docs") for page in ROOT.glob("docs/*/*.md"))
+    assert [page for page in pages if f"]({page})" not in index] == []
+
+
+def test_source_and_charts_name_present_pages_and_headings():
+    for file in (*ROOT.glob("peerd/**/*.py"), *ROOT.glob("manifests/charts/**/*.*")):
+        for page, anchor in re.findall(r"\bdocs/([\w/-]+\.md)#?([\w-]*)", file.read_text("utf-8")):
+            assert "/" in page, f"{file}: {page} has moved"
+            assert anchor in {"", *anchors(ROOT / "docs" / page)}, f"{file}: {page}#{anchor}"
+
+
+def test_each_cell_of_what_works_with_what_names_a_test_or_says_that_it_has_none():
+    table = COMPATIBILITY.read_text("utf-8").partition("| feature |")[2].partition("\n\n")[0]
+    cells = [cell.strip() for row in table.splitlines()[2:] for cell in row.split("|")[2:-1]]
+    assert cells
+    for cell in cells:
+        if link := re.fullmatch(r'\[.+\]\((\S+) "(test_\w+)"\)', cell):
+            assert f"def {link[2]}(" in (COMPATIBILITY.parent / link[1]).read_text("utf-8"), cell
+        else:
+            assert cell == "–" or cell.endswith("(untested)")
+
+
+def test_the_scheduled_workflow_has_each_supported_istio():
+    workflow = yaml.safe_load((ROOT / ".github/workflows/real.yaml").read_text("utf-8"))
+    releases = workflow["jobs"]["test-real"]["strategy"]["matrix"]["istio"]
+    versions = ", ".join(release.rpartition(".")[0] for release in releases)
+    assert f"| Istio | {versions} |" in COMPATIBILITY.read_text("utf-8")
