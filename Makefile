@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test quick test-newest test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs bench lock release clean
+.PHONY: help install demo test quick test-newest test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -149,8 +149,14 @@ manifests: $(STAMP) helm  ## copy roles and CRDs into the chart, and render mani
 fields: $(STAMP) apiserver  ## names and types of objects' fields, from a real API server
 	$(BIN)/python manifests/fields.py
 
-docs: $(STAMP)  ## write docs/reference/settings.md and docs/reference/limits.md from the code
+docs: $(STAMP)  ## write the manual's generated pages, and build it as a site in build/site
 	$(BIN)/python docs/generate.py
+	rm -rf build/site
+	$(BIN)/python docs/build_site.py build/site
+	@echo "To read and search it: $(PYTHON) -m http.server --bind 127.0.0.1 --directory build/site"
+
+pictures: $(STAMP)  ## draw the manual's diagrams and the dashboard, with Graphviz and Chromium
+	$(BIN)/python docs/draw.py
 
 bench: $(STAMP)  ## `make bench` lists the benchmarks, `make bench NAME=x` runs one
 	@$(BIN)/python -m bench $(NAME)
