@@ -344,6 +344,9 @@ DESCRIBED_ROOTS = Limit("described_roots", 10, "certificates",
 PLACES = Limit("places", 64, "places",
     "The endpoints are counted per zone. If there are still too many places, they are counted per region.",
     "A place is a combination of network and locality. The limit applies to each service of a peer.")
+SELECTED_ACCOUNTS = Limit("selected_accounts", 16, "service accounts",
+    "Callers without a waypoint do not reach the service in that peer. Its status says so.",
+    "In mode addon, each account that serves a service in a peer needs a WorkloadEntry.")
 TOLD_GATEWAYS = Limit("told_gateways", 8, "addresses",
     "Only some addresses of the gateway are used.",
     "A peer with a NodePort gateway announces its nodes. Each service gets one endpoint for each address.")

@@ -17,7 +17,7 @@ from peerd.model.address import NetworkAddress, Port, Scope, Service, ServicePor
 from peerd.model.authorization import Authorization
 from peerd.model.changes import AllocationChange, Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import GENERATED_KINDS, is_generated
+from peerd.model.generated import is_derived, is_generated
 from peerd.model.keys import ENTRY_CLUSTERS, ENTRY_SERVICE, SCOPE
 from peerd.model.kube.attached import ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import KINDS_BY_NAME
@@ -85,7 +85,7 @@ def _changes(objects: Objects) -> Iterator[Change]:
         if kind is None or (name == "Service" and not objects.has_services(namespace)):
             continue
         for tree in trees:
-            if name in GENERATED_KINDS and is_generated(tree["metadata"]):
+            if is_derived(name, tree["metadata"]):
                 continue
             try:
                 value, _, _ = decode_checked(kind, _as_exported(tree) if name == "Service" else dict(tree))

@@ -20,9 +20,12 @@ GENERATED_PREFIX = "autogen"
 LINK_PREFIX = "istio-remote-peer-"
 """The name prefix of links, whether peerd generates them or `peerd multicluster link` creates them."""
 
-GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport")
-"""Derivation ignores generated objects of these kinds. The Service that peerd generates for a gateway is an
-ordinary Service of the cluster."""
+GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport", "Service", "Gateway")
+"""The kinds that derivation generates."""
+
+DETOUR_PREFIX = f"{GENERATED_PREFIX}-"
+DETOUR_CLASS = "peerd-detour"
+"""No controller knows this class, so none starts a proxy for such a Gateway."""
 
 _MESH_DOMAINS = ("istio.io", "peerd.io")
 
@@ -57,6 +60,16 @@ def is_generated(metadata: Mapping[str, Any]) -> bool:
     return has_prefix and labels.get(GENERATED_LABEL) == GENERATED_VALUE
 
 
+def is_derived(kind: str, metadata: Mapping[str, Any]) -> bool:
+    """Return whether an object is a result of derivation, and so no input.
+
+    Links and the Services of gateways are generated too, but derivation reads them.
+    """
+    if kind in {"Service", "Gateway"} and not metadata["name"].startswith(DETOUR_PREFIX):
+        return False
+    return kind in GENERATED_KINDS and is_generated(metadata)
+
+
 class IstiodFlags(Record, frozen=True):
     """Whether the istiod in our cluster reads generated entries correctly (decision D41)."""
 
@@ -89,6 +102,12 @@ class GeneratedServiceEntry(Record, frozen=True):
     labels: tuple[tuple[str, str], ...] = ()  # only the labels that have an effect in istiod
     annotations: tuple[tuple[str, str], ...] = ()
     aliases: tuple[str, ...] = ()
+    export_to: tuple[str, ...] = ()  # Istio's `exportTo`
+
+    @property
+    def name_key(self) -> str:
+        """The resource name of its first host."""
+        return f"{self.service.partition('/')[0]}/{self.hosts[0]}"
 
 
 class GeneratedWorkloadEntry(Record, frozen=True):
@@ -127,4 +146,23 @@ class GeneratedServiceImport(Record, frozen=True):
     same_node: bool = False  # callers only reach endpoints on their own node
 
 
-Generated = GeneratedServiceEntry | GeneratedWorkloadEntry | GeneratedServiceImport
+class DetourService(Record, frozen=True):
+    """A headless Service whose endpoints are the peers that serve a global name (global_detours.py)."""
+
+    namespace: str
+    name: str
+    labels: tuple[tuple[str, str], ...]
+    selector: tuple[tuple[str, str], ...]
+
+
+class DetourGateway(Record, frozen=True):
+    """Makes istiod take the DetourService at `host` for a waypoint."""
+
+    namespace: str
+    name: str
+    host: str
+
+
+Generated = (
+    GeneratedServiceEntry | GeneratedWorkloadEntry | GeneratedServiceImport | DetourService | DetourGateway
+)

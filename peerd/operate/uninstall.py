@@ -28,14 +28,14 @@ from peerd.kube.resources import (
     SERVICE,
     SERVICE_ENTRY,
     SERVICE_EXPORT,
+    SERVICE_IMPORT,
     WORKLOAD_ENTRY,
     Resource,
 )
 from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE, is_generated
 from peerd.model.keys import GENERATED_LABEL, INVENTORY_LABEL
-from peerd.publish.generated_manifests import RESOURCES as GENERATED_RESOURCES
 
-GENERATED = (GATEWAY, *GENERATED_RESOURCES.values(), *reversed(manifests.RESOURCES))
+GENERATED = (GATEWAY, SERVICE_ENTRY, WORKLOAD_ENTRY, SERVICE_IMPORT, *reversed(manifests.RESOURCES))
 """The resource types of generated objects, in deletion order."""
 
 WITH_STATUS = (GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_ENTRY, SERVICE_EXPORT)

@@ -1,14 +1,18 @@
-"""Manifests of generated ServiceEntries, WorkloadEntries and ServiceImports, and how to read them back."""
+"""Manifests of the objects that derivation generates, and how to read them back."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.kube.objects import Ref
-from peerd.kube.resources import SERVICE_ENTRY, SERVICE_IMPORT, WORKLOAD_ENTRY
+from peerd.kube.resources import GATEWAY, SERVICE, SERVICE_ENTRY, SERVICE_IMPORT, WORKLOAD_ENTRY
 from peerd.model.address import AppProtocol
 from peerd.model.federation import FederatedPort, Takeover
 from peerd.model.generated import (
+    DETOUR_CLASS,
     GENERATED_VALUE,
+    DetourGateway,
+    DetourService,
     Generated,
     GeneratedPort,
     GeneratedServiceEntry,
@@ -24,12 +28,13 @@ from peerd.model.keys import (
     ENTRY_SERVICE,
     ENTRY_TAKEOVER,
     GENERATED_LABEL,
+    ISTIO_EXPORT_TO,
     REDIRECTION,
     TLS_MODE,
 )
 from peerd.publish.conditions import conditions_tree, true
 
-RESOURCES = {resource.kind: resource for resource in (SERVICE_ENTRY, WORKLOAD_ENTRY, SERVICE_IMPORT)}
+RESOURCES = {each.kind: each for each in (SERVICE_ENTRY, WORKLOAD_ENTRY, SERVICE_IMPORT, SERVICE, GATEWAY)}
 
 _BY_RULE, _BY_LABEL = "rule", "label"  # values of ENTRY_TAKEOVER
 
@@ -61,7 +66,20 @@ def manifest(generated: Generated, takeover: Takeover | None = None, clusters: s
         return _service_entry(generated, takeover, clusters)
     if isinstance(generated, GeneratedServiceImport):
         return _service_import(generated)
+    if isinstance(generated, DetourService):
+        return _detour_service(generated)
+    if isinstance(generated, DetourGateway):
+        return _detour_gateway(generated)
     return _workload_entry(generated)
+
+
+def detour_status(gateway: DetourGateway) -> dict[str, Any]:
+    text = "peerd leads a global name to other networks by this Gateway; it needs no proxy"
+    conditions = [true(kind, kind, text) for kind in ("Accepted", "Programmed")]
+    return {
+        "addresses": [{"type": "Hostname", "value": gateway.host}],
+        "conditions": conditions_tree(conditions, 0),
+    }
 
 
 def import_status(generated: GeneratedServiceImport) -> dict[str, Any]:
@@ -94,6 +112,7 @@ def _service_entry(entry: GeneratedServiceEntry, takeover: Takeover | None, clus
         "ports": [_port(port) for port in entry.ports],
         "workloadSelector": {"labels": dict(entry.selector)},
         "subjectAltNames": list(entry.subject_alt_names),
+        "exportTo": list(entry.export_to),
     }
     return {"metadata": _metadata(entry, entry.labels, annotations), "spec": _nonempty(spec)}
 
@@ -118,6 +137,19 @@ def _workload_entry(entry: GeneratedWorkloadEntry) -> dict[str, Any]:
     # Without this label, istiod assumes that every WorkloadEntry with a service account has a sidecar.
     tls_mode = (TLS_MODE, "istio" if entry.sidecar or entry.bridged else "disabled")
     return {"metadata": _metadata(entry, (*entry.labels, tls_mode), annotations), "spec": _nonempty(spec)}
+
+
+def _detour_service(service: DetourService) -> dict[str, Any]:
+    port = {"name": "tcp-hbone", "port": HBONE_PORT, "protocol": "TCP", "targetPort": HBONE_PORT}
+    spec = {"clusterIP": "None", "selector": dict(service.selector), "ports": [port]}
+    # Only ztunnels need the Service, and they ignore this annotation.
+    return {"metadata": _metadata(service, service.labels, {ISTIO_EXPORT_TO.name: "~"}), "spec": spec}
+
+
+def _detour_gateway(gateway: DetourGateway) -> dict[str, Any]:
+    listener = {"name": "mesh", "port": HBONE_PORT, "protocol": "HBONE"}
+    spec = {"gatewayClassName": DETOUR_CLASS, "listeners": [listener]}
+    return {"metadata": _metadata(gateway, (), {}), "spec": spec}
 
 
 def _service_import(generated: GeneratedServiceImport) -> dict[str, Any]:

@@ -19,18 +19,28 @@ from typing import Any
 import msgspec
 
 from peerd.kube.objects import LiveObject, Ref
-from peerd.kube.resources import SERVICE_IMPORT
+from peerd.kube.resources import GATEWAY, SERVICE, SERVICE_IMPORT
 from peerd.kube.writer import Writer
 from peerd.limits import GENERATED_BYTES, hit
 from peerd.model.changes import GeneratedChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName, Takeover
-from peerd.model.generated import Generated, GeneratedServiceEntry, GeneratedServiceImport
+from peerd.model.generated import DetourGateway, Generated, GeneratedServiceEntry, GeneratedServiceImport
 from peerd.model.keys import ENTRY_CLUSTERS, ENTRY_GATEWAY
 from peerd.model.problems.process import ProcessProblem
 from peerd.model.record import Record
-from peerd.publish.generated_manifests import RESOURCES, import_status, manifest, order_of, ref_of
+from peerd.publish.generated_manifests import (
+    RESOURCES,
+    detour_status,
+    import_status,
+    manifest,
+    order_of,
+    ref_of,
+)
 from peerd.publish.service_conditions import list_clusters
+
+_WITH_STATUS = (SERVICE_IMPORT, GATEWAY)
+_WITH_DEFAULTS = (SERVICE, GATEWAY)  # the API server adds fields to these
 
 
 class _LiveEntry(Record, frozen=True):
@@ -106,10 +116,8 @@ class GeneratedObjects:
                 self._with_status.discard(key)
                 self._writer.ensure(ref, None)
             return
-        self._with_status.add(key)
         entries = [{"host": host, "value": value} for host, values in addresses.items() for value in values]
-        meta = {"namespace": ref.namespace, "name": ref.name}
-        self._writer.ensure(ref, {"metadata": meta, "status": {"addresses": entries}}, exact=False)
+        self._write_status(key, {"addresses": entries}, exact=False)
 
     def allow_imports(self, allowed: bool) -> None:  # noqa: FBT001 (it has one meaning)
         if allowed == self._may_import:
@@ -148,10 +156,10 @@ class GeneratedObjects:
                     meta.get("uid", ""), meta.get("resourceVersion", ""), change.object, applied=True
                 )
             self._writer.observe(ref, live)
-            if key in self._with_status or ref.resource is SERVICE_IMPORT:
+            if key in self._with_status or ref.resource in _WITH_STATUS:
                 self._writer.observe(_status(ref), live)
-            if ref.resource is SERVICE_IMPORT:
-                self._request_import_status(key)
+            if ref.resource in _WITH_STATUS:
+                self._request_status(key)
             if live is not None and key not in self._wanted:
                 self._request(key)
 
@@ -178,7 +186,7 @@ class GeneratedObjects:
         if not isinstance(entry, GeneratedServiceEntry):
             return ""
         # A name in `_names` is served only by other clusters, so the Service may not exist in this cluster.
-        return "" if _name_key(entry) in self._names else entry.service
+        return "" if entry.name_key in self._names else entry.service
 
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
@@ -209,7 +217,7 @@ class GeneratedObjects:
         takeover, clusters = None, ""
         if isinstance(generated, GeneratedServiceEntry):
             takeover = self._takeovers.get(generated.service)
-            clusters = _clusters(self._names.get(_name_key(generated)))
+            clusters = _clusters(self._names.get(generated.name_key))
             if self._silent and live is not None:
                 clusters = live.clusters  # a silent peer may still serve the name
         tree = manifest(generated, takeover, clusters)
@@ -225,23 +233,30 @@ class GeneratedObjects:
             hit(GENERATED_BYTES)
             self._too_large[key] = size
             return
-        self._writer.ensure(ref, tree, order=order_of(ref))
-        self._request_import_status(key)
+        self._writer.ensure(ref, tree, order=order_of(ref), exact=ref.resource not in _WITH_DEFAULTS)
+        self._request_status(key)
 
     def _has_closed_name(self, service: str) -> bool:
         """A closed name has no ports. What is kept for a silent peer could open it again."""
-        return not all(self._wanted[key].ports for key in self._service_entries[service])
+        entries = (self._wanted[key] for key in self._service_entries[service])
+        return any(isinstance(each, GeneratedServiceEntry) and not each.ports for each in entries)
 
-    def _request_import_status(self, key: str) -> None:
+    def _request_status(self, key: str) -> None:
         ref, generated = ref_of(key), self._wanted.get(key)
         if key not in self._live:
-            if key in self._with_status and ref.resource is SERVICE_IMPORT:
+            if key in self._with_status and ref.resource in _WITH_STATUS:
                 self._with_status.discard(key)
                 self._writer.ensure(_status(ref), None)
         elif self._started and not self._silent and isinstance(generated, GeneratedServiceImport):
-            self._with_status.add(key)
-            meta = {"namespace": ref.namespace, "name": ref.name}
-            self._writer.ensure(_status(ref), {"metadata": meta, "status": import_status(generated)})
+            self._write_status(key, import_status(generated), exact=True)
+        elif self._started and isinstance(generated, DetourGateway):
+            self._write_status(key, detour_status(generated), exact=True)
+
+    def _write_status(self, key: str, status: dict[str, Any], *, exact: bool) -> None:
+        ref = _status(ref_of(key))
+        self._with_status.add(key)
+        meta = {"namespace": ref.namespace, "name": ref.name}
+        self._writer.ensure(ref, {"metadata": meta, "status": status}, exact=exact)
 
     def _may_be_wanted(self, key: str, gateway: str) -> bool:
         unheard = self._silent if key in self._ever_wanted else self._silent | self._unsynced
@@ -250,11 +265,6 @@ class GeneratedObjects:
 
 def _status(ref: Ref) -> Ref:
     return msgspec.structs.replace(ref, subresource="status")
-
-
-def _name_key(entry: GeneratedServiceEntry) -> str:
-    """Return the key of the entry's global name in `Commit.federation`."""
-    return f"{entry.service.partition('/')[0]}/{entry.hosts[0]}"
 
 
 def _live_entry(tree: Mapping[str, Any]) -> _LiveEntry:

@@ -20,7 +20,7 @@ from peerd.kube.reflector import Reflector, Target
 from peerd.kube.resources import CRL_CONFIG_MAP, resource_of
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import GENERATED_KINDS, GENERATED_PREFIX, is_generated
+from peerd.model.generated import GENERATED_KINDS, GENERATED_PREFIX, is_derived
 from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL
 from peerd.model.kube.attached import ALL_UNREADABLE, ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import CONFIG_MAP, KINDS, POD, Kind
@@ -214,7 +214,7 @@ class KindObjects:
             self._report(key, problems)
         if self._can_be_generated and _may_be_generated(value):
             tree = _parse(raw, event=event)
-            if is_generated(tree["metadata"]):
+            if is_derived(self._kind.name, tree["metadata"]):
                 self._put_generated(key, tree)
                 return
         self._delete_generated(key)

@@ -72,6 +72,7 @@ class GlobalServices:
         protections: Protections,
     ) -> None:
         self._beside_istiod = not given.settings.mode.serves_ztunnels
+        self._istiod_balances = given.settings.mode.services_select_entries
         self._mesh = given.mesh
         self._hostnames = hostnames
         self._allocations = allocations
@@ -184,7 +185,7 @@ class GlobalServices:
         default = "PreferNetwork"
         if name.host == self.local_host(name.name, name.namespace):
             policy = self._takeovers.policy(ctx, f"{name.namespace}/{name.name}")
-            if policy.by_rule:
+            if policy.by_rule or self._istiod_balances:
                 return "Any"  # as istiod serves it
             default = "PreferNetwork" if policy.requested else "Any"
         return name.distribution if is_distribution(name.distribution) else default

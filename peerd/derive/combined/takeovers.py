@@ -15,6 +15,7 @@ from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, ServiceInfo, hostname
 from peerd.derive.names import scope
 from peerd.derive.names.global_names import Definition, GlobalName
+from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
@@ -52,6 +53,7 @@ class Takeovers:
         self._settings = given.settings
         self._beside_istiod = not given.settings.mode.serves_ztunnels
         self._namespaces = given.inputs.namespaces
+        self._istiod_scope = IstiodScope(given)
         self._hostnames = hostnames
         self._scoped = scoped
         self._recorded = given.inputs.takeovers
@@ -97,13 +99,17 @@ class Takeovers:
         if name == host:
             return {}
         service = f"{namespace}/{name}"
-        # The host of a user's ServiceEntry is never taken over. Beside istiod, the name of a Service is not
-        # taken over either, because istiod gives a Service no identities (D25).
-        if own.source != SERVICE or self._beside_istiod:
+        if not self._can_have_peers(ctx, own):
             return {service: shared(TakeoverPolicy(requested=False, peers_may_request=False))}
         scoped = ctx.get(self._scoped, service)
         reach = scope.Reach() if scoped is None else scoped.reach
         return {service: shared(TakeoverPolicy(reach.takeover, reach.by_rule, not reach.opted_out))}
+
+    def _can_have_peers(self, ctx: Context, own: ServiceInfo) -> bool:
+        """The host of a user's ServiceEntry never can. In mode beside, a Service gets no identities (D25)."""
+        if self._settings.mode.services_select_entries:
+            return bool(own.selector) and self._istiod_scope.is_global(ctx, own)
+        return own.source == SERVICE and not self._beside_istiod
 
     def _of_record(self, ctx: Context, service: str, recorded: Takeover) -> TakeoverPolicy | None:
         """Return the policy if the Service that requested the takeover is gone, but peers have its name."""

@@ -3,11 +3,15 @@
 from typing import Any
 
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.generated.addon_limits import AddonLimits
+from peerd.derive.generated.global_detours import GlobalDetours
 from peerd.derive.generated.istiod_limits import check_flags, check_takeover
 from peerd.derive.generated.istiod_weights import IstiodWeights
 from peerd.derive.generated.local_name_entries import LocalNameEntries
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
+from peerd.derive.generated.selected_entries import SelectedEntries
+from peerd.derive.generated.selected_pods import SelectedPods
 from peerd.derive.generated.service_entries import GeneratedServices
 from peerd.derive.generated.service_imports import ServiceImports
 from peerd.derive.generated.standby_endpoints import StandbyEndpoints
@@ -52,45 +56,67 @@ class Generation:
         self.diagnostics: list[Collection[str, Diagnostic]] = []
         entries: Collection[str, GeneratedServiceEntry] = services.table
         targets = services.targets
-        if given.settings.mode.istiod_serves_only_envoys:
-            local = LocalNameEntries(engine, given.global_services, given.hostnames, placement, routing)
+        self.tables: list[Collection[str, Any]] = [imports.table]
+        detours = None
+        if mode.services_select_entries:
+            detours = GlobalDetours(engine, given, entries=entries, flat=flat, routing=routing)
+            entries = detours.entries
+        if mode.istiod_is_multi_network:
+            local = LocalNameEntries(engine, given, placement, routing)
             entries = engine.union("all generated service entries", entries, local.table)
             targets = engine.union("all generated targets", targets, local.targets)
             self.diagnostics.append(local.diagnostics)
-        self.tables: list[Collection[str, Any]] = [entries, imports.table]
+        self.tables.append(entries)
         if mode.has_istiod:
             weighted = IstiodWeights(
                 engine, given, placement=placement, steering=steering, plans=routing.plans, weights=weights
             )
-            endpoints: list[Collection[str, Workload]] = [weighted.workloads, remote, flat]
-            sidecars = None
-            if mode.istiod_serves_only_envoys:  # in other modes, ztunnels would get these endpoints too
-                sidecars = RemoteSidecars(engine, given, routing=routing)
+            called = engine.union("workloads that get calls", weighted.workloads, remote, flat)
+            endpoints, sidecars, loops, pods = called, None, None, None
+            if mode.istiod_is_multi_network:  # in other modes, ztunnels would get these endpoints too
+                sidecars = RemoteSidecars(
+                    engine, given, routing=routing, near=detours.near if detours else None
+                )
                 reserves = StandbyEndpoints(engine, given, routing=routing)
-                endpoints += [sidecars.table, reserves.table]
+                endpoints = engine.union("all remote workloads", called, sidecars.table, reserves.table)
                 self.diagnostics.append(sidecars.diagnostics)
-            loops = WaypointLoops(engine, given.global_services, routing)
+            if detours is None:
+                loops = WaypointLoops(engine, given.global_services, routing)
+                self.diagnostics.append(loops.diagnostics)
+            else:
+                pods = SelectedPods(engine, given, placement=placement, workloads=called)
+                selected = SelectedEntries(
+                    engine,
+                    given,
+                    placement=placement,
+                    routing=routing,
+                    detours=detours.by_name,
+                    workloads=called,
+                )
+                limits = AddonLimits(engine, given, steering=steering)
+                self.tables += [detours.table, selected.table]
+                self.diagnostics += [
+                    detours.diagnostics,
+                    pods.diagnostics,
+                    selected.diagnostics,
+                    *limits.diagnostics,
+                ]
             workloads = GeneratedWorkloads(
                 engine,
                 targets=targets,
                 loops=loops,
                 imports=given.global_services.imports,
-                workloads=engine.union("all remote workloads", *endpoints),
+                workloads=endpoints,
                 sidecars=sidecars,
+                selected=pods.table if pods else None,
             )
             self.tables.append(workloads.table)
-            self.diagnostics += [
-                services.diagnostics,
-                weighted.diagnostics,
-                loops.diagnostics,
-                engine.derive_many(
-                    "istiod's flags",
-                    given.inputs.istiod,
-                    lambda _ctx, _key, istiod: check_flags(istiod, mode),
-                ),
-            ]
+            flags = engine.derive_many(
+                "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod, mode)
+            )
+            self.diagnostics += [services.diagnostics, weighted.diagnostics, flags]
         self.takeovers: Collection[str, Takeover] = given.global_services.takeovers
-        if not mode.serves_ztunnels:
+        if not mode.serves_ztunnels and not mode.services_select_entries:
             # Beside istiod, a name is taken over only when its Service is gone. So the takeover request is
             # recorded even before a peer has the name.
             requested = engine.derive(

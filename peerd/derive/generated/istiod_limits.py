@@ -110,7 +110,7 @@ class SidecarCallers:
     def __init__(
         self, engine: Engine, given: GivenNames, *, workloads: tuple[Collection[str, Workload], ...]
     ) -> None:
-        self._is_split = given.settings.mode.istiod_serves_only_envoys
+        self._crosses_networks = given.settings.mode.istiod_is_multi_network
         count = engine.aggregate(
             "imports that sidecars do not reach", (given.global_services.imports,), self._unreached
         )
@@ -123,14 +123,14 @@ class SidecarCallers:
     def _unreached(self, _key: tuple[str, str], imported: Import) -> Iterable[tuple[str, int]]:
         service = imported.service
         has_way = imported.bridged is not None or bool(imported.origin.sidecar_port and service.sidecars)
-        is_reached = imported.is_direct or (self._is_split and has_way)
+        is_reached = imported.is_direct or (self._crosses_networks and has_way)
         return () if is_reached or is_narrow(service.name) else ((ONLY, 1),)
 
     def _check(self, ctx: Context, namespace: str, _total: Total) -> dict[str, Diagnostic]:
         if not ctx.get(self._has_any, ONLY):
             return {}
         place, field = f"Namespace/{namespace}", "metadata.labels[istio-injection]"
-        if not self._is_split:
+        if not self._crosses_networks:
             return keyed([IstiodProblem.SidecarsStayInNetwork(place, field)])
         return keyed([IstiodProblem.SidecarsNeedBridge(place, field)])
 

@@ -56,7 +56,7 @@ class IstiodWeights:
         return totals | {self._cluster: ours} if self._cluster in totals else totals
 
     def _workloads(self, ctx: Context, key: str, plan: Plan) -> dict[str, Workload]:
-        if not plan.weighted and not (plan.reserves and self._mode.istiod_serves_only_envoys):
+        if not plan.weighted and not (plan.reserves and self._mode.istiod_is_multi_network):
             return {}
         endpoints = self._weights.endpoints(ctx, key)
         return {
@@ -74,7 +74,7 @@ class IstiodWeights:
         istiod lists a gateway once for each locality, and Envoy keeps only the first with its weight. With
         outlier detection, Envoy would also prefer a near locality to a heavy one.
         """
-        keeps_locality = workload.addresses or not self._mode.istiod_serves_only_envoys
+        keeps_locality = workload.addresses or not self._mode.istiod_is_multi_network
         locality = workload.locality if keeps_locality else None
         return msgspec.structs.replace(workload, capacity=weight, locality=locality)
 
@@ -101,7 +101,7 @@ class IstiodWeights:
             yield SteeringProblem.SteeringSharesSelector(where, policy.steering.field, callers, text)
         for each in ctx.find(self._global_services.definitions, policy.key):
             imported = ctx.get(self._global_services.imports, (each.peer, policy.service))
-            if imported is not None and imported.service.sidecars and self._mode.istiod_serves_only_envoys:
+            if imported is not None and imported.service.sidecars and self._mode.istiod_is_multi_network:
                 text = "the annotations do not apply to Pods with a sidecar in other clusters"
                 yield SteeringProblem.SteeringSkipsSidecars(where, policy.steering.field, callers, text)
                 break

@@ -1,25 +1,24 @@
-"""Lets waypoints and ingress gateways reach other clusters by a Service's local name (`--mode=split`).
+"""Lets waypoints and ingress gateways reach other clusters by a Service's local name.
 
 If a ServiceEntry has the host of a Service, istiod keeps the Service with all that is attached to it, and
-adds the entry's endpoints. It cannot be told to prefer the Service's own. So the entry exists only while
-there are
-none.
+adds the entry's endpoints. It cannot be told to prefer the Service's own. So in mode split the entry exists
+only while there are none. In mode addon it stays, because calls are spread as with remote secrets.
 """
 
 from peerd.derive import labels
-from peerd.derive.combined.global_services import GlobalServices
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.service_entries import PROTOCOLS, Target
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE
-from peerd.derive.names.generated_names import LOCAL, label_value, service_entry_name
+from peerd.derive.names.generated_names import LOCAL, label_value, private_selector, service_entry_name
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
-from peerd.model.keys import AUTO_ALLOCATE, LOCAL_ENTRY_LABEL, USE_WAYPOINT
+from peerd.model.key_values import split_list
+from peerd.model.keys import AUTO_ALLOCATE, ISTIO_EXPORT_TO, LOCAL_ENTRY_LABEL, USE_WAYPOINT
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.routing import Reason
 
@@ -27,14 +26,10 @@ from peerd.model.routing import Reason
 class LocalNameEntries:
     """`table` and `targets` are keyed like those of `GeneratedServices`."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        names: GlobalServices,
-        hostnames: Hostnames,
-        placement: Placement,
-        routing: Routing,
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, placement: Placement, routing: Routing) -> None:
+        names, hostnames = given.global_services, given.hostnames
+        self._spreads = given.settings.mode.services_select_entries
+        self._objects = given.inputs.services
         self._hostnames = hostnames
         self._placement = placement
         self._routing = routing
@@ -67,10 +62,10 @@ class LocalNameEntries:
             if port.service_port in name.common_ports
         }
         is_beside_service = self._placement.of(ctx, service, own=False).namespace == name.namespace
-        if (
-            not ports
-            or not is_beside_service
-            or self._routing.own(ctx, service, key) is not Reason.NO_ENDPOINTS
+        is_needed = self._spreads or self._routing.own(ctx, service, key) is Reason.NO_ENDPOINTS
+        original = ctx.get(self._objects, service)
+        if not (ports and is_beside_service and is_needed and original) or self._placement.shows_entries(
+            ctx, info
         ):
             return None
         return GeneratedServiceEntry(
@@ -79,9 +74,12 @@ class LocalNameEntries:
             service=service,
             hosts=(name.host,),
             ports=tuple(ports.values()),
-            selector=((LOCAL_ENTRY_LABEL, label_value(object_name)),),
+            selector=private_selector(name.host)
+            if self._spreads
+            else ((LOCAL_ENTRY_LABEL, label_value(object_name)),),
             subject_alt_names=name.identities,
             labels=labels.freeze({AUTO_ALLOCATE: "false", USE_WAYPOINT: "none"}),
+            export_to=tuple(split_list(ISTIO_EXPORT_TO.text(original.metadata))),
         )
 
 

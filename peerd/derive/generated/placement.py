@@ -11,6 +11,8 @@ WorkloadEntries are then the endpoints of both Services.
 
 A user's global ServiceEntry gets no WorkloadEntries. They would also become endpoints of the user's own
 hosts, which do not list the peers' identities.
+
+In mode addon, the WorkloadEntries of global names always have private labels, so selectors cannot conflict.
 """
 
 from peerd.derive import labels
@@ -18,7 +20,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import SelectorIndex
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.generated import IstiodFlags
@@ -87,10 +89,28 @@ class Placement:
     def same_selector(self, ctx: Context, service: str) -> str:
         """Return another global Service that may share its WorkloadEntries with *service*, or empty."""
         own = ctx.get(self._selections, service)
-        if own is None:
+        if own is None or self._settings.mode.services_select_entries:
             return ""
         others = self._by_selector.find(ctx, own.namespace, dict(own.selector))
         return min((each.key for each in others if each != own and each.selector == own.selector), default="")
+
+    def is_selectable(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Return whether peers may join our Service *info* by the labels of its selector."""
+        return info.source == SERVICE and bool(info.selector) and self._istiod_flags(ctx).safe
+
+    def rivals(self, ctx: Context, info: ServiceInfo) -> list[ServiceInfo]:
+        """Return the others that select an entry with the labels of *info*'s selector.
+
+        Headless Services are left out: their callers dial addresses, and such an entry has none.
+        """
+        infos = self._hostnames.selecting.find(ctx, info.service.namespace, dict(info.selector))
+        others = (each for each in infos if each.service.addresses or each.source != SERVICE)
+        return sorted((each for each in others if each.key != info.key), key=lambda each: each.key)
+
+    def shows_entries(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Return whether Envoys get peers by the Service's selector. An unnamed port has no other way."""
+        is_unnamed = not all(name for name, _ in info.port_names)
+        return self._settings.mode.services_select_entries and is_unnamed and not self.rivals(ctx, info)
 
     def _istiod_flags(self, ctx: Context) -> IstiodFlags:
         if not self._settings.mode.has_istiod:
@@ -115,6 +135,12 @@ class Placement:
         selection = ctx.get(self._selections, service)
         if selection is None:
             return self._without_selection(ctx, service, namespace)
+        return self._among_rivals(ctx, selection)
+
+    def _among_rivals(self, ctx: Context, selection: _Selection) -> Place:
+        namespace = selection.namespace
+        if self._settings.mode.services_select_entries:
+            return Place(namespace, selection.selector)
         rival = self._user_entry(ctx, selection)
         if not rival:
             first = self._winner(ctx, selection)
@@ -130,6 +156,8 @@ class Placement:
             return Place(namespace, problem="the Service has no selector")
         if not scoped.info.selector:
             return Place(namespace, problem="it lists its endpoints instead of selecting them")
+        if self._settings.mode.services_select_entries:
+            return Place(namespace, scoped.info.selector)
         name = ctx.get(self._global_services.names, scoped.definition.key)
         problem = "the ServiceEntry's own hosts would get them too" if name is not None and name.peers else ""
         return Place(namespace, scoped.info.selector, problem, has_workload_entries=False)

@@ -1,4 +1,4 @@
-"""Endpoints with a sidecar in other clusters, for the Envoys of an istiod (`--mode=split`).
+"""Endpoints with a sidecar in other clusters, for the Envoys of an istiod.
 
 Istiod sees each such endpoint as a sidecar at the address of the peer's gateway. Local sidecars and ingress
 gateways connect to that address with Istio's older mutual TLS. The peer's gateway forwards each connection by
@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import Ranks
@@ -23,9 +23,15 @@ from peerd.model.problems.istiod import IstiodProblem
 
 
 class RemoteSidecars:
-    """The Workloads of remote sidecars, by uid. No ztunnel gets them."""
+    """The Workloads of remote sidecars, by uid. No ztunnel may call them.
 
-    def __init__(self, engine: Engine, given: GivenNames, *, routing: Routing) -> None:
+    In mode addon, ztunnels call the endpoints of those generated ServiceEntries whose names are *near*.
+    """
+
+    def __init__(
+        self, engine: Engine, given: GivenNames, *, routing: Routing, near: Collection[str, Total] | None
+    ) -> None:
+        self._near = near
         self._mesh = given.mesh
         self._global_services = given.global_services
         self._gateways = given.gateways
@@ -50,7 +56,15 @@ class RemoteSidecars:
         ]
         return list(dict.fromkeys(place.address for place in places if isinstance(place, NetworkAddress)))
 
-    def _workloads(self, ctx: Context, _key: tuple[str, str], imported: Import) -> dict[str, Workload]:
+    def _names(self, ctx: Context, key: tuple[str, str], imported: Import) -> list[ServicePorts]:
+        names = self._global_services.served_names(ctx, imported)
+        if self._near is None:
+            return names
+        if ctx.get(self._global_services.taken_over, key) is not None:
+            names += self._global_services.served_local_name(ctx, imported)
+        return [each for each in names if ctx.get(self._near, each.service) is None]
+
+    def _workloads(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Workload]:
         if not imported.service.sidecars or not imported.origin.sidecar_port:
             return {}
         names = tuple(
@@ -61,7 +75,7 @@ class RemoteSidecars:
                     for port in remote_ports(imported.service.ports, to.ports)
                 ),
             )
-            for to in self._global_services.served_names(ctx, imported)
+            for to in self._names(ctx, key, imported)
             if not self._routing.has_waypoint(ctx, to.service)
         )
         route, services = self._routing.choose(ctx, imported, names, self._ranks)

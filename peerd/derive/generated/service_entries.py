@@ -11,7 +11,14 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.placement import Place, Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
-from peerd.derive.names.generated_names import LOCAL, alias_label, alias_role, label_value, service_entry_name
+from peerd.derive.names.generated_names import (
+    LOCAL,
+    alias_label,
+    alias_role,
+    label_value,
+    private_selector,
+    service_entry_name,
+)
 from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
@@ -141,6 +148,7 @@ class GeneratedServices:
     def _group(self, ctx: Context, service: str, hosts: tuple[_Host, ...]) -> _Group:
         by_role = {host.role: host for host in hosts}
         main = by_role.get("")
+        is_addon = self._settings.mode.services_select_entries
         # These hosts share the ServiceEntry of the global name.
         joined = sorted(
             (host for host in hosts if main is not None and host.role and self._are_equal(ctx, main, host)),
@@ -152,16 +160,19 @@ class GeneratedServices:
         for role in sorted(by_role.keys() - {host.role for host in joined}):
             host = by_role[role]
             own = self._global_services.own_service(ctx, host.name)
-            if own is not None and host is not main and not host.closed:
-                separate.append(host.name.host)
+            has_ours = own is not None and not host.closed
             # Only the main entry uses the Service's selector. With that selector, a second entry would also
             # get the endpoints of clusters that do not have the second entry's host.
-            place = self._placement.of(ctx, service, own=own is not None and host is main and not host.closed)
+            if has_ours and host is not main and not is_addon:
+                separate.append(host.name.host)
+                has_ours = False
+            place = self._placement.of(ctx, service, own=has_ours)
             served = (host, *(joined if host is main else ()))
             entry = self._entry(ctx, host, own, place, served)
             entries += _split_if_refused(entry, served)
             if place.has_workload_entries and not host.closed:
-                target = Target(entry.namespace, entry.selector, entry.ports)
+                selector = private_selector(host.name.host) if is_addon else entry.selector
+                target = Target(entry.namespace, selector, entry.ports)
                 targets += [(each.name.key, target) for each in served]
         info = None if main is None or main.closed else self._global_services.own_service(ctx, main.name)
         place = self._placement.of(ctx, service, own=info is not None)
@@ -170,6 +181,8 @@ class GeneratedServices:
         return _Group(tuple(entries), tuple(targets), place, source, tuple(separate), by_waypoint)
 
     def _are_equal(self, ctx: Context, main: _Host, other: _Host) -> bool:
+        if self._settings.mode.services_select_entries:
+            return False  # each host changes between our Pods and its detour on its own
         names = main.name, other.name
         definitions = self._global_services.definitions
         peers, other_peers = ({each.peer for each in ctx.find(definitions, name.key)} for name in names)

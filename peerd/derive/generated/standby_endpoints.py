@@ -1,4 +1,4 @@
-"""The clusters that are next in line for a steered name, for the Envoys of an istiod (`--mode=split`).
+"""The clusters that are next in line for a steered name, for the Envoys of an istiod.
 
 An Envoy with outlier detection needs somewhere to go when the clusters that get calls answer with errors.
 istiod gives all gateways the same priority, so only a weight can keep calls from the next cluster until then.

@@ -5,8 +5,11 @@ would from peerd. An entry for endpoints behind a gateway has no address, and it
 capacity. An entry on our own network stands for one Pod.
 """
 
+from msgspec.structs import replace
+
 from peerd.derive import labels
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
+from peerd.derive.generated.selected_pods import SelectedPod
 from peerd.derive.generated.service_entries import Target
 from peerd.derive.generated.waypoint_loops import WaypointLoops
 from peerd.derive.imports.imported_services import Import
@@ -40,18 +43,20 @@ class _Origin(Record, frozen=True):
 
 
 class GeneratedWorkloads:
-    """WorkloadEntries under `WorkloadEntry/<namespace>/<name>`."""
+    """WorkloadEntries under `WorkloadEntry/<namespace>/<name>`. Only mode addon has *selected* Pods."""
 
     def __init__(
         self,
         engine: Engine,
         *,
         targets: Collection[str, Target],
-        loops: WaypointLoops,
+        loops: WaypointLoops | None,
         imports: Collection[tuple[str, str], Import],
         workloads: Collection[str, Workload],
         sidecars: RemoteSidecars | None,
+        selected: Collection[str, SelectedPod] | None,
     ) -> None:
+        self._selected = selected
         self._targets = targets
         self._loops = loops
         self._sidecars = sidecars
@@ -67,30 +72,35 @@ class GeneratedWorkloads:
         if workload.status is not WorkloadStatus.HEALTHY:
             # Write no WorkloadEntry. It has no health field, so the unhealthy endpoint would get requests.
             return {}
+        selected = (None if self._selected is None else ctx.get(self._selected, uid)) or SelectedPod()
         targets = [
             (target, {port.service_port: port.target_port for port in entry.ports})
             for entry in workload.services
-            if (target := ctx.get(self._targets, entry.service)) is not None
+            if entry.service not in selected.services
+            and (target := ctx.get(self._targets, entry.service)) is not None
         ]
         # A WorkloadEntry serves all ports of a ServiceEntry that selects it. So a ServiceEntry is skipped if
         # it has a port that the workload lacks.
         targets = [(target, ports) for target, ports in targets if _has_all_ports(target, ports)]
-        if not targets:
+        if not targets and not selected.services:
             return {}
-        entry_labels = dict((_NO_WAYPOINT, *(pair for target, _ in targets for pair in target.selector)))
+        entry_labels = dict(
+            (_NO_WAYPOINT, *selected.selector, *(pair for target, _ in targets for pair in target.selector))
+        )
         different_ports = {
             port.name: ports[port.number]
             for target, ports in reversed(targets)
             for port in target.ports
             if ports[port.number] != (port.target or port.number)
-        }
-        namespace = targets[0][0].namespace
+        } | dict(selected.ports)
+        namespace = targets[0][0].namespace if targets else workload.namespace
         origin = self._origin(ctx, workload)
         if origin is not None and origin.refuses_envoys and not workload.sidecar:
             return {}  # only our ztunnels can call it, and they get it from peerd (D63)
         if (
             origin is not None
             and origin.behind_waypoint
+            and self._loops is not None
             and ctx.get(self._loops.table, origin.behind_waypoint) is not None
         ):
             return {}
@@ -114,6 +124,10 @@ class GeneratedWorkloads:
             bridged=way is Way.FROM_SIDECARS,
             ports=tuple(sorted(different_ports.items())),
         )
+        if self._selected is not None:
+            # istiod may know our network by no name. And with its multi-network flag, it skips an endpoint
+            # whose gateway has no address yet.
+            entry = replace(entry, network="") if workload.addresses else replace(entry, address="")
         return {f"WorkloadEntry/{namespace}/{entry.name}": entry}
 
     def _origin(self, ctx: Context, workload: Workload) -> _Origin | None:

@@ -24,7 +24,14 @@ from peerd.model import keys
 from peerd.model.address import IPFamilies, Locality, ServicePorts, Workload, WorkloadStatus
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import FederatedService, FederationScope, Freshness, PeerView, Segment
+from peerd.model.federation import (
+    FederatedPort,
+    FederatedService,
+    FederationScope,
+    Freshness,
+    PeerView,
+    Segment,
+)
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import ALLOW_STEERING, ALLOW_TAKEOVER, IMPORT_NAMESPACES, SEGMENT_DOMAINS
 from peerd.model.kube.gateway import Gateway
@@ -131,6 +138,9 @@ class Import(Record, frozen=True):
         """Return whether the peer has closed the name with the resource name *key*."""
         closed = self.service.protection.closed
         return bool(closed) and key.partition("/")[2] in closed
+
+    def has_ports(self, ports: Iterable[FederatedPort]) -> bool:
+        return {port.number for port in ports} <= {port.number for port in self.service.ports}
 
     @property
     def replaces_waypoint(self) -> bool:

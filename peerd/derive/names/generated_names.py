@@ -7,6 +7,7 @@ could get the same name, forbidden characters are replaced and a hash of the ori
 import hashlib
 import re
 
+from peerd.model.generated import DETOUR_PREFIX
 from peerd.model.keys import ENTRY_LABEL
 
 LOCAL = "svc"
@@ -56,6 +57,21 @@ def workload_entry_name(uid: str, cluster: str, namespace: str, name: str) -> st
     if len(plain) <= _LONGEST_NAME and all(map(_LABEL.fullmatch, parts)):
         return plain
     return _with_hash(parts, uid)
+
+
+def selected_entry_name(cluster: str, namespace: str, name: str, purpose: str) -> str:
+    """Return `autogensvc.<cluster>.<ns>.<svc>.<hash>`, for a WorkloadEntry that a Service selects."""
+    return _with_hash(["autogensvc", cluster, namespace, name], f"{cluster}\0{purpose}")
+
+
+def detour_name(host: str) -> str:
+    """Return a name that is valid for a Service: one DNS label."""
+    return f"{DETOUR_PREFIX}{host.partition('.')[0][:38]}-{_digest(host)}"
+
+
+def private_selector(host: str) -> tuple[tuple[str, str], ...]:
+    """Return the labels by which the ServiceEntry of *host* selects peers, and nothing else does."""
+    return ((alias_label(host), label_value(host)),)
 
 
 def label_value(name: str) -> str:

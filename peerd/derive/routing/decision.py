@@ -65,6 +65,7 @@ class Routing:
         is_usable: Callable[[Context, str], bool] | None = None,
     ) -> None:
         self._has_envoys = given.settings.mode.istiod_serves_only_envoys
+        self._is_addon = given.settings.mode.services_select_entries
         self._cluster = given.settings.cluster_id
         self._global_services = given.global_services
         self._exports = exports
@@ -144,6 +145,8 @@ class Routing:
             return Route(refusal or Reason.NO_GATEWAY, 0, last=is_last)
         if (refusal := imported.refusal_of_envoys) and self.has_waypoint(ctx, key):
             return Route(refusal, 0, last=not self._serves(ctx, imported, key))
+        if self._is_addon and rank == BEST and self._must_wait(ctx, imported, key):
+            return Route(Reason.STANDBY, 0)
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
         if rank != DRAINED:
             reason = _fault_of(imported) or reason
@@ -152,6 +155,25 @@ class Routing:
         share, scale = self._drained(ctx, imported, (key, rank), ranks)
         route = Route(reason, share, scale, last=rank != BEST)
         return _USUAL if route == _USUAL else route
+
+    def _must_wait(self, ctx: Context, imported: Import, key: str) -> bool:
+        """Return whether an import must stay out of our Service, because istiod would mix it with our Pods.
+
+        Two waypoints could pass a request back and forth. And istiod gives a peer all ports of the Service.
+        """
+        info = ctx.get(self._hostnames.table, key)
+        if info is None or not self._serves(ctx, imported, key):
+            return False
+        could_loop = info.service.has_waypoint and bool(imported.service.waypoint)
+        return could_loop or self.lacks_our_ports(ctx, imported)
+
+    def lacks_our_ports(self, ctx: Context, imported: Import) -> bool:
+        scoped = ctx.get(self._global_services.scoped, imported.service.resource_name)
+        return (
+            scoped is not None
+            and scoped.definition is not None
+            and not imported.has_ports(scoped.definition.ports)
+        )
 
     def choose(
         self, ctx: Context, imported: Import, names: Sequence[ServicePorts], ranks: Ranks | None = None
@@ -207,6 +229,8 @@ class Routing:
         candidates = list(self._candidates(ctx, name, keys[-1]))
         steering = policy.steering
         if info is not None and own is Reason.SERVING:
+            if self._is_addon and key != info.key:
+                return {}  # the name's ServiceEntry selects only our Pods (global_detours.py)
             if info.service.has_waypoint:
                 # Our waypoint would also send on the calls that peers have steered to us, maybe in a circle.
                 steering = Steering(steering.failover)
@@ -273,7 +297,7 @@ class Routing:
             return Reason.NO_ENDPOINTS
         if self._exports.is_waypoint_down(ctx, info):
             return Reason.WAYPOINT_DOWN
-        if self._is_usable is not None and not self._is_usable(ctx, place[0]):
+        if self._is_usable is not None and place[1] != info.key and not self._is_usable(ctx, place[0]):
             return Reason.NO_ENDPOINTS
         return Reason.SERVING if self._exports.count_endpoints(ctx, info.key) else Reason.NO_ENDPOINTS
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import is_detour
 from peerd.derive.routing.shares import Plan
@@ -27,7 +27,14 @@ class UnusualRoutes:
         self._global_services = given.global_services
         self._routing = routing
         self._detours = detours
-        unusual = engine.filter("unusual imports", (given.global_services.imports,), _is_unusual)
+        imports = given.global_services.imports
+        unusual: Collection[tuple[str, str], Import] = engine.filter(
+            "unusual imports", (imports,), _is_unusual
+        )
+        if given.settings.mode.services_select_entries:
+            joined = (given.global_services.taken_over,)
+            waiting = engine.derive("imports that stand by", imports, self._if_waiting, joined=joined)
+            unusual = engine.union("unusual or waiting imports", unusual, waiting)
         self.table = routes = engine.union(
             "unusual routes",
             engine.derive_many("routes of closed names", given.global_services.closed.names, self._of_closed),
@@ -44,6 +51,10 @@ class UnusualRoutes:
         self.affected = engine.derive(
             "names that links affect", engine.aggregate("effects of links", (routes,), _effects), _affected
         )
+
+    def _if_waiting(self, ctx: Context, _key: tuple[str, str], imported: Import) -> Import | None:
+        local = ctx.same(self._global_services.taken_over)
+        return None if local is None or self._routing.route(ctx, imported, local.key).share else imported
 
     def _of_import(self, ctx: Context, _key: tuple[str, str], imported: Import) -> _Routes:
         origin, service = imported.origin, imported.service

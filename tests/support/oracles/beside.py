@@ -8,11 +8,11 @@ from peerd.derive.local.services import LOCAL_NODE, SAME_NODE, SAME_ZONE
 from peerd.derive.names.global_names import PREFER_NETWORK, PREFER_REGION
 from peerd.model.address import Locality, Service, TunnelProtocol, Workload, WorkloadStatus, ip_text
 from peerd.model.changes import IstiodChange
-from peerd.model.generated import GeneratedWorkloadEntry, IstiodFlags
+from peerd.model.generated import DetourGateway, GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.kube.istio import AllocatedAddress, ServiceEntry, ServiceEntryStatus
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mode import RunMode
-from peerd.publish.generated_manifests import manifest
+from peerd.publish.generated_manifests import detour_status, manifest
 from tests.support.oracles.istiod_model import istiod
 from tests.support.rigs.clusters import Cluster
 from tests.support.rigs.scenarios import Scenario
@@ -25,7 +25,10 @@ UNSAFE = IstiodFlags(False, "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES is not fal
 
 def manifests(generated):
     """Return the manifests of generated objects, by `<Kind>/<namespace>/<name>`."""
-    return {key: manifest(obj) for key, obj in sorted(generated.items())}
+    return {
+        key: manifest(obj) | ({"status": detour_status(obj)} if isinstance(obj, DetourGateway) else {})
+        for key, obj in sorted(generated.items())
+    }
 
 
 def objects(generated):

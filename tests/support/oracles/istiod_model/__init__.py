@@ -8,6 +8,7 @@ of istiod's webhook is in tests/support/oracles/istiod_webhook.py.
 """
 
 from tests.support.oracles.istiod_model.definitions import served
+from tests.support.oracles.istiod_model.multi_network import merged_by_network
 from tests.support.oracles.istiod_model.networks import Networks
 from tests.support.oracles.istiod_model.objects import Held
 from tests.support.oracles.istiod_model.waypoints import Waypoints
@@ -24,6 +25,8 @@ def istiod(objects, flags=None, *, cluster="Kubernetes", system="istio-system", 
     records = {each.service.resource_name: each.service for each in definitions}
     for workload in Workloads(held, definitions, networks, flags or Flags(), cluster).all():
         records[workload.uid] = workload
+    if flags and flags.multi_network:
+        records = merged_by_network(records, held, networks, domain)
     for workload in networks.workloads():
         records[workload.uid] = workload
     return records

@@ -85,8 +85,6 @@ class Workloads:
         for entry in self._held.all(WorkloadEntry):
             meta, spec = entry.metadata, entry.spec
             network = spec.network or self._held.network
-            if self._flags.multi_network and network != self._held.network:
-                continue  # measured: istiod uses endpoints on other networks only for its own global services
             labels = {**spec.labels, **meta.labels}
             selecting = [
                 each

@@ -1,0 +1,62 @@
+{{- if eq .Values.mode "addon" }}
+{{- /* A global name reaches other networks by a detour: a headless Service and a Gateway in its namespace. */}}
+{{- $name := printf "%s-%s-detours" (include "peerd.name" .) .Release.Namespace }}
+{{- $metadata := dict "name" $name "labels" (include "peerd.labels" . | fromYaml) | toYaml }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  {{- $metadata | nindent 2 }}
+rules:
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get, create, patch, delete]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gateways]
+    verbs: [get, create, patch, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  {{- $metadata | nindent 2 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name }}
+subjects:
+  - kind: ServiceAccount
+    name: peerd
+    namespace: {{ .Release.Namespace }}
+---
+# A role cannot be limited to a prefix of names. This policy keeps peerd from all other Services and Gateways.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  {{- $metadata | nindent 2 }}
+spec:
+  matchConstraints:
+    resourceRules:
+      - apiGroups: ["", gateway.networking.k8s.io]
+        apiVersions: ["*"]
+        resources: [services, gateways]
+        operations: [CREATE, UPDATE, DELETE]
+  matchConditions:
+    - name: by-peerd
+      expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:peerd"
+    - name: outside-its-namespaces
+      expression: '!(request.namespace in {{ prepend .Values.gateways.namespaces .Release.Namespace | toJson }})'
+  validations:
+    - message: peerd may write only its own detours in this namespace
+      reason: Forbidden
+      expression: >-
+        request.name.startsWith("autogen-") && (object == null || (request.kind.kind == "Gateway"
+        ? object.spec.gatewayClassName == "peerd-detour"
+        : object.spec.?clusterIP.orValue("") == "None" && !has(object.spec.externalIPs)))
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  {{- $metadata | nindent 2 }}
+spec:
+  policyName: {{ $name }}
+  validationActions: [Deny]
+{{- end }}

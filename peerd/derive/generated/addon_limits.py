@@ -1,0 +1,85 @@
+"""Reports what istiod cannot do for a global Service or a link in `--mode=addon`."""
+
+from collections.abc import Iterator
+
+from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.names.istiod_scope import IstiodScope
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import keyed, some_of
+from peerd.derive.routing.steering_policies import SteeringPolicy
+from peerd.model.address import Mode
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import PeerView
+from peerd.model.keys import DISTRIBUTION, NETWORK, TAKEOVER
+from peerd.model.problems.addon import AddonProblem
+
+_Peer = tuple[str, str, str]  # its network, its cluster and our link
+
+
+class AddonLimits:
+    """A Service is checked once a peer has it too."""
+
+    def __init__(
+        self, engine: Engine, given: GivenNames, *, steering: Collection[str, SteeringPolicy]
+    ) -> None:
+        self._names = given.global_services
+        self._mesh = given.mesh
+        self._steering = steering
+        self._scope = IstiodScope(given)
+        peers = engine.derive("peers in other networks", given.inputs.views, self._in_other_network)
+        by_network = engine.index("peers by network", peers, lambda _link, peer: (peer[0],))
+        self.diagnostics = (
+            engine.derive_many("limits of mode addon", self._names.scoped, self._check),
+            engine.derive_many("networks with several peers", by_network, _check_network),
+        )
+
+    def _in_other_network(self, ctx: Context, link: str, view: PeerView) -> _Peer | None:
+        info = view.info
+        return (
+            None
+            if info is None or info.network == self._mesh.of(ctx).network
+            else (info.network, info.cluster, link)
+        )
+
+    def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        name = None if scoped.definition is None else ctx.get(self._names.names, scoped.definition.key)
+        if is_narrow(key) or (name is not None and not name.peers):
+            return {}
+        if scoped.reach.takeover:
+            return keyed(self._of_local_name(ctx, scoped))
+        if name is None:
+            return {}
+        is_spread = name.distribution.lower() == "any"
+        field = self._takes_our_calls(ctx, name.key) or (DISTRIBUTION.field if is_spread else "")
+        return keyed([AddonProblem.GlobalNameStaysHere(scoped.info.where, field, name.host)] if field else [])
+
+    def _of_local_name(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
+        info = scoped.info
+        host, balancing = info.service.hostname, info.service.load_balancing
+        if not self._scope.is_global(ctx, info):
+            yield AddonProblem.NotGlobalToIstiod(info.where, TAKEOVER.field, host)
+        if not info.selector:
+            yield AddonProblem.SelectorNeeded(info.where, "spec.selector", host)
+        if balancing and balancing.mode is Mode.FAILOVER and (field := self._takes_our_calls(ctx, info.key)):
+            yield AddonProblem.DistributionBeforeSteering(info.where, field, host)
+        for route in self._names.traffic.of(ctx, info, host):
+            for backend in (each for rule in route.rules for each in rule.backends if each.subset):
+                yield AddonProblem.SubsetsStayHere(info.where, ATTACHED_FIELD, str(route), str(backend))
+
+    def _takes_our_calls(self, ctx: Context, key: str) -> str:
+        """Return the field of the annotation that would take calls from our ready Pods, if there is one."""
+        policy = ctx.get(self._steering, key)
+        if policy is None or not policy.binds_us:
+            return ""
+        return policy.steering.field if policy.steering.weights or policy.steering.min_ready else ""
+
+
+def _check_network(_ctx: Context, network: str, peers: tuple[_Peer, ...]) -> dict[str, Diagnostic]:
+    """Each of our gateways leads only to its own cluster."""
+    clusters = {cluster for _, cluster, _ in peers}
+    where, field = f"Gateway/{max(peers)[2]}", f"metadata.labels[{NETWORK}]"
+    problem = AddonProblem.ClustersShareNetwork(where, field, network, some_of(clusters))
+    return keyed([problem] if len(clusters) > 1 else [])

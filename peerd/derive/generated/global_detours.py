@@ -1,0 +1,112 @@
+"""Leads the ztunnels of an istiod to other networks by a global name (`--mode=addon`).
+
+istiod gives a ServiceEntry no endpoints in other networks. But ztunnel calls a waypoint in another network
+through that network's gateway, and asks there for the name that was called. So while we have no ready Pod,
+the entry's waypoint is a *detour*: a global Service whose endpoints are the peers. No proxy runs for it.
+"""
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from peerd.derive import labels
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.names.generated_names import detour_name, private_selector
+from peerd.derive.names.istiod_scope import IstiodScope
+from peerd.derive.problems import keyed
+from peerd.derive.routing.decision import Routing
+from peerd.model import keys
+from peerd.model.address import Workload, WorkloadStatus
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.generated import DetourGateway, DetourService, Generated, GeneratedServiceEntry
+from peerd.model.problems.addon import AddonProblem
+from peerd.model.routing import Reason
+
+_NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
+
+
+class GlobalDetours:
+    """`entries` replaces the ServiceEntries of global names, and `table` has the objects of their detours.
+
+    `by_name` has the Service of each detour, by the resource name of the entry's first host. `near` has the
+    names with ready endpoints of peers on our network.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenNames,
+        *,
+        entries: Collection[str, GeneratedServiceEntry],
+        flat: Collection[str, Workload],
+        routing: Routing,
+    ) -> None:
+        self._names = given.global_services
+        self._routing = routing
+        self._scope = IstiodScope(given)
+        self.near = engine.aggregate("names with peers on our network", (flat,), _served_names)
+        self.by_name = engine.derive_many("detours of global names", entries, self._detour)
+        self.entries = engine.derive("entries with their detours", entries, self._entry)
+        self.table = engine.derive_many("objects of detours", self.by_name, self._objects)
+        self.diagnostics = engine.derive_many("global names without a detour", entries, self._check)
+
+    def _is_idle(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
+        return self._routing.own(ctx, entry.service, entry.name_key) is Reason.NO_ENDPOINTS
+
+    def _detour(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, DetourService]:
+        """A name with a real waypoint needs none, because that Envoy calls other networks."""
+        if not entry.ports or _NO_WAYPOINT not in entry.labels or _namespace(entry) != entry.namespace:
+            return {}
+        if not self._is_idle(ctx, entry):
+            # A detour that exists already takes over with one write. That is worth its objects only if the
+            # owner has asked for the global name.
+            scoped, name = (
+                ctx.get(self._names.scoped, entry.service),
+                ctx.get(self._names.names, entry.name_key),
+            )
+            if scoped is None or scoped.reach.by_rule or name is None or not name.peers:
+                return {}
+        scope = self._scope.global_labels(ctx, entry.namespace)
+        if scope is None:
+            return {}
+        detour = detour_name(entry.hosts[0])
+        own = labels.freeze(dict((*scope, _NO_WAYPOINT)))
+        return {entry.name_key: DetourService(entry.namespace, detour, own, ((keys.ENTRY_LABEL, detour),))}
+
+    def _entry(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> GeneratedServiceEntry:
+        """Select our Pods or the peers, never both. With the Pods' labels, peers would join Services too."""
+        if not entry.ports or not self._is_idle(ctx, entry):
+            return entry
+        entry = replace(entry, selector=private_selector(entry.hosts[0]))
+        detour = ctx.get(self.by_name, entry.name_key)
+        if detour is None or ctx.get(self.near, entry.name_key) is not None:
+            return entry
+        bound = {keys.USE_WAYPOINT: detour.name, keys.INGRESS_USE_WAYPOINT: "false"}
+        return replace(entry, labels=labels.freeze(bound))
+
+    def _objects(self, _ctx: Context, _key: str, service: DetourService) -> dict[str, Generated]:
+        namespace, name = service.namespace, service.name
+        gateway = DetourGateway(namespace, name, self._names.local_host(name, namespace))
+        return {f"Service/{namespace}/{name}": service, f"Gateway/{namespace}/{name}": gateway}
+
+    def _check(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, Diagnostic]:
+        namespace, name = _namespace(entry), ctx.get(self._names.names, entry.name_key)
+        if name is None or not name.peers or ctx.get(self.near, entry.name_key) is not None:
+            return {}
+        where = f"Namespace/{namespace}"
+        if namespace != entry.namespace:
+            return (
+                {} if name.own else keyed([AddonProblem.NamespaceNeeded(where, "metadata.name", namespace)])
+            )
+        if _NO_WAYPOINT in entry.labels and self._scope.global_labels(ctx, namespace) is None:
+            return keyed([AddonProblem.NoGlobalScope(where, "MeshConfig.serviceScopeConfigs", namespace)])
+        return {}
+
+
+def _namespace(entry: GeneratedServiceEntry) -> str:
+    return entry.service.partition("/")[0]
+
+
+def _served_names(_uid: str, workload: Workload) -> Iterable[tuple[str, int]]:
+    return [(each.service, 1) for each in workload.services if workload.status is WorkloadStatus.HEALTHY]

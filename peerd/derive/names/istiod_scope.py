@@ -1,0 +1,37 @@
+"""Which Services istiod itself counts as global. Only these get endpoints in other networks from it."""
+
+from collections.abc import Iterator
+
+from peerd.derive import labels
+from peerd.derive.given import Given
+from peerd.derive.incremental.engine import Context
+from peerd.derive.local.services import SERVICE, ServiceInfo
+from peerd.model.kube.meta import LabelSelector
+
+
+class IstiodScope:
+    """Istiod reads only `serviceScopeConfigs`, not the other labels that make a Service global."""
+
+    def __init__(self, given: Given) -> None:
+        self._mesh = given.mesh
+        self._inputs = given.inputs
+
+    def is_global(self, ctx: Context, info: ServiceInfo) -> bool:
+        service = ctx.get(self._inputs.services, str(info.object)) if info.source == SERVICE else None
+        selectors = self._selectors(ctx, info.object.namespace)
+        return service is not None and any(each.matches(service.metadata.labels) for each in selectors)
+
+    def global_labels(self, ctx: Context, namespace: str) -> labels.Labels | None:
+        """Return labels that make a Service of *namespace* global, or None if there are none."""
+        for selector in self._selectors(ctx, namespace):
+            needed = (each for each in selector.match_expressions if each.operator in {"In", "Exists"})
+            chosen = {each.key: min(each.values, default="true") for each in needed} | selector.match_labels
+            if selector.matches(chosen):
+                return labels.freeze(chosen)
+        return None
+
+    def _selectors(self, ctx: Context, namespace: str) -> Iterator[LabelSelector]:
+        facts = ctx.get(self._inputs.namespaces, namespace)
+        for rule in self._mesh.of(ctx).config.service_scope_configs:
+            if rule.scope == "GLOBAL" and rule.namespace_selector.matches(facts.labels if facts else {}):
+                yield rule.services_selector

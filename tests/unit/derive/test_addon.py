@@ -1,0 +1,276 @@
+"""In mode addon, istiod's proxies reach peers by ordinary and global names, and by no other name."""
+
+from functools import partial
+
+import pytest
+
+from peerd.limits import SELECTED_ACCOUNTS
+from peerd.model.changes import IstiodChange
+from peerd.model.generated import DetourService
+from tests.support.builders.kube_objects import kube_object
+from tests.support.oracles.beside import UNSAFE
+from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
+from tests.support.rigs.clusters import config_map, gone, namespace, pod, put, remote_gateway, service, system
+from tests.support.rigs.routing import (
+    FAILING,
+    HOST,
+    SERVICE,
+    behind_waypoint,
+    change,
+    notes,
+    pods,
+    reviews,
+    scale,
+)
+from tests.unit.derive.builders import GLOBAL
+
+HTTP = {"name": "http", "port": 80, "targetPort": 8080}
+BY_NAME = {"port": 80, "targetPort": "web"}
+PEERS, ALL = {"west": 50, "north": 50}, {"east": 33, "west": 33, "north": 33}
+TWO_EACH = {"west": 2, "north": 2}
+TWIN = "twin.shop.svc.cluster.local"
+GUARDED = BY_RULE | {"istio.io/use-waypoint": "wp"}
+everywhere = pytest.mark.parametrize("flat", [False, True], ids=["gateways", "flat"])
+
+
+def ours(labels=BY_RULE, ports=(HTTP,), **options):
+    return service("reviews", labels, ports=ports, **options)
+
+
+def twin(labels=None, **spec):
+    return service("twin", labels, ports=(HTTP,), selector={"app": "reviews"}, **spec)
+
+
+def mesh_of(*east, **options):
+    return Addon(*east, **{"objects": partial(reviews, labels=BY_RULE), **options})
+
+
+def detours(mesh):
+    return [each for each in mesh.east.generated.values() if isinstance(each, DetourService)]
+
+
+@everywhere
+@pytest.mark.parametrize("port", [HTTP, 80, BY_NAME, HTTP | BY_NAME], ids=str)
+def test_an_ordinary_name_gets_each_endpoint_of_a_peer_once(flat, port):
+    mesh = mesh_of(ours(ports=[port]), flat=flat)
+    assert (mesh.percent(), mesh.of_envoys()) == (PEERS, TWO_EACH)
+    mesh.east.apply(pods("east", ports={"web": 8080}))
+    assert (mesh.percent(), mesh.of_envoys()) == (ALL, TWO_EACH)
+    assert mesh.east.codes(SERVICE) == []
+
+
+@everywhere
+@pytest.mark.parametrize("host", [ORDINARY, HOST])
+def test_calls_leave_a_peer_that_fails(flat, host):
+    mesh = mesh_of(ours(), flat=flat)
+    mesh.probed("west", FAILING)
+    assert (mesh.percent(host), mesh.of_envoys(host)) == ({"north": 100}, {"north": 2})
+
+
+@everywhere
+def test_a_global_name_reaches_peers_while_we_have_no_ready_pod_and_leaves_the_service_alone(flat):
+    mesh = Addon(ours(GLOBAL), *pods("east"), flat=flat)
+    assert mesh.percent(HOST) == {"east": 100}
+    before = dict(mesh.east.generated)
+    scale(mesh, "east", 0)
+    assert (mesh.percent(HOST), mesh.of_envoys(HOST)) == (PEERS, TWO_EACH)
+    assert (mesh.percent(), mesh.of_envoys()) == ({}, {})
+    written = [key for key, each in mesh.east.generated.items() if before.get(key) != each]
+    assert written == ["ServiceEntry/shop/autogen.shop.reviews"]
+
+
+@pytest.mark.parametrize("host", [ORDINARY, HOST])
+def test_without_a_local_service_the_gateway_is_asked_for_the_called_name(host):
+    mesh = mesh_of(namespace("shop", {"solo.io/service-takeover": "true"}))
+    assert [each.authority for each in mesh.targets(host)] == [f"{host}:80"] * 2
+
+
+def test_a_service_with_pods_and_only_istios_label_gets_no_detour():
+    assert detours(mesh_of(ours(), *pods("east"))) == []
+
+
+@pytest.mark.parametrize("host", [ORDINARY, HOST])
+def test_each_account_of_a_peer_is_accepted_and_adds_no_weight(host):
+    mesh = mesh_of(ours())
+    change(
+        mesh,
+        "west",
+        *(pod(name, "reviews", f"10.7.0.{ord(name)}", account=name, ready=False) for name in "xyz"),
+    )
+    offered = set(mesh.peers["west"].exports["shop/reviews"].identities)
+    assert [set(each.identities) for each in mesh.targets(host)] == [offered] * 2
+    assert mesh.percent(host) == PEERS
+
+
+@pytest.mark.provokes("TooManyAccounts")
+def test_the_accounts_of_a_peer_are_limited():
+    mesh, numbers = mesh_of(ours()), range(1, SELECTED_ACCOUNTS.value + 1)
+    change(mesh, "west", *(pod(f"p{n}", "reviews", f"10.7.0.{n}", account=f"a{n}") for n in numbers))
+    assert mesh.percent() == {"north": 100}
+
+
+def test_a_users_entry_stays_in_its_service_and_is_offered_to_peers():
+    spec, ambient = {"address": "10.9.0.1", "weight": 2}, {"ambient.istio.io/redirection": "enabled"}
+    vm = kube_object("WorkloadEntry", "vm", "shop", labels={"app": "reviews"}, annotations=ambient, spec=spec)
+    mesh = mesh_of(ours(), namespace("shop", {"peerd.io/machines": "true"}), put("WorkloadEntry", vm))
+    assert mesh.percent() == ALL
+    assert [each.healthy for each in mesh.east.exports["shop/reviews"].capacity] == [2]
+
+
+@pytest.mark.parametrize("labels", [None, GLOBAL])
+def test_a_peer_joins_no_other_service_with_the_same_selector(labels):
+    mesh = mesh_of(ours(), twin(labels), *pods("east"))
+    assert (mesh.percent(), mesh.of_envoys()) == (ALL, TWO_EACH)
+    assert (mesh.percent(TWIN), mesh.of_envoys(TWIN)) == ({"east": 100}, {})
+    assert mesh.of_envoys("twin.shop.mesh.internal") == {}
+
+
+def test_with_such_a_service_envoys_need_a_port_name():
+    mesh = mesh_of(ours(ports=[80]), twin())
+    assert (mesh.percent(), mesh.of_envoys(TWIN), mesh.east.codes(SERVICE)) == (PEERS, {}, ["PortNeedsName"])
+
+
+@everywhere
+@pytest.mark.provokes("SelectorsOverlap")
+def test_a_peer_is_withheld_until_it_serves_each_global_service_that_would_select_it(flat):
+    mesh = mesh_of(ours(), twin(BY_RULE), flat=flat)
+    change(mesh, "west", twin(BY_RULE))
+    assert mesh.percent() == mesh.percent(TWIN) == {"west": 100}
+    assert mesh.east.codes(SERVICE) == ["SelectorsOverlap"]
+    change(mesh, "north", twin(BY_RULE))
+    assert mesh.percent() == mesh.percent(TWIN) == PEERS
+    assert mesh.east.codes(SERVICE) == []
+
+
+def test_two_services_with_one_selector_do_not_double_a_peers_weight():
+    mesh = mesh_of(ours(), twin(BY_RULE), *pods("east", 40))
+    for name in mesh.peers:
+        change(mesh, name, twin(BY_RULE), *pods(name, 40))
+    assert mesh.percent() == mesh.percent(TWIN) == pytest.approx(ALL, abs=1)
+
+
+def test_the_last_path_of_one_version_brings_no_dead_peer_into_the_whole_service():
+    def version(**more):
+        return service("twin", BY_RULE, ports=[HTTP], selector={"app": "reviews", **more})
+
+    mesh = mesh_of(ours(), version(version="v2"))
+    change(mesh, "west", version())
+    assert mesh.percent(TWIN) == {"west": 100}
+    mesh.probed("west", FAILING)
+    assert mesh.percent() == {"north": 100}
+
+
+def test_a_peer_that_lacks_a_port_waits_until_we_have_no_pods():
+    mesh = mesh_of(ours(ports=[HTTP, {"name": "admin", "port": 81}]), *pods("east"))
+    assert mesh.percent() == {"east": 100}
+    scale(mesh, "east", 0)
+    assert mesh.percent() == PEERS
+
+
+def test_our_waypoint_gets_the_waypoints_of_peers_only_while_it_has_no_pods():
+    mesh = mesh_of(*behind_waypoint("east"), ours(GUARDED))
+    change(mesh, "west", *behind_waypoint("west"))
+    assert mesh.of_envoys() == {"north": 2}
+    assert mesh.east.federation[f"shop/{ORDINARY}"].called == ("north",)
+    scale(mesh, "east", 0)
+    assert mesh.of_envoys() == mesh.of_envoys(HOST) == TWO_EACH
+    assert [each.workload.name for each in mesh.targets(HOST)] == ["wp-east"]
+
+
+@pytest.mark.provokes("WaypointInOtherNamespace")
+def test_a_peers_waypoint_in_another_namespace_needs_a_waypoint_here():
+    listener = {
+        "name": "mesh",
+        "port": 15008,
+        "protocol": "HBONE",
+        "allowedRoutes": {"namespaces": {"from": "All"}},
+    }
+    spec = {"gatewayClassName": "istio-waypoint", "listeners": [listener]}
+    status = {"addresses": [{"type": "Hostname", "value": "wp.common.svc.cluster.local"}]}
+    mesh = mesh_of(ours())
+    change(
+        mesh,
+        "west",
+        put("Gateway", kube_object("Gateway", "wp", "common", spec=spec, status=status)),
+        service("wp", namespace="common", ports=[15008]),
+        pod("wp", "wp", "10.9.9.9", namespace="common"),
+        ours(GUARDED | {"istio.io/use-waypoint-namespace": "common"}),
+    )
+    assert mesh.percent() == mesh.percent(HOST) == {"north": 100}
+    mesh.east.apply([*behind_waypoint("east"), ours(GUARDED), *pods("east", ready=False)])
+    assert mesh.of_envoys() == TWO_EACH
+    assert "WaypointInOtherNamespace" not in mesh.east.codes(SERVICE)
+
+
+@pytest.mark.parametrize(
+    ("steering", "own", "expected"),
+    [
+        ({"weights": "west=90,north=10"}, 0, {"west": 90, "north": 10}),
+        ({"weights": "east=20,west=80"}, 2, {"east": 20, "west": 80}),
+        ({"weights": "east=0,west=100"}, 2, {"west": 100}),
+        ({"failover": "north,west"}, 0, {"north": 100}),
+        ({"failover": "north,west"}, 2, {"east": 100}),
+    ],
+    ids=str,
+)
+@everywhere
+def test_annotations_steer_both_names(steering, own, expected, flat):
+    mesh = mesh_of(ours(annotations=notes(**steering)), *pods("east", own), flat=flat)
+    assert mesh.percent() == expected
+    assert own or mesh.percent(HOST) == expected
+
+
+def test_with_wrong_flags_no_service_selects_a_peer():
+    mesh = mesh_of(ours(), IstiodChange(UNSAFE))
+    assert (mesh.percent(), mesh.of_envoys()) == ({}, {})
+
+
+def test_a_detour_has_the_labels_that_the_meshs_own_rule_asks_for():
+    rule = (
+        "{scope: GLOBAL, servicesSelector: {matchExpressions: [{key: reach, operator: In, values: [far]}]}}"
+    )
+    (detour,) = detours(mesh_of(config_map(f"serviceScopeConfigs: [{rule}]")))
+    assert ("reach", "far") in detour.labels
+
+
+def case(code, *objects, place=SERVICE):
+    return pytest.param(code, objects, place, marks=pytest.mark.provokes(code), id=code)
+
+
+WEIGHTS = notes(weights="east=1,west=1")
+TO_SUBSET = {
+    "hosts": ["reviews"],
+    "http": [{"route": [{"destination": {"host": "reviews", "subset": "v2"}}]}],
+}
+
+
+@pytest.mark.parametrize(
+    ("code", "objects", "place"),
+    [
+        case("NotGlobalToIstiod", ours({"solo.io/service-scope": "global-only"})),
+        case("SelectorNeeded", ours(selector={})),
+        case("GlobalNameStaysHere", ours(GLOBAL, annotations=WEIGHTS)),
+        case("DistributionBeforeSteering", ours(annotations=WEIGHTS, trafficDistribution="PreferClose")),
+        case(
+            "SubsetsStayHere",
+            *behind_waypoint("east"),
+            ours(GUARDED),
+            put("VirtualService", kube_object("VirtualService", "v2", "shop", spec=TO_SUBSET)),
+        ),
+        case("NamespaceNeeded", gone("Namespace", "", "shop"), place="Namespace/shop"),
+        case("NoGlobalScope", config_map("serviceScopeConfigs: [{scope: LOCAL}]"), place="Namespace/shop"),
+    ],
+)
+def test_what_istiod_cannot_do_is_reported(code, objects, place):
+    mesh = mesh_of(ours())
+    assert mesh.east.codes(place) == []
+    mesh.east.apply([gone("Service", "shop", "reviews"), *objects])
+    assert code in mesh.east.codes(place)
+
+
+@pytest.mark.provokes("ClustersShareNetwork")
+def test_two_peers_in_one_other_network_are_reported():
+    mesh = mesh_of(ours())
+    mesh.east.apply([remote_gateway("north", "west", "198.51.100.30")])
+    change(mesh, "north", system("west"))
+    assert "ClustersShareNetwork" in mesh.east.codes("Gateway/istio-system/west")
