@@ -2,9 +2,12 @@
 
 Each load gets a new Envoy with the defaults of a gateway's Pod: two workers and 1 GiB. The healthy call comes
 from a new caller. It is tried while the load lasts, and if it fails then, after the load has ended.
+
+To enforce the limit, make a cgroup with 1 GiB of memory, and name its folder in CGROUP.
 """
 
 import asyncio
+import os
 import resource
 import ssl
 import tempfile
@@ -41,6 +44,8 @@ async def measure(name: str, directory: Path, figures: Figures) -> None:
     context = client_context(front)
     context.verify_mode = ssl.CERT_NONE  # saves much of the callers' CPU time
     async with web, store, gateway.running(concurrency=2):
+        if cgroup := os.environ.get("CGROUP"):
+            await asyncio.to_thread(Path(cgroup, "cgroup.procs").write_text, str(gateway.pid))
         with FairShare(gateway.hbone, context) as crowd:
             pinged = time.monotonic()
             for callers, *tunnels in LOADS[name]:

@@ -143,10 +143,14 @@ class StaticEnvoy:
         finally:
             await self.stop()
 
+    @property
+    def pid(self) -> int:
+        assert self._process is not None
+        return self._process.pid
+
     def peak_bytes(self) -> int:
         """Return the most memory that the process has had."""
-        assert self._process is not None
-        status = Path(f"/proc/{self._process.pid}/status").read_text()
+        status = Path(f"/proc/{self.pid}/status").read_text()
         return 1024 * int(re.findall(r"VmHWM:\s+(\d+)", status)[0])
 
     async def start(self, **changed: Any) -> None:
