@@ -64,8 +64,15 @@ class Neighbours:
         self.east = _Shared("east", _of_east(), **settings)
         self.clusters = {
             "east": self.east,
-            "far": Cluster(
-                "far", [system("far"), service("reviews", GLOBAL), pod("r", "reviews", "10.1.0.1")]
+            "far": _Shared(
+                "far",
+                [
+                    system("far"),
+                    service("reviews", GLOBAL),
+                    pod("r", "reviews", "10.1.0.1"),
+                    service("rates", GLOBAL),
+                    pod("s", "rates", "10.1.0.2"),
+                ],
             ),
             "near": Cluster(
                 "near", [system("east"), service("rates", GLOBAL), pod("n", "rates", "10.2.0.1")]
@@ -127,6 +134,7 @@ def _of_east():
         remote_gateway("elder", "east", "198.51.100.40", created="2025-01-01T00:00:00Z"),
         service("reviews", GLOBAL | {"istio.io/use-waypoint": "gate"}),
         pod("reviews-1", "reviews", "10.0.0.1", node="n1"),
+        service("rates", {"istio.io/global": "true"}),
         *waypoint("10.96.0.200"),
         service("ledger", GLOBAL, namespace="bank", annotations={"peering.peerd.io/bridge": "*"}),
         pod("ledger-1", "ledger", "10.0.0.2", namespace="bank"),

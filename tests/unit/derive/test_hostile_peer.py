@@ -19,7 +19,7 @@ from peerd.model.address import (
     Workload,
     WorkloadStatus,
 )
-from peerd.model.changes import ImportChange, ImportedWorkloadChange, PeerChange
+from peerd.model.changes import ImportChange, ImportedWorkloadChange, IstiodChange, PeerChange
 from peerd.model.federation import (
     Capacity,
     DataPlaneAddress,
@@ -31,6 +31,7 @@ from peerd.model.federation import (
 )
 from peerd.model.identity import PeerRefusedError
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.model.protection import Protection
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, PEER_INFO
 from peerd.peering.core.importer import Importer
@@ -39,7 +40,9 @@ from peerd.peering.core.subscription import Put
 from peerd.peering.core.validation import LocalCluster, PeerIsSelfError
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.messages import parse_delta_response
-from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
+from tests.support.oracles.beside import SAFE
+from tests.support.rigs.addon import BY_RULE, for_envoys, for_ztunnels
+from tests.support.rigs.clusters import Cluster, namespace, pod, put, remote_gateway, service, system
 from tests.support.rigs.tenants import gateway_with_hop
 from tests.unit.derive.builders import GLOBAL, MEMBER, manifest, segment
 
@@ -67,7 +70,7 @@ class _Importing(Cluster):
         return [each for each in super().violations() if "no Workload for its network gateway" not in each]
 
 
-def _east():
+def _east(*more, **options):
     """Return our own cluster, with two honest peers, and with names and addresses worth stealing."""
     addresses = [
         {"type": "InternalIP", "address": "10.9.0.1"},
@@ -92,7 +95,9 @@ def _east():
             remote_gateway("north", FLAT, "198.51.100.30"),
             # This Gateway has no labels for network and cluster, so peerd learns both from the peer.
             _unlabelled(),
+            *more,
         ],
+        **options,
     )
     cluster.pull("west", _honest("west", WEST, service("cart", GLOBAL), pod("c", "cart", "10.2.0.1")))
     cluster.pull("north", _honest("north", FLAT, service("mail", GLOBAL), pod("m", "mail", "10.3.0.1")))
@@ -324,3 +329,70 @@ def test_a_peer_changes_nothing_but_the_names_that_it_owns(east, message):
         assert other.places == one.places
         assert other.rest == one.rest
     assert set(east.addresses) == names
+
+
+@pytest.fixture(scope="module")
+def addon():
+    """The selector of `x` is that of a global Service, and the selector of `api` that of a local one."""
+    apps = {"cart": "cart", "mail": "mail", "x": "cart", "api": "db", "www": "web"}
+    ports = [{"name": "http", "port": 80}]
+    services = (service(name, BY_RULE, ports=ports, selector={"app": app}) for name, app in apps.items())
+    return _east(namespace("shop"), IstiodChange(SAFE), *services, mode=RunMode.ADDON)
+
+
+def _by_istiod(cluster, owned):
+    """Return what ztunnels and Envoys get for the names of all services that are not *owned*."""
+    records = for_ztunnels(cluster)
+    workloads = [each for each in records.values() if isinstance(each, Workload)]
+    return {
+        key: (
+            records[key].subject_alt_names,
+            records[key].waypoint,
+            [
+                each
+                for each in workloads
+                if key in (entry.service for entry in each.services) and not each.addresses
+            ],
+            sorted(each.addresses for each in workloads if key in (entry.service for entry in each.services)),
+            for_envoys(cluster, records[key].hostname),
+        )
+        for name in ("web", "db", "cart", "mail", "x", "api", "www")
+        for key in (f"shop/{name}.shop.svc.cluster.local", f"shop/{name}.shop.mesh.acme")
+        if key in records and f"shop/{name}" not in owned
+    }
+
+
+@st.composite
+def _accepted_messages(draw):
+    """Few of `messages` get as far as a Service's selector."""
+    network = draw(st.sampled_from(["evil-net", FLAT]))
+    gateway = (DataPlaneAddress("IPAddress", "192.0.2.66", 15008),)
+    info = msgspec.structs.replace(
+        draw(infos),
+        cluster="evil",
+        network=network,
+        segment="acme",
+        segment_domain="mesh.acme",
+        addresses=gateway,
+    )
+    services = [
+        msgspec.structs.replace(
+            each, capacity=(Capacity(network, Locality(), 5),), ports=(FederatedPort(80),)
+        )
+        for each in draw(st.lists(_service(info), min_size=2, max_size=5))
+    ]
+    pod = msgspec.structs.replace(draw(_workload(info, services)), addresses=(bytes((10, 4, 0, 1)),))
+    return info, services, [pod]
+
+
+@settings(max_examples=settings().max_examples // 3, phases=[Phase.generate])
+@given(message=_accepted_messages())
+def test_in_mode_addon_a_peer_joins_no_service_that_it_does_not_export(addon, message):
+    changes = _imported(*message)
+    owned = {each.name for each in changes if isinstance(each, ImportChange) and each.service is not None}
+    addon.apply([remote_gateway(EVIL.name, message[0].network, "192.0.2.66", created=YOUNG)])
+    before = _by_istiod(addon, owned)
+    addon.apply(changes)
+    after = _by_istiod(addon, owned)
+    addon.apply(_taken_back(changes))
+    assert after == before

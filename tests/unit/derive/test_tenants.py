@@ -40,14 +40,20 @@ def served(mesh):
 @cache
 def untouched(mode):
     mesh = Neighbours(mode=mode)
-    assert all(
-        mesh.east.parts[part] for part in ("hop_routes", "hop_replicas", "gateway_bridges", "generated")
-    )
+    parts = ("hop_routes", "hop_replicas") if mode.serves_ztunnels else ()
+    assert all(mesh.east.parts[part] for part in (*parts, "gateway_bridges", "generated"))
+    assert any("autogensvc" in key for key in mesh.east.generated) == (mode is RunMode.ADDON)
     return mesh, served(mesh), seen_by_clients(mesh.east)
 
 
 @pytest.mark.parametrize(
-    ("mode", "home"), [(RunMode.STANDALONE, "east"), (RunMode.SPLIT, "east"), (RunMode.SPLIT, "elder")]
+    ("mode", "home"),
+    [
+        (RunMode.STANDALONE, "east"),
+        (RunMode.SPLIT, "east"),
+        (RunMode.SPLIT, "elder"),
+        *((RunMode.ADDON, home) for home in ("east", "far", "elder")),
+    ],
 )
 @settings(max_examples=settings().max_examples // 2, phases=[Phase.generate])  # shrinking takes minutes
 @given(objects=random_tenants.objects)
@@ -75,6 +81,11 @@ def check(mode, home, objects):
     assert {key: calls_after.get(key) for key in calls if calls_after.get(key) != calls[key]} == {}
     added = {key: each for key, each in after.items() if key not in before}
     assert [key for key, each in added.items() if TENANT not in f"{key} {each}"] == []
+    # A Service selects the entries of its own namespace, whatever their names are.
+    assert {each.namespace for (_, part, _), each in added.items() if part == "generated"} <= {
+        TENANT,
+        "istio-system",
+    }
     behind_gateway = {
         ip_text(endpoint.address)
         for (cluster, part, _), each in added.items()
