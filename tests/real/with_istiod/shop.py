@@ -13,6 +13,7 @@ from tests.real.pods import named, pod_spec
 GATEWAY_API = "gateway.networking.k8s.io"
 CLIENT, WAYPOINT = "client", "waypoint"
 SCOPE = "solo.io/service-scope"
+EVERYWHERE = {"istio.io/global": "true"}
 BEHIND_WAYPOINT = {"istio.io/use-waypoint": WAYPOINT}
 
 
@@ -21,7 +22,7 @@ def ordinary(name):
 
 
 def pod(name, answer, labels=None):
-    spec = pod_spec("witness", answer, resources={}, ports=[{"containerPort": 8080}]) | {
+    spec = pod_spec("witness", answer, resources={}, ports=[{"name": "web", "containerPort": 8080}]) | {
         "terminationGracePeriodSeconds": 0
     }
     return named("v1", "Pod", name, {"pod": name} | (labels or {})) | {"spec": spec}

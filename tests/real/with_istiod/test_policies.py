@@ -73,7 +73,7 @@ def _served(pair, server, names, scope="global"):
     pod = shop.pod(server, "west", dict.fromkeys(names, "yes"))
     with (
         west.applied(pod, *(shop.service(each, BEHIND_WAYPOINT | {SCOPE: scope}) for each in names)),
-        east.applied(*(shop.service(each, {SCOPE: "global-only"}) for each in names)),
+        east.applied(*(shop.service(each, shop.EVERYWHERE) for each in names)),
     ):
         shop.ready(west, server)
         yield
@@ -250,6 +250,8 @@ def test_a_sidecars_rule_for_hosts_holds_under_the_global_name(pair):
 def test_a_deny_for_a_whole_principal_holds_after_a_trust_domain_is_listed(pair):
     """The caller has a new account, so its first certificate has a placeholder."""
     _, west = pair
+    if west.mode == "addon":
+        pytest.skip("istiod signs, so certificates get no placeholders")
     principal = f"cluster.local/ns/{NAMESPACE}/sa/refused"
     listed = named("v1", "ConfigMap", NAMESPACE, {"peerd.io/trusted-domain": "true"}, SYSTEM)
     listed["data"] = {"trustDomain": "partner.example"}

@@ -4,15 +4,15 @@ import re
 from collections import Counter
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.real import sample
 from tests.real.clusters import NAMESPACE, until
 from tests.real.pods import named
 from tests.real.with_istiod import shop
-from tests.real.with_istiod.shop import BEHIND_WAYPOINT, GATEWAY_API, SCOPE, ordinary
+from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, GATEWAY_API, SCOPE, ordinary
 
-EVERYWHERE = {"istio.io/global": "true"}
 MARK = {
     "type": "RequestHeaderModifier",
     "requestHeaderModifier": {"add": [{"name": "x-route", "value": "once"}]},
@@ -32,7 +32,8 @@ def _answers(cluster, host, count, **headers):
     return Counter(body for _, body in shop.ask(cluster, [(host, "/", headers)] * count))
 
 
-def _check_canary(pair, host):
+def _check_canary(pair, host, *, is_followed=True):
+    """`explain` does not follow a route of the caller's cluster to a backend in another."""
     east, _ = pair
     until(lambda: _answers(east, host, 10, tester="yes") == {"v2 once": 10}, "the header matches", seconds=90)
     answers = _answers(east, host, 500)
@@ -41,6 +42,9 @@ def _check_canary(pair, host):
     assert 25 <= answers["v2 once"] <= 75
     for headers, shares in (({}, {"v1": 0.9, "v2": 0.1}), ({"tester": "yes"}, {"v2": 1})):
         report = shop.explain(pair, host, "/", headers)
+        if not is_followed:
+            assert report["result"] == "unknown", report
+            continue
         ends = {hop["endpoints"][0]: hop["share"] for hop in report["hops"] if hop["hop"] == "pods"}
         assert ends == shares, report
 
@@ -59,7 +63,11 @@ def test_a_header_match_and_a_split_hold_for_another_cluster(pair):
             _check_canary(pair, sample.host("canary"))
         with east.applied(*files):  # the same files in both clusters, but Pods only in west
             shop.in_status(east, "canary", "HTTPRoute")
-            _check_canary(pair, ordinary("canary"))
+            if east.mode == "addon":  # east's waypoint runs the route, as with remote secrets
+                label = shop.in_status(east, "canary", r"route to Services with the label (\S+),")[1]
+                for cluster in pair:
+                    cluster.kubectl("label", "service", "v1", "v2", label)
+            _check_canary(pair, ordinary("canary"), is_followed=east.mode != "addon")
 
 
 def test_our_waypoint_routes_the_ordinary_name_to_a_cluster_without_one(pair):
@@ -71,7 +79,8 @@ def test_our_waypoint_routes_the_ordinary_name_to_a_cluster_without_one(pair):
     ):
         until(lambda: _answers(east, host, 20) == {"west once": 20}, "west answers", seconds=90)
         with east.applied(shop.pod("onward", "east", {"onward": "yes"})):
-            until(lambda: _answers(east, host, 20) == {"east once": 20}, "east answers", seconds=90)
+            expected = {"east once", "west once"} if east.mode == "addon" else {"east once"}
+            until(lambda: set(_answers(east, host, 20)) == expected, "east answers", seconds=90)
         until(lambda: _answers(east, host, 20) == {"west once": 20}, "west answers again", seconds=90)
 
 
@@ -95,6 +104,8 @@ def _waypoint_requests(pair):
 
 def test_no_request_goes_round_when_both_clusters_answer_with_errors(pair):
     east, west = pair
+    if east.mode == "addon":
+        pytest.skip("a waypoint with ready Pods gets no other waypoint; test_addon.py shows that")
     host, rule, route = sample.host("reviews"), _documented("DestinationRule"), _documented("VirtualService")
     del route["spec"]["http"][1]["retries"]
     files = shop.service("reviews", BEHIND_WAYPOINT | {SCOPE: "global"}), rule

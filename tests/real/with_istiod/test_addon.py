@@ -1,0 +1,269 @@
+"""In mode addon, the proxies of an unmodified istiod reach other clusters by ordinary and global names."""
+
+import subprocess
+import sys
+import time
+from collections import Counter
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.real import faults, sample
+from tests.real.calls import calling
+from tests.real.clusters import NAMESPACE, SYSTEM, until
+from tests.real.pods import named
+from tests.real.with_istiod import shop
+from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, GATEWAY_API, SCOPE, ordinary
+
+NAMES = ordinary, sample.host
+SIDECAR = {"sidecar.istio.io/inject": "true", "istio.io/dataplane-mode": "none"}
+OUTSIDE = {"istio.io/dataplane-mode": "none"}
+
+
+@pytest.fixture(autouse=True)
+def _needs_addon(pair):
+    if {each.mode for each in pair} != {"addon"}:
+        pytest.skip("needs both clusters in mode addon")
+
+
+def _server(cluster, name, labels=None):
+    return shop.pod(name, cluster.context, {name: "yes"} | (labels or {}))
+
+
+def _answers(cluster, host, count=30, **headers):
+    return Counter(
+        body if status == 200 else status
+        for status, body in shop.ask(cluster, [(host, "/", headers)] * count)
+    )
+
+
+def _until_answered(cluster, host, expected, **headers):
+    """Wait until exactly these bodies or error statuses come back."""
+    try:
+        until(
+            lambda: set(_answers(cluster, host, **headers)) == set(expected),
+            f"{expected} answer {host}",
+            seconds=90,
+        )
+    except AssertionError as error:
+        error.add_note(str(_answers(cluster, host, **headers)))
+        raise
+
+
+@contextmanager
+def _in_both(pair, name, labels=EVERYWHERE):
+    east, west = pair
+    with (
+        east.applied(shop.service(name, labels), _server(east, name)),
+        west.applied(shop.service(name, labels), _server(west, name)),
+    ):
+        for cluster in pair:
+            shop.ready(cluster, name)
+        yield
+
+
+def _ingress(*hosts):
+    """Return an ingress gateway that sends a request to the host in its header `to`."""
+
+    def backend(host):
+        name = host.partition(".")[0]
+        return (
+            {"name": name}
+            if host == ordinary(name)
+            else {"group": "networking.istio.io", "kind": "Hostname", "name": host}
+        )
+
+    rules = [
+        {
+            "matches": [{"headers": [{"name": "to", "value": host}]}],
+            "backendRefs": [backend(host) | {"port": 80}],
+        }
+        for host in hosts
+    ]
+    route = named(f"{GATEWAY_API}/v1", "HTTPRoute", "door") | {
+        "spec": {"parentRefs": [{"name": "door"}], "rules": rules}
+    }
+    return shop.gateway("door", "istio", name="http", port=80, protocol="HTTP"), route
+
+
+def _peerd(*words):
+    command = [
+        Path(sys.executable).with_name("peerd"),
+        "multicluster",
+        *words,
+        f"--system-namespace={SYSTEM}",
+    ]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=400, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.timeout(900)
+def test_who_reaches_whom(pair):
+    """The table of docs/reference/modes.md, by both names."""
+    east, west = pair
+    kinds = {"ambient": {}, "guarded": OUTSIDE, "sidecar": SIDECAR, "outside": OUTSIDE}
+    services = [
+        shop.service(each, EVERYWHERE | (BEHIND_WAYPOINT if each == "guarded" else {})) for each in kinds
+    ]
+    hosts = [name(each) for each in kinds for name in NAMES]
+
+    def row(caller, *reached, pod=shop.CLIENT):
+        requests = [("door-istio" if caller == "ingress" else host, "/", {"to": host}) for host in hosts]
+        failure = 0 if caller == "ztunnel" else 503
+        shop.expect(
+            east, requests, [200 if each in reached else failure for each in kinds for _ in NAMES], pod
+        )
+        print(f"{caller} reaches {', '.join(reached)}")
+
+    def rows(*, is_bridged):
+        all_meshed = ("ambient", "guarded", "sidecar")
+        by_hbone = all_meshed if is_bridged else all_meshed[:2]
+        row("ztunnel", *by_hbone)
+        row("ingress", *all_meshed)
+        row("sidecar", *(all_meshed if is_bridged else ["sidecar"]), pod="legacy")
+        east.kubectl("label", "service", *kinds, f"istio.io/use-waypoint={shop.WAYPOINT}")
+        row("waypoint", *by_hbone)
+        east.kubectl("label", "service", *kinds, "istio.io/use-waypoint-")
+
+    with (
+        west.applied(*services, *(_server(west, *each) for each in kinds.items())),
+        east.applied(
+            *(shop.service(each, EVERYWHERE) for each in kinds),
+            *_ingress(*hosts),
+            _server(east, "legacy", SIDECAR),
+        ),
+    ):
+        shop.ready(west, *kinds)
+        shop.ready(east, "legacy")
+        print("\nwithout a bridge:")
+        rows(is_bridged=False)
+        west.kubectl("annotate", "service", "ambient", "guarded", "sidecar", "peering.peerd.io/bridge=*")
+        print("with a bridge:")
+        rows(is_bridged=True)
+
+
+def test_calls_leave_a_cluster_that_is_cut_off(pair):
+    east, west = pair
+    with _in_both(pair, "cut"), calling(east, ordinary("cut"), pair) as caller:
+        with faults.cut_off(west, faults.VANISH, [east]) as fault:
+            time.sleep(20)
+        until(lambda: caller.calls().between(fault.repaired).answered_by(west), "calls return", seconds=60)
+    last = caller.calls().failed()[-1].began - fault.began
+    print(f"\n{caller.calls()}\nthe last failed call began {last:.2f} s after the fault (limit: 8 s)")
+    assert last <= 8
+
+
+@pytest.mark.parametrize(
+    ("name", "labels", "host"),
+    [
+        ("plain", EVERYWHERE, ordinary),
+        ("behind", EVERYWHERE | BEHIND_WAYPOINT, ordinary),
+        ("added", {SCOPE: "global"}, sample.host),
+    ],
+    ids=["ordinary", "two-waypoints", "global"],
+)
+def test_calls_move_when_the_last_pod_here_goes_and_returns(pair, name, labels, host):
+    east, west = pair
+    with _in_both(pair, name, labels), calling(east, host(name), [east]) as caller:
+        for change, answering in ((f"{name}-", west), (f"{name}=yes", east)):
+            east.kubectl("label", "pod", name, change)
+            time.sleep(6)
+            assert caller.calls().between(time.monotonic() - 2).answered_by(answering)
+    print(f"\n{caller.calls()}")
+    # Except in the first case, peerd must write before calls can move.
+    assert len(caller.calls().failed()) <= (0 if name == "plain" else 10)
+
+
+def test_a_users_workload_entry_stays_in_its_service(pair):
+    east, west = pair
+    with (
+        west.applied(shop.service("mixed", EVERYWHERE), _server(west, "mixed")),
+        east.applied(shop.service("mixed", EVERYWHERE), shop.pod("machine", "machine", OUTSIDE)),
+    ):
+        shop.ready(east, "machine")
+        entry = named("networking.istio.io/v1", "WorkloadEntry", "machine", {"mixed": "yes"})
+        with east.applied(entry | {"spec": {"address": east.get("pod", "machine")["status"]["podIP"]}}):
+            _until_answered(east, ordinary("mixed"), ["machine", west.context])
+
+
+def test_a_peer_joins_no_other_service_and_may_have_named_ports_and_several_accounts(pair):
+    east, west = pair
+    services = [shop.service(each, EVERYWHERE) for each in ("shared", "unnamed")]
+    services[0]["spec"]["ports"] = [{"name": "http", "port": 80, "targetPort": "web"}]
+    services[1]["spec"]["ports"] = [{"port": 80, "targetPort": "web"}]
+    pods = [shop.pod(each, each, {"shared": "yes", "unnamed": "yes"}) for each in ("here", "one", "two")]
+    pods[2]["spec"]["serviceAccountName"] = "server"
+    everybody = ["here", "one", "two"]
+    expected = {ordinary("shared"): everybody, ordinary("unnamed"): everybody, ordinary("twin"): ["here"]}
+    with (
+        west.applied(*services, *pods[1:]),
+        east.applied(*services, pods[0], shop.service("twin", {}, {"shared": "yes"}), *_ingress(*expected)),
+    ):
+        for host, answers in expected.items():
+            _until_answered(east, host, answers)
+            _until_answered(east, "door-istio", answers, to=host)
+
+
+def test_of_two_equal_waypoints_only_the_callers_applies(pair):
+    """The second would refuse the first, because the policy admits only the client."""
+    east, west = pair
+    host, allow = ordinary("equal"), shop.policy("equal", "ALLOW", paths=["/", "/late"])
+    allow["spec"]["rules"][0]["from"] = [{"source": {"serviceAccounts": [f"{NAMESPACE}/default"]}}]
+    files = shop.service("equal", EVERYWHERE | BEHIND_WAYPOINT), allow
+    with east.applied(*files), west.applied(*files, _server(west, "equal")):
+        shop.expect(east, [(host, path, {}) for path in ("/", "/late", "/admin")], [200, 200, 403])
+        assert shop.explain(pair, host, "/", {})["result"] == "ok"
+        with west.applied(shop.policy("late", "DENY", shop.to_service("equal"), paths=["/late"])):
+            shop.in_status(west, "equal", "WaypointsInSeries")
+            shop.expect(east, [(host, "/late", {})] * 10, [403] * 10)
+            assert shop.explain(pair, host, "/late", {})["result"] == "failed"
+        with east.applied(_server(east, "equal")):
+            _until_answered(east, host, [east.context])
+
+
+def test_weights_export_to_and_a_drain_move_the_calls_of_an_ordinary_name(pair):
+    east, west = pair
+    host, both = ordinary("moved"), [each.context for each in pair]
+    with _in_both(pair, "moved"):
+        east.kubectl("annotate", "service", "moved", f"peering.peerd.io/weights={east.id}=10,{west.id}=90")
+        until(lambda: 170 <= _answers(east, host, 200)[west.context] <= 190, "west gets 90 %", seconds=60)
+        east.kubectl("annotate", "service", "moved", "peering.peerd.io/weights-")
+        for chosen, answering in (("none", both[:1]), (east.id, both)):
+            west.kubectl(
+                "annotate", "service", "moved", f"peering.peerd.io/export-to={chosen}", "--overwrite"
+            )
+            _until_answered(east, host, answering)
+        try:
+            _peerd("drain", west.id, f"--context={west}")
+            _until_answered(east, host, both[:1])
+        finally:
+            _peerd("drain", west.id, "--weight=0", f"--context={west}")
+        _until_answered(east, host, both)
+
+
+def test_the_name_of_one_pod_works_without_a_local_service(pair):
+    east, west = pair
+    service, pod = shop.service("members", {SCOPE: "global"}), _server(west, "members")
+    service["spec"]["clusterIP"] = "None"
+    pod["spec"] |= {"hostname": "first", "subdomain": "members"}
+    with west.applied(service, pod):
+        for host in (sample.host("members"), f"first.{west.id}.{sample.host('members')}"):
+            _until_answered(east, host, [west.context])
+
+
+def test_peerd_may_change_no_service_of_a_user(pair):
+    east, _ = pair
+    with pytest.raises(AssertionError, match="only its own detours"):
+        east.kubectl(
+            "delete",
+            "service",
+            shop.WAYPOINT,
+            "--dry-run=server",
+            f"--as=system:serviceaccount:{SYSTEM}:peerd",
+        )
+
+
+@pytest.mark.parametrize("command", ["check", "test"])
+def test_the_operators_command_passes(pair, command):
+    _peerd(command, f"--contexts={','.join(each.context for each in pair)}")
