@@ -38,6 +38,7 @@ from peerd.derive.exports.own_peer_info import OwnPeerInfo
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
+from peerd.derive.gateways.past_waypoints import PastWaypoints
 from peerd.derive.generated.generation import Generation
 from peerd.derive.generated.istiod_limits import LostFields, MisreadPolicies, SidecarCallers
 from peerd.derive.generated.placement import Placement
@@ -302,6 +303,11 @@ class World:
         self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters, own.bridges.clusters)
         self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, bypasses.diagnostics)
+        if given.settings.mode.services_select_entries:
+            past = PastWaypoints(self.engine, given, exports)
+            self._commit_as("gateway_clusters", past.clusters)
+            self._commit_as("gateway_endpoints", past.endpoints)
+            self._report(past.diagnostics)
 
     def _generate(self, given: GivenWorkloads, calls: Calls) -> None:
         engine = self.engine

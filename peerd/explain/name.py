@@ -40,11 +40,18 @@ def resolve(call: Call, home: View) -> Service | list[Workload] | None:
         return _named_pod(call, home)
     if (address := records.address(service)) is not None:
         return records.service(msgspec.structs.replace(call, host=ip_text(address))) or service
-    return service if is_headless(service, home) else None
+    return service if is_headless(service, home) or _is_allocated_by_istiod(service, home) else None
+
+
+def _is_allocated_by_istiod(service: Service, home: View) -> bool:
+    """In mode addon, peerd's records lack the addresses of ServiceEntries."""
+    is_of_service = is_ordinary(service.hostname, home) and home.service_object(service) is not None
+    return home.served.mode.services_select_entries and not is_of_service
 
 
 def is_headless(service: Service, home: View) -> bool:
-    return not service.addresses and is_ordinary(service.hostname, home)
+    has_address = service.addresses or _is_allocated_by_istiod(service, home)
+    return not has_address and is_ordinary(service.hostname, home)
 
 
 def _named_pod(call: Call, home: View) -> list[Workload] | None:

@@ -8,7 +8,7 @@ import msgspec
 
 from peerd.derive.attachments.routes import Backend
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.explain import attached, name, waypoint
+from peerd.explain import addon, attached, name, waypoint
 from peerd.explain.arrival import arrive, policy_hops
 from peerd.explain.bridge import behind_bridge, bridge_hop
 from peerd.explain.caller import Caller, find_caller
@@ -240,12 +240,14 @@ class _Trace:
             yield home.hop(Step.PODS, Result.UNKNOWN, text, share=share)
             return
         usable = [each for each in home.records.ready(service) if target_port(service, each, self._port)]
-        nearest = home.records.nearest(service, usable, caller.workload)
+        nearest = home.records.nearest(service, addon.given_by_istiod(service, usable, home), caller.workload)
         chosen = home.records.choose(service.resource_name, nearest, share)
         if home.from_objects and (status := routed(service, home, has_own=bool(chosen))).message:
             yield from self.by_status(caller, service, status, share, chosen)
         elif chosen:
             yield from self._spread(caller, service, chosen)
+        elif obstacles := addon.obstacles(service, home):
+            yield home.fails(Step.CLUSTERS, obstacles[0], share)
         else:
             yield from self._nowhere(service, share)
 
@@ -356,15 +358,26 @@ class _Trace:
             problem = CallProblem.ClusterNotAdmitted.of(cluster, self._home.cluster, called.hostname)
             yield far.fails(Step.GATEWAY, problem, share)
             return
-        caller = msgspec.structs.replace(caller, address=None)
-        if waypoints := far.records.waypoints(service):
+        yield from self._from_gateway(
+            far, msgspec.structs.replace(caller, address=None), called, service, share
+        )
+
+    def _from_gateway(
+        self, far: View, caller: Caller, called: Service, service: Service, share: Fraction
+    ) -> Iterator[Hop]:
+        if called.has_waypoint and addon.passes_waypoint(caller, service, self._home, far):
+            text = (
+                f"the gateway skips the waypoint, because that of {self._home.cluster} has the same policies"
+            )
+            yield far.hop(Step.WAYPOINT, Result.OK, text, share=share)
+        elif waypoints := far.records.waypoints(service):
             for address, part in waypoints.items():
                 if pods := by_weight(waypoint.pods(far, None, address), share * part):
                     yield from self._through(far, caller, service, pods)
                 else:
                     yield waypoint.down(far, address, share * part)
             return
-        if (hop := waypoint.without_waypoint(service, far, share)).result is not Result.OK:
+        elif (hop := waypoint.without_waypoint(service, far, share)).result is not Result.OK:
             yield hop
             if hop.result is Result.UNKNOWN:
                 return

@@ -15,7 +15,7 @@ from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.envoy_packing import packed, resource
 from peerd.limits import GATEWAY_ISSUERS
 from peerd.model.audience import Audience
-from peerd.model.gateway_config import CHOSEN_CLUSTERS, TRUST_FILE
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, TRUST_FILE
 from peerd.model.resource import ROUTE, Resource
 
 ROUTE_NAME = "hbone"
@@ -25,7 +25,7 @@ AUTHORITY = "[a-z0-9][a-z0-9.-]*[.][a-z][a-z0-9-]*:[1-9][0-9]*"
 
 # Names of routes. They appear in the access log and say what happened to a request.
 EXPORTED, MALFORMED, NOT_CONNECT, REVOKED = "exported", "malformed-authority", "not-connect", "revoked"
-NOT_CHOSEN = "cluster-not-chosen"
+NOT_CHOSEN, FROM_WAYPOINT = "cluster-not-chosen", "past-waypoint"
 
 SERIALS_HEADER = "x-peerd-serials"
 """This header has the serial numbers of the caller's certificate and its issuers. Pods do not get it."""
@@ -49,11 +49,6 @@ _OTHER_PLACE = pb.Extension(
 _VALID_AUTHORITY = pb.HeaderMatcher(
     name=":authority", string_match=pb.StringMatcher(safe_regex=pb.RegexMatcher(regex=AUTHORITY))
 )
-_ALLOWED = pb.MetadataMatcher(
-    filter=METADATA,
-    path=[pb.MetadataMatcher.PathSegment(key="allowed")],
-    value=pb.MetadataMatcher.ValueMatcher(bool_match=True),
-)
 
 
 def encode_route(
@@ -69,6 +64,8 @@ def encode_route(
         audiences: who may call a name, by `<host>:<port>`.
     """
     first, last = refusals(revoked)
+    first.append(_if_script_says("past_waypoint", CLUSTER_HEADER))  # watch_tunnel.lua
+    first[-1].name = FROM_WAYPOINT
     if importers is None:
         others = [_forward(":authority")]
     else:
@@ -110,15 +107,19 @@ def audience_lists(audiences: Mapping[str, Audience]) -> dict[str, str]:
 
 def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
     """Return two routes. Each request starts on the second, and only the script can move it to the first."""
-    allowed = _forward(cluster_header)
-    allowed.match.dynamic_metadata.append(_ALLOWED)
     # The status is that of a name that is not exported, so that a caller cannot guess which names exist.
     refused = refusal(NOT_CHOSEN, 503, connect(_VALID_AUTHORITY))
     metadata = Struct()
     metadata.update(lists)
     refused.metadata.filter_metadata[LUA_FILTER].CopyFrom(metadata)
     add_script(refused, issuer_script())
-    return [allowed, refused]
+    return [_if_script_says("allowed", cluster_header), refused]
+
+
+def _if_script_says(key: str, cluster_header: str) -> pb.Route:
+    route, path = _forward(cluster_header), [pb.MetadataMatcher.PathSegment(key=key)]
+    route.match.dynamic_metadata.add(filter=METADATA, path=path).value.bool_match = True
+    return route
 
 
 def add_script(route: pb.Route, source: pb.InlineString) -> None:
@@ -137,6 +138,7 @@ def script(*files: str, **more: str) -> pb.InlineString:
         "CLUSTER_HEADER": CLUSTER_HEADER,
         "NAMESPACE": METADATA,
         "OTHER_NAMES": OTHER_NAMES,
+        "PAST_WAYPOINT": PAST_WAYPOINT,
         "REMEMBERED": GATEWAY_ISSUERS.value,
         "SERIALS_HEADER": SERIALS_HEADER,
         "TRUST_FILE": TRUST_FILE,

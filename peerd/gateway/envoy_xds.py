@@ -14,7 +14,9 @@ from peerd.model.gateway_config import (
     BRIDGE_GROUP,
     CHOSEN_CLUSTERS,
     GATEWAY_NAME,
+    PAST_WAYPOINT,
     GatewayBridge,
+    GatewayCluster,
     OwnGateway,
     gateway_group,
 )
@@ -95,6 +97,7 @@ class Gateways:
         self._refused: tuple[str, ...] | None = None  # the serial numbers that the current route refuses
         self._importers: Audience | None = None
         self._audiences: dict[str, Audience] = {}  # by authority
+        self._past_waypoints: dict[str, GatewayCluster] = {}
         self._withdrawn = WithdrawnNames()
         self._bridges: dict[str, GatewayBridge] = {}
         self.revocations = revocations
@@ -122,7 +125,12 @@ class Gateways:
         if self._withdrawn.note(commit.gateway_clusters) or callers_changed or commit.gateways:
             own = filter(None, (self._own | dict(commit.gateways)).values())
             rules = encode_rules(
-                self.revocations.serials, self._importers, self._audiences, self._withdrawn.names, own
+                self.revocations.serials,
+                self._importers,
+                self._audiences,
+                self._withdrawn.names,
+                own,
+                past_waypoints=self._past_waypoints.values(),
             )
             yield ResourceChange(ROUTE, rules.name, rules)
         for name, cluster in commit.gateway_clusters:
@@ -162,6 +170,11 @@ class Gateways:
                 self._audiences.pop(authority, None)
                 if cluster is not None and cluster.audience is not None:
                     self._audiences[authority] = cluster.audience
+            elif name.startswith(PAST_WAYPOINT):
+                changed = True
+                self._past_waypoints.pop(name, None)
+                if cluster is not None:
+                    self._past_waypoints[name] = cluster
         return changed
 
     def committed(self, commit: Commit) -> None:

@@ -54,6 +54,8 @@ def encode_rules(
     audiences: Mapping[str, Audience],
     withdrawn: Iterable[str],
     gateways: Iterable[OwnGateway],
+    *,
+    past_waypoints: Iterable[GatewayCluster] = (),
 ) -> Resource:
     """The first three arguments are those of `encode_route`. The shortest times of *gateways* count."""
     own = tuple(gateways)
@@ -66,6 +68,9 @@ def encode_rules(
     rules |= audience_lists({f"chosen/{name}": each for name, each in audiences.items()})
     rules |= {f"revoked/{serial}": "" for serial in revoked}
     rules |= {f"withdrawn/{name}": "" for name in withdrawn}
+    for cluster in past_waypoints:
+        issuers = ",".join((cluster.audience or Audience()).issuers)
+        rules |= {f"{cluster.authority}/{identity}": issuers for identity in cluster.waypoints if issuers}
     text = "".join(f"{quote(key, '/:')} {quote(value, ',')}\n" for key, value in rules.items())
     source = script("write_rules", RULES_FILE=RULES, RULES=text, VERSION=version_of(text.encode()))
     route = refusal(RULES, 404, pb.RouteMatch(prefix="/"))

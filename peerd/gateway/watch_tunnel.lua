@@ -5,6 +5,13 @@
 -- A script cannot reset a stream. But each tunnel carries TLS, and the Pod closes that at the first bad record.
 local BAD_RECORD = ("\0"):rep(2 ^ 15) -- longer than the rest of any record that has begun
 
+-- A peer's waypoint may go past ours if the rules list its identity and its CA (past_waypoints.py).
+local function may_pass_waypoint(handle, rules, authority)
+  local identity = handle:streamInfo():downstreamSslConnection():uriSanPeerCertificate()[1]
+  local issuers = identity and rules[PAST_WAYPOINT .. authority .. "/" .. identity]
+  return issuers and issuers:find(issuer_of(handle), 1, true)
+end
+
 local function reason_to_end(handle, tunnel, now)
   local rules = current_rules(now)
   for serial in tunnel.serials:gmatch("%x+") do
@@ -14,6 +21,7 @@ local function reason_to_end(handle, tunnel, now)
   if rules["withdrawn/" .. tunnel.authority] then return "not-exported" end
   local issuers = rules[rules["chosen/" .. tunnel.authority] or "importers"]
   if issuers and not issuers:find(issuer_of(handle), 1, true) then return "cluster-not-chosen" end
+  if tunnel.past_waypoint and not may_pass_waypoint(handle, rules, tunnel.authority) then return "needs-waypoint" end
   if is_drained(rules, tunnel.opened, now) then return "drained" end
 end
 
@@ -24,12 +32,18 @@ function envoy_on_request(handle)
   if age then -- the tunnels of a pool should not all end at once
     headers:replace("x-envoy-upstream-stream-duration-ms", ("%.0f"):format(age * math.random(800, 1000)))
   end
+  local is_of_waypoint = DIRECTION == "inbound" and headers:get("x-istio-source") == "waypoint"
+  if is_of_waypoint and may_pass_waypoint(handle, current_rules(opened), tunnel.authority) then
+    tunnel.past_waypoint = true
+    handle:streamInfo():dynamicMetadata():set(NAMESPACE, "past_waypoint", true)
+    headers:replace(CLUSTER_HEADER, PAST_WAYPOINT .. tunnel.authority) -- Envoy then chooses the route again
+  end
   local judged, reason = opened, nil
   for chunk in handle:bodyChunks() do
     local now = os.time()
     if reason then
       chunk:setBytes("")
-    elseif now ~= judged and math.abs(now - opened) >= NEW_SECONDS then
+    elseif now ~= judged and (tunnel.past_waypoint or math.abs(now - opened) >= NEW_SECONDS) then
       -- After an error, the reason is its text. So a tunnel that cannot be judged ends too.
       judged, reason = now, select(2, pcall(reason_to_end, handle, tunnel, now))
       if reason then

@@ -77,6 +77,8 @@ CHOSEN_CLUSTERS = "chosen/"
 No authority has this form. So such a cluster is closed until Envoy has the route that checks its callers.
 """
 
+PAST_WAYPOINT = "past-waypoint/"
+"""The name prefix of Envoy clusters that lead to the Pods behind a waypoint. No authority has this form."""
 
 BRIDGE_GROUP = "bridges"
 """All gateways have the listeners of this group."""
@@ -118,6 +120,7 @@ class GatewayCluster(Record, frozen=True):
     # Only behind a bridge, where the gateway itself is the caller. `callees` are prefixes of identities.
     way: Way | None = None
     callees: tuple[str, ...] = ()
+    waypoints: tuple[str, ...] = ()  # only after PAST_WAYPOINT: the identities in the audience that may call
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):

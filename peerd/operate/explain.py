@@ -18,6 +18,7 @@ from peerd.kube.resources import Resource, resource_of
 from peerd.model import forms
 from peerd.model.kube import kinds
 from peerd.model.kube.attached import ATTACHED_KINDS
+from peerd.model.mode import RunMode
 from peerd.model.resource import DecodeError
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, find_replicas, read_page, searched
@@ -168,7 +169,7 @@ async def _ask_peerd(cluster: Cluster, call: Call) -> View | str:
         except (PageError, msgspec.ValidationError, DecodeError) as error:
             problem = explain_error(error)
         else:
-            return "istiod serves the ztunnels" if not view.served.mode.serves_ztunnels else view
+            return "istiod serves the ztunnels" if view.served.mode is RunMode.BESIDE else view
     return problem
 
 

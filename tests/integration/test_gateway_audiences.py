@@ -2,17 +2,19 @@
 
 import asyncio
 import contextlib
+import re
 import time
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from peerd.gateway.open_tunnels import RULES, encode_rules
 from peerd.gateway.revocations import revoked
 from peerd.identity import pem, x509_builder
 from peerd.identity.x509_builder import Issuer, utc
 from peerd.limits import GATEWAY_ISSUERS
 from peerd.model.audience import Audience, KnownCluster
-from peerd.model.gateway_config import CHOSEN_CLUSTERS
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, GatewayCluster
 from peerd.transport.tls import TlsMaterial, public_key_sha256
 from tests.support.builders import cas
 from tests.support.builders.identities import START
@@ -21,6 +23,7 @@ from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.ports import address_block
 
 OPEN, CHOSEN, NOBODYS = (f"{name}.shop.mesh.internal:80" for name in ("open", "chosen", "nobodys"))
+GUARDED = "guarded.shop.svc.cluster.local:80"
 
 
 def authority(name, issuer=None, key=None):
@@ -50,7 +53,7 @@ def audience(*authorities):
 @contextlib.asynccontextmanager
 async def running(directory, chosen, *, importers=None, serials=()):
     pod = f"{address_block()}.10"
-    names = (OPEN, CHOSEN_CLUSTERS + CHOSEN, CHOSEN_CLUSTERS + NOBODYS)
+    names = (OPEN, CHOSEN_CLUSTERS + CHOSEN, CHOSEN_CLUSTERS + NOBODYS, PAST_WAYPOINT + GUARDED)
     gateway = StaticEnvoy(directory, {name: [pod] for name in names})
     roots = pem.write_certificates(ROOT.certificate, OWN_ROOT.certificate).decode()
     gateway.other_pem = (("east.example", roots), ("north.example", roots))
@@ -121,3 +124,17 @@ async def test_a_cluster_that_may_not_import_cannot_call(tmp_path, importers, ea
     async with running(tmp_path, importers, importers=importers) as gateway:
         assert await statuses(gateway, EAST, OPEN, CHOSEN) == [east, east]
         assert await statuses(gateway, NORTH, OPEN, CHOSEN, attached=[NORTH, EAST]) == [503, 503]
+
+
+async def test_only_a_listed_waypoint_of_a_listed_cluster_goes_past_ours(tmp_path):
+    """Our waypoint is down, so only a call that goes past it gets the status 200."""
+    listed = ("spiffe://east.example/ns/shop/sa/client",)
+    cluster = GatewayCluster(PAST_WAYPOINT + GUARDED, "", audience(EAST), waypoints=listed)
+    script = encode_rules((), None, {}, (), (), past_waypoints=[cluster]).frame
+    said, forged = {"x-istio-source": "waypoint"}, {"x-peerd-cluster": cluster.authority}
+    async with running(tmp_path, audience(EAST)) as gateway:
+        (tmp_path / RULES).write_bytes(b"1 \n%b\n" % re.search(rb" RULES = '(.*?)\\n'", script)[1])
+        assert await statuses(gateway, EAST, GUARDED, NOBODYS, headers=said) == [200, 503]
+        assert await statuses(gateway, EAST, GUARDED, headers=forged) == [503]
+        assert await statuses(gateway, NORTH, GUARDED, headers=said | forged) == [503]
+        assert await statuses(gateway, EAST, GUARDED, headers=said, domain="north.example") == [503]

@@ -81,6 +81,10 @@ class Audiences:
             return None
         return ctx.ask(self._choices, scoped.export_to.names).audience
 
+    def among(self, ctx: Context, clusters: set[str]) -> Audience:
+        """Return those of *clusters* that may call us, and that the gateway can tell from all others."""
+        return ctx.ask(self._choices, tuple(sorted(clusters))).audience
+
     def allows_sidecar_port(self, ctx: Context, scoped: ScopedService) -> bool:
         """The gateway sees no certificate on that port, so it cannot keep any cluster out."""
         audience = self.of(ctx, scoped) or ctx.get(self.importers, ONLY)

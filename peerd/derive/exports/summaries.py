@@ -12,7 +12,7 @@ from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
 from peerd.derive.incremental.engine import Context, Engine, Total
-from peerd.derive.local.mesh import ONLY, MeshFacts
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -129,7 +129,7 @@ class Summaries:
             takeover=scoped.reach.takeover,
             aliases=scoped.aliases,
             ports=definition.ports,
-            identities=self._identities(ctx, scoped, mesh, with_sidecars=bool(sidecars)),
+            identities=self._identities(ctx, scoped, with_sidecars=bool(sidecars)),
             # We do not export endpoints in other networks.
             capacity=tuple(each for each in self.capacity(ctx, scoped) if each.network == mesh.network),
             sidecars=tuple(each for each in sidecars if each.network == mesh.network),
@@ -209,20 +209,20 @@ class Summaries:
             return False
         return self._waypoints_know_names and not self.is_waypoint_down(ctx, scoped.info)
 
-    def _identities(
-        self, ctx: Context, scoped: ScopedService, mesh: MeshFacts, *, with_sidecars: bool
-    ) -> tuple[str, ...]:
+    def _identities(self, ctx: Context, scoped: ScopedService, *, with_sidecars: bool) -> tuple[str, ...]:
         """Return the identities that may answer: those of reachable endpoints and of the waypoints."""
-        services = [scoped.info.key]
-        for waypoint in waypoints_of(scoped.info):
-            services += self.waypoint_services(ctx, waypoint)
-        identities = {
-            str(SpiffeId(mesh.identity_domain, each.namespace, each.account))
-            for service in services
-            for sidecar in {False, with_sidecars}
-            for each in ctx.find(self._accounts, (service, sidecar))
-        }
+        identities = self.waypoint_identities(ctx, scoped.info)
+        for sidecar in {False, with_sidecars}:
+            identities |= self._identities_of(ctx, scoped.info.key, sidecar=sidecar)
         return tuple(sorted(identities))
+
+    def waypoint_identities(self, ctx: Context, info: ServiceInfo) -> set[str]:
+        services = (each for waypoint in waypoints_of(info) for each in self.waypoint_services(ctx, waypoint))
+        return {each for service in services for each in self._identities_of(ctx, service, sidecar=False)}
+
+    def _identities_of(self, ctx: Context, service: str, *, sidecar: bool) -> set[str]:
+        domain, accounts = self._mesh.of(ctx).identity_domain, ctx.find(self._accounts, (service, sidecar))
+        return {str(SpiffeId(domain, each.namespace, each.account)) for each in accounts}
 
     def waypoint_services(self, ctx: Context, waypoint: GatewayAddress) -> tuple[str, ...]:
         match waypoint.destination:

@@ -9,6 +9,7 @@ from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
+from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Mode
 from peerd.model.diagnostic import Diagnostic
@@ -23,10 +24,16 @@ class AddonLimits:
     """A Service is checked once a peer has it too."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, *, steering: Collection[str, SteeringPolicy]
+        self,
+        engine: Engine,
+        given: GivenNames,
+        *,
+        routing: Routing,
+        steering: Collection[str, SteeringPolicy],
     ) -> None:
         self._names = given.global_services
         self._mesh = given.mesh
+        self._routing = routing
         self._steering = steering
         self._scope = IstiodScope(given)
         peers = engine.derive("peers in other networks", given.inputs.views, self._in_other_network)
@@ -66,8 +73,16 @@ class AddonLimits:
         if balancing and balancing.mode is Mode.FAILOVER and (field := self._takes_our_calls(ctx, info.key)):
             yield AddonProblem.DistributionBeforeSteering(info.where, field, host)
         for route in self._names.traffic.of(ctx, info, host):
-            for backend in (each for rule in route.rules for each in rule.backends if each.subset):
-                yield AddonProblem.SubsetsStayHere(info.where, ATTACHED_FIELD, str(route), str(backend))
+            for backend in (each for rule in route.rules for each in rule.backends):
+                # Peers do not share the labels of their Pods, so they are in no subset.
+                if backend.subset or self._has_no_endpoint(ctx, backend.host):
+                    yield AddonProblem.RouteStaysHere(info.where, ATTACHED_FIELD, str(route), str(backend))
+
+    def _has_no_endpoint(self, ctx: Context, host: str) -> bool:
+        return (
+            self._routing.is_idle(ctx, host)
+            and ctx.get(self._names.names, f"{host.split('.')[1]}/{host}") is None
+        )
 
     def _takes_our_calls(self, ctx: Context, key: str) -> str:
         """Return the field of the annotation that would take calls from our ready Pods, if there is one."""

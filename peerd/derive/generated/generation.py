@@ -93,7 +93,7 @@ class Generation:
                     detours=detours.by_name,
                     workloads=called,
                 )
-                limits = AddonLimits(engine, given, steering=steering)
+                limits = AddonLimits(engine, given, routing=routing, steering=steering)
                 self.tables += [detours.table, selected.table]
                 self.diagnostics += [
                     detours.diagnostics,

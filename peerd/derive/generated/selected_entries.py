@@ -94,12 +94,23 @@ class SelectedEntries:
             weight = weights[imported.origin.cluster, imported.origin.network]
             problem = self._obstacle(ctx, name, imported, sharing)
             if problem and not has_waypoint:  # behind our waypoint, ztunnels need no entry
-                problems.append(problem)
+                problems.append(replace(problem, clusters=(imported.origin.cluster,)))
             is_for_envoys = shown is not None and not imported.refusal_of_envoys
             is_usable = not problem or (has_waypoint and is_for_envoys)
             if weight and is_usable and all(self._can_share(ctx, imported, each) for each in sharing):
                 entries += _of_import(name, imported, selector, weight, shown if is_for_envoys else None)
+        if info is not None and entries:
+            problems += self._check_steering(ctx, info, sharing)
         return _Offer(key, selector, tuple(entries), tuple(each.key for each in sharing), tuple(problems))
+
+    def _check_steering(
+        self, ctx: Context, info: ServiceInfo, sharing: list[ServiceInfo]
+    ) -> list[Diagnostic]:
+        return [
+            AddonProblem.SteeringOverlaps(info.where, "spec.selector", f"Service {other.object}")
+            for other in sharing
+            if any(ctx.get(self._routing.plans, each.key) for each in (info, other))
+        ]
 
     def _gets_hidden(self, ctx: Context, info: ServiceInfo) -> bool:
         """Whether a service's callers would use a hidden entry. A ServiceEntry may resolve its address."""
@@ -205,5 +216,5 @@ def _of_import(
         yield replace(entry, name=named(f"as {account}"), network=_NO_NETWORK, service_account=account)
 
 
-def _problems(_ctx: Context, key: str, offer: _Offer) -> dict[str, Diagnostic]:
-    return keyed(offer.problems, key)
+def _problems(_ctx: Context, _key: str, offer: _Offer) -> dict[str, Diagnostic]:
+    return {key: each for each in offer.problems for key in keyed([each], f"{offer.key} {each.clusters}")}

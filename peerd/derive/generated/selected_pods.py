@@ -4,6 +4,8 @@ The WorkloadEntry of such a Pod cannot be hidden: each Service whose selector ma
 labels of a selector only if the Pod serves all these Services.
 """
 
+from msgspec.structs import replace
+
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.placement import Placement
@@ -21,7 +23,7 @@ class SelectedPod(Record, frozen=True):
     services: frozenset[str] = frozenset()
     selector: labels.Labels = ()
     ports: tuple[tuple[str, int], ...] = ()
-    problems: tuple[Diagnostic, ...] = ()
+    problems: dict[str, Diagnostic] = {}
 
 
 class SelectedPods:
@@ -34,7 +36,7 @@ class SelectedPods:
         self._placement = placement
         self.table = engine.derive("selected Pods of peers", workloads, self._select)
         self.diagnostics = engine.derive_many(
-            "withheld Pods of peers", self.table, lambda _ctx, _uid, pod: keyed(pod.problems, "pods")
+            "withheld Pods of peers", self.table, lambda _ctx, _uid, pod: pod.problems
         )
 
     def _select(self, ctx: Context, _uid: str, workload: Workload) -> SelectedPod | None:
@@ -53,7 +55,8 @@ class SelectedPods:
                 others = self._hostnames.selecting.find(ctx, workload.namespace, chosen)
             if other := min((f"{each.source} {each.object}" for each in others), default=""):
                 about = info.service.hostname, workload.cluster_id, other
-                problems.append(AddonProblem.SelectorsOverlap(info.where, "spec.selector", *about))
+                problem = AddonProblem.SelectorsOverlap(info.where, "spec.selector", *about)
+                problems.append(replace(problem, clusters=(workload.cluster_id,)))
                 continue
             chosen = wanted
             services.append(key)
@@ -64,4 +67,9 @@ class SelectedPods:
                     ports[target_name or name] = target
         if not services and not problems:
             return None
-        return SelectedPod(frozenset(services), labels.freeze(chosen), tuple(ports.items()), tuple(problems))
+        return SelectedPod(
+            frozenset(services),
+            labels.freeze(chosen),
+            tuple(ports.items()),
+            keyed(problems, workload.cluster_id),
+        )

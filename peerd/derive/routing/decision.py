@@ -104,7 +104,7 @@ class Routing:
             return False
         objects = names.traffic.of(ctx, info, key.partition("/")[2])
         backends = {each.host for route in objects for rule in route.rules for each in rule.backends}
-        if not all(self._is_idle(ctx, host) for host in sorted(backends)):
+        if not all(self.is_idle(ctx, host) for host in sorted(backends)):
             return False
         if key == info.key:
             return True
@@ -112,7 +112,7 @@ class Routing:
         names_callers = (protection and protection.names_callers) or ctx.get(self._need_callers, service)
         return bool(backends or names_callers) and not any(each.leaves_ready_pods for each in objects)
 
-    def _is_idle(self, ctx: Context, host: str) -> bool:
+    def is_idle(self, ctx: Context, host: str) -> bool:
         """Return whether *host* is a Service of this cluster without a ready endpoint."""
         services = (each for each in ctx.find(self._hostnames.by_host, host) if each.source == SERVICE)
         return any(not self._exports.count_endpoints(ctx, each.key) for each in services)

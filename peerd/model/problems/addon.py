@@ -51,7 +51,16 @@ class AddonProblem(Area):
         "calls to {host} prefer near endpoints, because istiod applies the traffic distribution first",
         "remove the traffic distribution from the Service and its Namespace",
     )
-    SubsetsStayHere = Warn[str, str](
-        "{route} leads to {subset}, which has no endpoints of other clusters: their labels are not shared",
-        "make a global Service for each version, and route to these",
+    SteeringOverlaps = Warn[str](
+        "the shares of clusters are not exact for this Service and {other}, which selects its endpoints too",
+        "add a label to the selector of {other} that this one lacks, or steer neither of them",
+    )
+    WaypointsInSeries = Warn[str](
+        "requests from {clusters} pass a waypoint there and ours, so routes run twice, and our policies see"
+        " that waypoint as the caller",
+        "give both waypoints the same name and policies, keep all Pods in ambient, and pin the link's issuer",
+    )
+    RouteStaysHere = Warn[str, str](
+        "{route} leads to {backend}, which gets no endpoints of other clusters",
+        "route to Services with the label istio.io/global=true, one for each version",
     )

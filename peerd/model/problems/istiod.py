@@ -9,12 +9,12 @@ class IstiodProblem(Area):
     guide = "reference/modes.md"
 
     IstiodFlagsWrong = Error[str, str](
-        "{cause}", "set {flags} on istiod; until then, global names have no endpoints of this cluster"
+        "{cause}", "set {flags} on istiod; until then, names lack the endpoints of this cluster or of others"
     )
     IstiodFlagUnsuitable = Warn[str, str]("{cause}, or {effect}", "set it in istiod's Helm values, under env")
     TakeoverBesideIstiod = Error[()](
         "beside istiod, the name of a Service is not taken over: istiod gives a Service no identities",
-        "call its global name, or delete the Service if all endpoints are in other clusters",
+        "run peerd with --mode=addon, or call its global name",
     )
     UnreadyPodsSkipped = Warn[str, str](
         "{callers} in this cluster reach only its ready Pods by {host}",

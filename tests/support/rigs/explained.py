@@ -29,7 +29,7 @@ from peerd.publish.service_conditions import list_clusters, service_conditions
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.store import ResourceStore
-from tests.support.builders import kube_objects
+from tests.support.builders import audiences, kube_objects
 from tests.support.builders.kube_objects import pod
 from tests.support.rigs.clusters import Cluster, put, remote_gateway, system
 
@@ -88,6 +88,11 @@ class Mesh:
         for number, name in enumerate(self.others, 1):
             self.clusters[self.home].apply([remote_gateway(name, networks[name], f"198.51.100.{number}")])
             self.clusters[self.home].pull(name, self.clusters[name])
+
+    def link_back(self, name, *, ca=None):
+        """Let the cluster *name* import from the first one."""
+        self.clusters[name].apply([audiences.link(self.home, ca=ca, network=self.home)])
+        self.clusters[name].pull(f"istio-remote-peer-{self.home}", self.clusters[self.home])
 
     def explain(
         self, name, pod="client", *, contexts=True, developer=False, hidden=(), headers=None, **facts

@@ -149,6 +149,13 @@ def test_two_services_with_one_selector_do_not_double_a_peers_weight():
     assert mesh.percent() == mesh.percent(TWIN) == pytest.approx(ALL, abs=1)
 
 
+@pytest.mark.provokes("SteeringOverlaps")
+def test_weights_that_another_service_would_get_too_are_reported():
+    mesh = mesh_of(ours(annotations=WEIGHTS), twin(BY_RULE))
+    change(mesh, "west", twin(BY_RULE))
+    assert "SteeringOverlaps" in mesh.east.codes(SERVICE)
+
+
 def test_the_last_path_of_one_version_brings_no_dead_peer_into_the_whole_service():
     def version(**more):
         return service("twin", BY_RULE, ports=[HTTP], selector={"app": "reviews", **more})
@@ -252,7 +259,7 @@ TO_SUBSET = {
         case("GlobalNameStaysHere", ours(GLOBAL, annotations=WEIGHTS)),
         case("DistributionBeforeSteering", ours(annotations=WEIGHTS, trafficDistribution="PreferClose")),
         case(
-            "SubsetsStayHere",
+            "RouteStaysHere",
             *behind_waypoint("east"),
             ours(GUARDED),
             put("VirtualService", kube_object("VirtualService", "v2", "shop", spec=TO_SUBSET)),

@@ -124,8 +124,13 @@ def test_the_route_names_no_service():
     routes = route_pb2.RouteConfiguration.FromString(decode_frame(encode_route().frame).payload)
     (host,) = routes.virtual_hosts
     assert list(host.domains) == ["*"]
-    assert [each.name for each in host.routes] == ["exported", "malformed-authority", "not-connect"]
-    assert host.routes[0].route.cluster_header == ":authority"
+    assert [each.name for each in host.routes] == [
+        "past-waypoint",
+        "exported",
+        "malformed-authority",
+        "not-connect",
+    ]
+    assert host.routes[1].route.cluster_header == ":authority"
 
 
 @pytest.mark.parametrize("name", [NAME, "a.b:1", "x-1.y.z.example:65535", "a.b.svc.cluster.local:80"])

@@ -1,0 +1,87 @@
+"""In mode addon, `explain` follows calls as istiod leads them, and as the gateway lets them pass."""
+
+import pytest
+
+from peerd.model.gateway_config import PAST_WAYPOINT
+from peerd.model.mode import RunMode
+from tests.support.builders.attached import CLIENT, HOST, HTTP, ORDINARY, SERVER, TO_SERVICE, policy, waypoint
+from tests.support.builders.audiences import key_of
+from tests.support.builders.kube_objects import pod, service
+from tests.support.rigs.addon import BY_RULE
+from tests.support.rigs.explained import Mesh
+
+PLAIN = service("reviews", BY_RULE, ports=[HTTP])
+OURS = pod("ours", "reviews", "10.0.5.1", ports={"http": 8080})
+ONLY_CLIENT = policy(TO_SERVICE, action="ALLOW", source={"serviceAccounts": ["client"]})
+GUARDED = [
+    *waypoint(),
+    service("reviews", BY_RULE | {"istio.io/use-waypoint": "wp"}, ports=[HTTP]),
+    ONLY_CLIENT,
+]
+
+
+def mesh_of(east, west=(PLAIN,), **options):
+    return Mesh(mode=RunMode.ADDON, east=[CLIENT, *east], west=[*west, SERVER], **options)
+
+
+def answering(explanation):
+    assert explanation.decisive is None
+    return {hop.cluster for hop in explanation.hops if hop.step == "pods"}
+
+
+@pytest.mark.parametrize(
+    ("east", "host", "clusters"),
+    [
+        ([], HOST, {"west"}),
+        ([PLAIN], ORDINARY, {"west"}),
+        ([PLAIN, OURS], ORDINARY, {"east", "west"}),
+        ([PLAIN, OURS], HOST, {"east"}),
+    ],
+)
+@pytest.mark.parametrize("networks", [None, {"west": "east"}], ids=["gateways", "flat"])
+def test_it_names_the_clusters_that_answer(east, host, clusters, networks):
+    assert answering(mesh_of(east, networks=networks).explain(host)) == clusters
+
+
+@pytest.mark.parametrize(
+    ("code", "east"),
+    [
+        ("SelectorsOverlap", [PLAIN, service("twin", BY_RULE, selector={"app": "reviews"})]),
+        ("SelectorNeeded", [service("reviews", BY_RULE, selector={})]),
+    ],
+)
+def test_it_names_what_keeps_a_peer_out_of_a_service(code, east):
+    mesh = mesh_of(east)
+    assert mesh.explain(ORDINARY).decisive.code == code
+    assert answering(mesh.explain(HOST)) == {"west"}
+
+
+def passing(mesh):
+    return mesh.clusters["west"].gateway_clusters[f"{PAST_WAYPOINT}{ORDINARY}:80"].audience.issuers
+
+
+def test_of_two_equal_waypoints_only_the_callers_judges():
+    mesh = mesh_of(GUARDED, GUARDED)
+    mesh.link_back("west")
+    assert passing(mesh) == (key_of("east"),)
+    assert answering(mesh.explain(ORDINARY)) == {"west"}
+
+
+@pytest.mark.provokes("WaypointsInSeries")
+@pytest.mark.parametrize(
+    ("more", "ca"),
+    [
+        ([policy(TO_SERVICE, name="more")], None),
+        ([pod("plain", "reviews", "10.0.5.2", ambient=False)], None),
+        ([], ""),
+    ],
+    ids=["other policies", "a Pod outside ambient", "no pinned issuer"],
+)
+def test_otherwise_the_second_waypoint_judges_too(more, ca):
+    mesh = mesh_of(GUARDED, [*GUARDED, *more])
+    mesh.link_back("west", ca=ca)
+    assert passing(mesh) == ()
+    assert (
+        mesh.explain(ORDINARY, headers={":method": "GET", ":path": "/"}).decisive.code
+        == "WaypointDoesNotAllow"
+    )
