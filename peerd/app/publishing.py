@@ -235,7 +235,7 @@ class Publishing:
             envoy_image=config.envoy_image,
             host=config.own_host,
             ca=config.gateway_ca,
-            cluster_id=config.cluster_id,
+            cluster_id=config.id_at_ca,
             trust_domain=config.trust_domain or "cluster.local",  # used until the mesh configuration is read
             system_namespace=config.system_namespace,
             peerd_account=config.peer_service_account,

@@ -9,6 +9,8 @@ from peerd.cli.lazy_group import LazyGroup
 _HELPS = {
     "serve": "Run the control plane of one cluster.",
     "demo": "Run two whole clusters on this machine and watch them connect.",
+    "join": "Add peerd to clusters that run Istio, and link them.",
+    "leave": "Remove peerd, and restore what `join` found.",
     "install": "Install the whole mesh of a cluster from one install file.",
     "charts": "Print the folder with peerd's Helm charts.",
     "gateway": "Give an east-west gateway's Envoy its certificate and files, and drain it.",
@@ -21,7 +23,7 @@ _HELPS = {
     "certs": "Create, show, check and rotate the CAs of clusters, offline.",
     "completion": "Print a shell script that completes peerd's commands.",
 }
-_MODULES = {"demo": "peerd.demo.command", "completion": "peerd.cli.main"}
+_MODULES = {"demo": "peerd.demo.command", "leave": "peerd.cli.join", "completion": "peerd.cli.main"}
 _ALIASES = {"ps": "proxy-status"}
 
 

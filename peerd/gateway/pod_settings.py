@@ -52,7 +52,6 @@ def pod_settings(deployment: Mapping[str, Any], annotations: Mapping[str, str]) 
 
 
 def _drain_duration(config: str) -> int | None:
-    """Read Istio's annotation, in which a duration is written as in Go: `150s`, `2m30s`."""
     where = f"annotation {_PROXY_CONFIG}"
     try:
         tree = read_settings(config.encode("utf-8", "replace"), strict=False)
@@ -62,10 +61,17 @@ def _drain_duration(config: str) -> int | None:
     if value is None:
         return None
     text = str(value)
-    seconds = sum(float(number) * _UNITS[unit] for number, unit in _TIME.findall(text))
-    if not text or _TIME.sub("", text) or seconds > _LONGEST_DRAIN:
+    seconds = go_seconds(text)
+    if seconds is None or seconds > _LONGEST_DRAIN:
         raise ValueError(f"{where}: {_DURATION} {text!r:.80} is not a duration of at most a day; write 150s")
     return math.ceil(seconds)
+
+
+def go_seconds(text: str) -> float | None:
+    """Read a duration as Go writes it, such as `150s` or `2m30s`. Return None if *text* is not one."""
+    if not text or _TIME.sub("", text):
+        return None
+    return sum(float(number) * _UNITS[unit] for number, unit in _TIME.findall(text))
 
 
 def _workers(containers: Any) -> int:

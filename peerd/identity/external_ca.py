@@ -89,7 +89,7 @@ class ExternalIdentity:
             ca=config.external_ca,
             roots_file=config.istiod_root_file,
             token_file=config.istiod_token_file,
-            cluster_id=config.cluster_id,
+            cluster_id=config.id_at_ca,
         )
         self._identity = identity = await request(applicant, self._ask, self._clock)
         self._own, self._mounted_since = wanted, set(self._mounted)
@@ -119,7 +119,7 @@ class ExternalIdentity:
                 state,
                 self.problem,
                 config.external_ca,
-                config.cluster_id,
+                config.id_at_ca,
                 own.trust_domain,
             ),
         )

@@ -112,6 +112,16 @@ class ServeConfig(Record, frozen=True):
             kind="target",
         ),
     ] = ""
+    ca_cluster_id: Annotated[
+        str,
+        Setting(
+            "ID",
+            "The name by which istiod, or the CA at ca-addr, knows this cluster.",
+            "Kubernetes",
+            default="the cluster-id",
+            form=forms.CLUSTER_ID,
+        ),
+    ] = ""
     istiod_token_file: Annotated[
         str,
         Setting(
@@ -584,6 +594,11 @@ class ServeConfig(Record, frozen=True):
         if self.ca_addr or self.mode.serves_ztunnels:
             return self.ca_addr
         return self.istiod_addr or self.gateway_ca
+
+    @property
+    def id_at_ca(self) -> str:
+        """The cluster id in requests for a certificate."""
+        return self.ca_cluster_id or self.cluster_id
 
     @property
     def gateway_ca(self) -> str:

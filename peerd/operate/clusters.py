@@ -25,6 +25,9 @@ class Cluster:
         self.credentials = credentials
         self.client = KubeClient(HttpTransport(credentials))
 
+    def __str__(self) -> str:
+        return f"context {self.context}"
+
     @property
     def option(self) -> str:
         return f"--context {shlex.quote(self.context)}"

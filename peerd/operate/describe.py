@@ -3,7 +3,7 @@
 from peerd.kube.resources import GATEWAY
 from peerd.model import keys
 from peerd.model.identity import parse_spiffe_id
-from peerd.model.kube.gateway import EAST_WEST_CLASSES
+from peerd.model.kube.gateway import entrance_classes
 from peerd.operate import manifests
 from peerd.operate.card import Address, Card, CertificatesCard, ControlPlane, GatewayCard
 from peerd.operate.clusters import Cluster
@@ -24,7 +24,7 @@ async def describe(cluster: Cluster, overview: Overview) -> Card:
     entrance = overview.gateway
     # The namespace is empty if there is no gateway.
     gateways = await cluster.client.list(GATEWAY, entrance.namespace) if entrance.namespace else []
-    own = (tree for tree in gateways if tree["spec"]["gatewayClassName"] in EAST_WEST_CLASSES)
+    own = (tree for tree in gateways if tree["spec"]["gatewayClassName"] in entrance_classes(overview.mode))
     gateway = next(own, None)
     fix = f"run `peerd multicluster expose {cluster.option}`"
     if gateway is None:

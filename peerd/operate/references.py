@@ -6,7 +6,7 @@ import msgspec
 
 from peerd.kube.base import FORBIDDEN, ApiError
 from peerd.kube.client import KubeClient
-from peerd.kube.resources import DEPLOYMENT, POD, SERVICE, Resource
+from peerd.kube.resources import DAEMON_SET, DEPLOYMENT, POD, SERVICE, Resource
 from peerd.model import forms
 from peerd.model.kube.meta import LabelSelector
 from peerd.model.record import Record
@@ -16,7 +16,7 @@ _SHORT_NAMES = {
     "po": POD,
     "svc": SERVICE,
     "deploy": DEPLOYMENT,
-    "ds": Resource("apps", "v1", "daemonsets", "DaemonSet"),
+    "ds": DAEMON_SET,
     "rs": Resource("apps", "v1", "replicasets", "ReplicaSet"),
     "sts": Resource("apps", "v1", "statefulsets", "StatefulSet"),
     "job": Resource("batch", "v1", "jobs", "Job"),

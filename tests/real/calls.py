@@ -84,9 +84,9 @@ class Caller:
 
 @contextmanager
 def calling(cluster, service, answered_by, program="caller", **spec):
-    """Call a global service from a new Pod in *cluster*, by default with ten new connections a second."""
+    """Call a service or a host from a new Pod in *cluster*, by default with ten new connections a second."""
     with running(cluster, pod_spec(program) | spec) as started:
-        started.order(_DEADLINE, host=sample.host(service))
+        started.order(_DEADLINE, host=service if "." in service else sample.host(service))
         started.first_line()
         caller = Caller(started)
         caller.warm_up(answered_by)

@@ -7,6 +7,7 @@ import pytest
 
 from tests.real import sample
 from tests.real.clusters import Cluster, at_once, offered
+from tests.real.empty import empty_clusters
 
 
 class Mesh(NamedTuple):
@@ -15,6 +16,12 @@ class Mesh(NamedTuple):
     east: Cluster
     west: Cluster
     north: Cluster
+
+
+@pytest.fixture
+def empty():
+    with empty_clusters() as clusters:
+        yield clusters
 
 
 @pytest.fixture(scope="session")

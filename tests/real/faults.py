@@ -5,8 +5,10 @@ import time
 from collections import defaultdict
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from urllib.parse import urlsplit
 
-from tests.real.clusters import FOR_TESTS, NAMESPACE, until
+from tests.real import istio
+from tests.real.clusters import FOR_TESTS, NAMESPACE, SYSTEM, until
 from tests.real.pods import OUTSIDE_MESH, named, pod_spec, running
 
 VANISH = "--jump DROP"
@@ -43,6 +45,17 @@ def cut_off(cluster, verdict, others, callers=()):
     rules = _no_way_out(cluster, others, verdict)
     plan += [(pod, rules) for pod in (*cluster.pods(cluster.peerd()), *callers)]
     return _firewall(cluster, plan)
+
+
+@contextmanager
+def cut_off_from_istiod(cluster, other):
+    """Drop calls into Istio's own gateway, and keep the istiod of *other* from the cluster's API server."""
+    gateways = cluster.items("pod", f"--selector={istio.GATEWAY_PODS}", namespace=SYSTEM)
+    istiods = other.items("pod", "--selector=app=istiod", namespace=SYSTEM)
+    host = urlsplit(istio.api_server(cluster)["server"]).hostname
+    rules = [f"OUTPUT --destination {host} {VANISH}", f"INPUT --source {host} {VANISH}"]
+    with _firewall(other, [(pod, rules) for pod in istiods], 300), vanished(cluster, gateways) as fault:
+        yield fault
 
 
 def kept_in(cluster, pods, others):

@@ -7,13 +7,16 @@ import subprocess
 import time
 from pathlib import Path
 
+import yaml
+
 from tests.support.rigs.documented import commands, run_in_bash
 
 NAMES = ("east", "west")
 NEW_IMAGE = os.environ.get("PEERD_TEST_NEW_IMAGE", "")
 _PLACES = os.environ.get("PEERD_TEST_PLACES", "")
-PLACES = Path(_PLACES).read_text() if _PLACES else ""
-"""More fields for each description: where Istio's charts and images are."""
+_GIVEN = yaml.safe_load(Path(_PLACES).read_text()) if _PLACES else None
+PLACES = yaml.safe_dump({"version": "1.30.3"} | (_GIVEN or {}))
+"""More fields for each install file: Istio's version, and where its charts and images are."""
 
 
 def tutorial(heading):

@@ -11,59 +11,16 @@ import yaml
 
 from tests.real import sample
 from tests.real.calls import calling
-from tests.real.clusters import FOR_TESTS, GATEWAYS, NAMESPACE, Cluster, at_once, until
+from tests.real.clusters import GATEWAYS, at_once, until
+from tests.real.empty import NEEDS_EMPTY, names, releases
+from tests.real.istio import HELMS
 from tests.real.operators import NAMES, NEW_IMAGE, PLACES, Operator, tutorial
 from tests.real.pods import IMAGE
 from tests.support.rigs.documented import ROOT
 
-EMPTY = [each for each in os.environ.get("PEERD_TEST_EMPTY", "").split(",") if each]
-HELMS = (os.environ.get("PEERD_TEST_HELMS") or "helm").split(",")
 RELEASED, OLD_IMAGE = "e8cff3d2", os.environ.get("PEERD_TEST_OLD_IMAGE", "")
-RELEASES = ("peering", "peerd", "ztunnel", "istio-cni", "istio-base")
-NAMESPACES = ("sample", NAMESPACE, "istio-system", "mesh")
 SYSTEM = "--namespace istio-system"
-pytestmark = [
-    pytest.mark.timeout(1800),
-    pytest.mark.skipif(not EMPTY, reason="needs two empty clusters: make test-real EMPTY=a,b NEW_IMAGE=…"),
-]
-
-
-@pytest.fixture
-def empty():
-    """Two clusters without a mesh. Afterwards they are as empty as before."""
-    assert len(set(EMPTY)) == 2, "EMPTY must name two contexts"
-    assert NEW_IMAGE, "NEW_IMAGE must name the image of this checkout"
-    clusters = list(map(Cluster, EMPTY))
-    for cluster in clusters:
-        labels = cluster.get("namespace", "kube-system")["metadata"]["labels"]
-        assert labels.get(FOR_TESTS) == "true", f"label kube-system of {cluster} with {FOR_TESTS}=true"
-        assert not releases(cluster), f"{cluster} is not empty"
-        assert not names(cluster, "namespace") & set(NAMESPACES), f"{cluster} is not empty"
-    before = [names(cluster, "crd") for cluster in clusters]
-    yield clusters
-    at_once(lambda pair: wipe(*pair), zip(clusters, before, strict=True))
-
-
-def names(cluster, kind):
-    return {line.partition("/")[2] for line in cluster.kubectl("get", kind, "--output=name").split()}
-
-
-def helm(cluster, *words):
-    return subprocess.check_output([HELMS[0], "--kube-context", cluster.context, *words], text=True)
-
-
-def releases(cluster):
-    listed = yaml.safe_load(helm(cluster, "list", "--all-namespaces", "--output=json"))
-    return {each["name"]: each["namespace"] for each in listed if each["name"] in RELEASES}
-
-
-def wipe(cluster, crds):
-    sample.remove(cluster)
-    for name, namespace in releases(cluster).items():
-        helm(cluster, "uninstall", name, "--namespace", namespace, "--no-hooks")
-    cluster.kubectl("delete", "namespace", *NAMESPACES, "--ignore-not-found", "--timeout=5m")
-    if made := names(cluster, "crd") - crds:
-        cluster.kubectl("delete", "crd", *made)
+pytestmark = NEEDS_EMPTY
 
 
 @pytest.fixture(scope="module")
@@ -79,7 +36,7 @@ def placed(text):
     """Change only where images and other projects' files come from."""
     text = text.replace("registry.example.com/peerd:0.1.0", NEW_IMAGE)
     text = text.replace("docker.io/library/python:3.11-slim", IMAGE)
-    return re.sub(r"^version: .*\n", lambda line: line[0] + PLACES, text, flags=re.MULTILINE)
+    return re.sub(r"^version: .*\n", lambda _: PLACES, text, flags=re.MULTILINE)
 
 
 def answers(output):
@@ -140,8 +97,8 @@ def describe(operator, **fields):
     """Write the description of the operator's cluster, and return the arguments that install it."""
     name = operator.folder.name
     peerd = {"image": NEW_IMAGE, "certificates": f"certs/{name}"} | fields.pop("peerd", {})
-    tree = {"cluster": name, "network": f"{name}-net", "version": "1.30.3", "peerd": peerd}
-    tree = tree | (yaml.safe_load(PLACES) or {}) | fields
+    tree = {"cluster": name, "network": f"{name}-net", "peerd": peerd}
+    tree = tree | yaml.safe_load(PLACES) | fields
     (operator.folder / "cluster.yaml").write_text(yaml.safe_dump({key: v for key, v in tree.items() if v}))
     return f"install cluster.yaml --context {name}"
 
@@ -181,7 +138,7 @@ def test_an_upgrade_and_a_rollback_lose_no_call(empty, operators):
         pytest.skip(f"needs OLD_IMAGE, the image of commit {RELEASED}")
     old = operators[0].folder / "old"
     operators[0].run(f"mkdir old\ngit -C {ROOT} archive {RELEASED} peerd manifests | tar -x -C old")
-    crds = (yaml.safe_load(PLACES) or {}).get("gatewayApi", {}).get("url")
+    crds = yaml.safe_load(PLACES).get("gatewayApi", {}).get("url")
 
     def install_old(operator):
         kubectl = f"kubectl --context {operator.folder.name}"

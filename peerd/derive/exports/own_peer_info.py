@@ -22,7 +22,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import DataPlaneAddress, PeerInfo
 from peerd.model.keys import DRAINING_WEIGHT, SERVICE_TYPE
 from peerd.model.kube.core import Service
-from peerd.model.kube.gateway import EAST_WEST_CLASSES, Gateway
+from peerd.model.kube.gateway import Gateway, entrance_classes
 from peerd.model.problems.links import LinkProblem
 
 
@@ -50,7 +50,7 @@ class OwnPeerInfo:
         )
 
     def _own_gateway(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
-        is_east_west = gateway.spec.gateway_class_name in EAST_WEST_CLASSES
+        is_east_west = gateway.spec.gateway_class_name in entrance_classes(self._settings.mode)
         if not is_east_west or untrusted(gateway, self._settings) is not None:
             return None
         return gateway if ctx.ask(self._mesh.selected, gateway.metadata.namespace) else None

@@ -89,13 +89,14 @@ def istiod_flags(
         if container is None:
             return IstiodFlags(False, f"it has no container {_CONTAINER}, so its flags are unknown", where)
         for flag in needed_flags(mode):
-            problem, is_known = _problem(container, flag)
+            problem, is_known = flag_problem(container, flag)
             if problem and not flag.effect:
                 return IstiodFlags(False, problem, where, flag.name)
             if problem and is_known:
                 field = f"spec.template.spec.containers[{_CONTAINER}].env[{flag.name}]"
                 warnings.append(IstiodProblem.IstiodFlagUnsuitable(where, field, problem, flag.effect))
-        if not _is_rolled_out(deployment):
+        # In mode addon, a peerd that starts during a rollout must not take peers out of all Services.
+        if not _is_rolled_out(deployment) and not mode.services_select_entries:
             problem = "its Pods are being replaced; older ones may have other flags"
             rollout = IstiodFlags(False, problem, where)
     was_safe = before is not None and before.safe
@@ -117,7 +118,7 @@ def _is_rolled_out(deployment: Deployment) -> bool:
     )
 
 
-def _problem(container: DeployedContainer, flag: Flag) -> tuple[str, bool]:
+def flag_problem(container: DeployedContainer, flag: Flag) -> tuple[str, bool]:
     """Return what is wrong with the flag, if anything, and whether its value is known."""
     value = _value(container, flag.name)
     if value is None:

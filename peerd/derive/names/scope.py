@@ -1,6 +1,6 @@
 """How far a service is visible, according to the labels of the Service and its Namespace (D25, D26)."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from peerd.model.federation import FederationScope
 from peerd.model.key import Metadata
@@ -45,12 +45,18 @@ def read_reach(
             return Reach(FederationScope.GLOBAL, takeover=True)
         case "segment":
             return Reach(FederationScope.SEGMENT, takeover)
-    # As in istiod, one matching GLOBAL rule is enough: a LOCAL rule does not override it.
-    if any(
-        rule.scope == "GLOBAL"
-        and rule.namespace_selector.matches({} if namespace is None else namespace.labels)
-        and rule.services_selector.matches(service.labels)
-        for rule in rules
-    ):
+    if is_global_by_rule(service.labels, {} if namespace is None else namespace.labels, rules):
         return Reach(FederationScope.GLOBAL, takeover=True, by_rule=True)
     return Reach(takeover=takeover)
+
+
+def is_global_by_rule(
+    service: Mapping[str, str], namespace: Mapping[str, str], rules: Iterable[ScopeRule]
+) -> bool:
+    """Judge labels as istiod does: one matching GLOBAL rule is enough, whatever LOCAL rules say."""
+    return any(
+        rule.scope == "GLOBAL"
+        and rule.namespace_selector.matches(namespace)
+        and rule.services_selector.matches(service)
+        for rule in rules
+    )

@@ -3,10 +3,17 @@
 import msgspec
 
 from peerd.model.kube.meta import ConditionsStatus, KubeObject, KubeRecord, StatusCondition
+from peerd.model.mode import RunMode
 
 REMOTE_CLASS = "istio-remote"
 EAST_WEST_CLASS = "istio-eastwest"
-EAST_WEST_CLASSES = frozenset({EAST_WEST_CLASS, "istio-east-west"})
+ISTIOS_EAST_WEST_CLASS = "istio-east-west"
+EAST_WEST_CLASSES = frozenset({EAST_WEST_CLASS, ISTIOS_EAST_WEST_CLASS})
+
+
+def entrance_classes(mode: RunMode) -> frozenset[str]:
+    """Return the classes of the gateways that peers call. In mode addon, Istio's serves remote secrets."""
+    return frozenset({EAST_WEST_CLASS}) if mode == RunMode.ADDON else EAST_WEST_CLASSES
 
 
 class GatewayAddressField(KubeRecord, frozen=True):

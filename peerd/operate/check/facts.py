@@ -7,7 +7,8 @@ from typing import Any
 import msgspec
 
 from peerd.model.diagnostic import UNLISTED, Diagnostic
-from peerd.model.kube.gateway import EAST_WEST_CLASSES
+from peerd.model.kube.gateway import entrance_classes
+from peerd.model.mode import RunMode
 from peerd.model.older_versions import with_code
 from peerd.model.record import Record
 from peerd.operate.links import Link, find_links
@@ -114,6 +115,14 @@ class ClusterFacts(Record, frozen=True):
             return self.context
 
     @property
+    def mode(self) -> RunMode:
+        """The mode of peerd, or the default mode if it does not say."""
+        try:
+            return RunMode(self.overview("mode"))
+        except (UnknownError, ValueError):
+            return RunMode.STANDALONE
+
+    @property
     def links(self) -> tuple[Link, ...]:
         """The Gateways that lead to other clusters; raises UnknownError."""
         rows: dict[str, dict[str, Tree]] = {}
@@ -125,7 +134,7 @@ class ClusterFacts(Record, frozen=True):
     @property
     def gateways(self) -> tuple[Tree, ...]:
         """The cluster's own east-west gateways; raises UnknownError."""
-        classes = EAST_WEST_CLASSES
+        classes = entrance_classes(self.mode)
         return tuple(tree for tree in self.items("gateways") if tree["spec"]["gatewayClassName"] in classes)
 
     @property

@@ -10,7 +10,7 @@ import msgspec
 from peerd.kube import resources
 from peerd.kube.base import NOT_FOUND, UNAUTHORIZED, ApiError, ApiUnreachableError
 from peerd.kube.permissions import refused_right
-from peerd.kube.resources import Resource, resource_of
+from peerd.kube.resources import DAEMON_SET, Resource, resource_of
 from peerd.model import keys
 from peerd.model.generated import GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL
@@ -23,8 +23,6 @@ from peerd.operate.control_plane import PageError, Replica, find_replicas, read_
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.namespaces import component_namespaces
 from peerd.operate.trees import Tree
-
-DAEMON_SET = Resource("apps", "v1", "daemonsets", "DaemonSet")
 
 _PROBE_SECONDS = 60.0
 """No new dial starts after this many seconds. Each dial takes up to 20 s if there is no answer."""

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from peerd.model import keys
 from peerd.model.diagnostic import Level
 from peerd.model.keys import TRUST_DOMAIN
+from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, variable
@@ -125,6 +126,8 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
 
 
 def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
+    if here.mode is RunMode.ADDON:  # istiod goes by the label, even if peerd has a name of its own
+        name = next(iter(_namespace_labels(here).values()), name)
     for tree in here.objects.get("daemon sets", ()):
         metadata = tree["metadata"]
         if (tree["spec"]["template"]["metadata"].get("labels") or {}).get("app") != "ztunnel":

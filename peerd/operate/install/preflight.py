@@ -3,7 +3,7 @@
 import json
 import shlex
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import msgspec
@@ -11,6 +11,7 @@ import msgspec
 from peerd.kube.resources import ROOTS_CONFIG_MAP
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
+from peerd.operate.install.foreign import foreign_mesh
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.releases import Release, releases, with_defaults
 from peerd.operate.install.script import GATEWAYS, NO_CA, chart, inline, mode_guard, running_arguments
@@ -40,8 +41,15 @@ class Preflight:
         self._tools = tools
 
     def look(self) -> None:
+        self._run(self._inputs)
+
+    def look_at(self, planned: tuple[Release, ...]) -> None:
+        """Look only at what these releases need."""
+        self._run(lambda: self._charts(planned))
+
+    def _run(self, last: Callable[[], Iterator[str]]) -> None:
         """Stop at the first stage with problems, because later errors would only repeat them."""
-        for stage in (self._programs, self._versions, self._rights, self._inputs):
+        for stage in (self._programs, self._versions, self._rights, last):
             try:
                 self.problems += stage()
             except NotDoneError as error:
@@ -91,6 +99,9 @@ class Preflight:
 
     def _inputs(self) -> Iterator[str]:
         wanted, kubectl = self.wanted, self._tools.kubectl
+        if refusals := foreign_mesh(wanted, self._tools):
+            yield from refusals
+            return
         run(mode_guard(wanted, self._tools))
         planned = releases(wanted)
         yield from self._moves(planned)
@@ -112,9 +123,12 @@ class Preflight:
             source = shlex.quote(wanted.gateway_api)
             if error := _error_of(f"{kubectl} create --dry-run=client --filename {source}"):
                 yield f"gatewayApi.url {wanted.gateway_api}: cannot be read; name a copy: {error}"
+        yield from self._charts(planned)
+
+    def _charts(self, planned: tuple[Release, ...]) -> Iterator[str]:
         for release in planned:
             flags = f"--namespace {release.namespace} --kube-version {versions.dotted(self.kubernetes)}"
-            command = f"helm template {release.name} {chart(wanted, release)} {flags}"
+            command = f"helm template {release.name} {chart(self.wanted, release)} {flags}"
             if error := _error_of(f"{command} --values - {inline(release.values)}"):
                 source = "peerd.charts" if release.name in {"peerd", "peering"} else "repository.url, version"
                 fix = f"check {source} and values.{release.name}"

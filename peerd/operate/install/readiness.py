@@ -61,7 +61,7 @@ def unready(trees: Sequence[Tree], names: set[str]) -> Iterator[Unready]:
     ]
     workloads = [tree for tree in ours if tree["kind"] in {"Deployment", "DaemonSet"}]
     for workload in workloads:
-        yield from _workload(workload, trees)
+        yield from unready_workload(workload, trees)
     arguments = (each for tree in workloads for each in reversed(_pod(tree)["containers"][0].get("args", ())))
     image = next((each.partition("=")[2] for each in arguments if each.startswith("--gateway-image=")), "")
     for tree in ours:
@@ -84,13 +84,13 @@ def _gateway(gateway: Tree, image: str, trees: Sequence[Tree]) -> Iterator[Unrea
     ]
     if not deployments:
         yield Unready(_name(gateway), f"has no Deployment with the image {image}; see peerd's log")
-    elif found := list(_workload(deployments[0], trees)):
+    elif found := list(unready_workload(deployments[0], trees)):
         yield from found
     elif not gateway.get("status", {}).get("addresses"):
         yield Unready(_name(gateway), _NO_ADDRESS)
 
 
-def _workload(workload: Tree, trees: Sequence[Tree]) -> Iterator[Unready]:
+def unready_workload(workload: Tree, trees: Sequence[Tree]) -> Iterator[Unready]:
     status = workload.get("status", {})
     if workload["kind"] == "DaemonSet":
         wanted = present = status.get("desiredNumberScheduled", 0)

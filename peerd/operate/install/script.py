@@ -13,6 +13,7 @@ from peerd.operate.install.releases import Release, releases
 from peerd.operate.install.tools import Tools
 
 GATEWAYS = "gateways.gateway.networking.k8s.io"
+MANAGER = "peerd-install"
 NO_CA = (
     "There is no Secret cacerts, so this cluster gets a root of its own, and other clusters do not trust it."
     " See `peerd certs cluster --help`."
@@ -66,21 +67,16 @@ def steps(wanted: InstallFile, tools: Tools) -> Iterator[Step]:
     for name, metadata in namespaces.items():
         tree = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, **metadata}}
         yield Step(
-            f"Namespace {name}", f"{apply} --field-manager=peerd-install{force} --filename - {inline(tree)}"
+            f"Namespace {name}", f"{apply} --field-manager={MANAGER}{force} --filename - {inline(tree)}"
         )
     yield _gateway_api(wanted, tools)
     if wanted.keeps_key:
         yield _certificates(wanted, tools)
     for release in planned:
-        commands = _upgrade(wanted, release, tools)
-        if release.name == "peerd":
-            # helm never upgrades CustomResourceDefinitions.
-            crds = f"helm show crds {chart(wanted, release)} |\n  {apply} --force-conflicts --filename -\n"
-            commands = crds + commands
         # ztunnels are replaced only when their control plane works.
         waits = release.name == "peerd" or release is planned[-1]
         awaits = planned[: planned.index(release) + 1] if waits else ()
-        yield Step(f"{release.purpose} (release {release.name})", commands, awaits)
+        yield Step(f"{release.purpose} (release {release.name})", upgrade(wanted, release, tools), awaits)
 
 
 def running_arguments(wanted: InstallFile, tools: Tools) -> str:
@@ -130,9 +126,14 @@ def _certificates(wanted: InstallFile, tools: Tools) -> Step:
     )
 
 
-def _upgrade(wanted: InstallFile, release: Release, tools: Tools) -> str:
+def upgrade(wanted: InstallFile, release: Release, tools: Tools) -> str:
     flags = " --take-ownership" if wanted.takes_ownership else ""
-    return (
+    # helm never upgrades CustomResourceDefinitions.
+    crds = (
+        f"helm show crds {chart(wanted, release)} |\n"
+        f"  {tools.kubectl} apply --server-side --force-conflicts --filename -\n"
+    )
+    return (crds if release.name == "peerd" else "") + (
         f"{tools.helm} upgrade --install {release.name} {chart(wanted, release)} \\\n"
         f"  --namespace {release.namespace} $manner{flags} --values - {inline(release.values)}"
     )

@@ -1,0 +1,227 @@
+"""`peerd join` and `peerd leave`."""
+
+from collections.abc import Callable, Collection
+from typing import IO, Any
+
+import click
+import msgspec
+
+from peerd.cli.contexts import (
+    FINDINGS,
+    Names,
+    contexts_option,
+    kubeconfig_option,
+    reported,
+    run_all,
+    system_namespace_option,
+)
+from peerd.cli.parameters import Duration, InputFile, Text
+from peerd.cli.terminal import fail, say
+from peerd.model import forms
+from peerd.model.documents import UnreadableFileError, read_settings
+from peerd.operate.clusters import Cluster
+from peerd.operate.join import releases
+from peerd.operate.join.plans import findings, plan_join, plan_leave
+from peerd.operate.join.site import Options, Plan, read_site
+
+_JOIN = """\b
+Examples:
+  peerd join --contexts east,west --image registry.example.com/peerd:0.1.0 --dry-run
+  peerd join --contexts east,west --image registry.example.com/peerd:0.1.0 --set-istiod-flags
+"""
+_LEAVE = """\b
+Examples:
+  peerd leave --contexts east,west
+  peerd leave --context north --peers east,west
+"""
+_COMMON = (
+    kubeconfig_option,
+    system_namespace_option,
+    contexts_option,
+    click.option("--dry-run", is_flag=True, help="Print the plan, and change nothing."),
+    click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation."),
+    click.option(
+        "--no-restart",
+        is_flag=True,
+        help="After a change of roots, let the proxies renew their certificates instead of restarting them."
+        " By default that takes 13 hours.",
+    ),
+    click.option("--wait", "patience", default="5m", type=Duration(), help="How long to wait for each step."),
+)
+
+
+def _common_options(command: Callable[..., None]) -> Callable[..., None]:
+    for option in reversed(_COMMON):
+        command = option(command)
+    return command
+
+
+@click.command(epilog=_JOIN)
+@_common_options
+@click.option(
+    "--image",
+    default="",
+    type=Text(forms.IMAGE, optional=True),
+    show_default="that of the last run",
+    help="peerd's image.",
+)
+@click.option(
+    "--set-istiod-flags",
+    is_flag=True,
+    help="Set the flags that peerd needs in istiod's Deployment. Otherwise they are only printed.",
+)
+@click.option(
+    "--name",
+    "names",
+    multiple=True,
+    metavar="CONTEXT=NAME",
+    help="The name by which peers know a cluster. By default it is Istio's name for it, or else the context."
+    " May be repeated.",
+)
+@click.option(
+    "--values",
+    type=InputFile("rb"),
+    help="A file with Helm values below the keys peerd and peering. Later runs keep them.",
+)
+@click.option(
+    "--approve-root",
+    "roots",
+    multiple=True,
+    metavar="SHA256",
+    type=Text(forms.SHA256),
+    help="With --yes: a root of the plan that the other clusters may trust. May be repeated.",
+)
+@click.option(
+    "--keep-remote-secrets",
+    default=(),
+    type=Names(),
+    help="The contexts that keep their remote secrets for now.",
+)
+@click.option("--force", is_flag=True, help="Remove remote secrets even if some callers lose endpoints.")
+def join(
+    *,
+    kubeconfig: str,
+    contexts: tuple[str, ...],
+    dry_run: bool,
+    yes: bool,
+    no_restart: bool,
+    patience: float,
+    image: str,
+    set_istiod_flags: bool,
+    names: tuple[str, ...],
+    values: IO[bytes] | None,
+    roots: tuple[str, ...],
+    keep_remote_secrets: tuple[str, ...],
+    force: bool,
+) -> None:
+    """Add peerd to clusters that run Istio ambient, and link them with each other.
+
+    istiod keeps its proxies and its CA. The command reads what is installed, prints what each step does to
+    running calls, and asks before it changes anything. It replaces the remote secrets between these clusters.
+    It needs kubectl and helm. Run it again to go on after an interruption, to add a cluster, or to upgrade.
+    """
+    if wrong := [each for each in names if not all(each.rpartition("="))]:
+        fail(f"--name {wrong[0]}: write CONTEXT=NAME")
+    options = Options(
+        say=say,
+        kubeconfig=kubeconfig,
+        patience=patience,
+        restart=not no_restart,
+        force=force,
+        image=image,
+        values=_read_values(values) if values else None,
+        names=dict(each.rsplit("=", 1) for each in names),
+        set_flags=set_istiod_flags,
+        keep_secrets=keep_remote_secrets,
+    )
+
+    async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
+        _check_contexts("--name", options.names, clusters)
+        _check_contexts("--keep-remote-secrets", keep_remote_secrets, clusters)
+        sites = [await read_site(cluster, options) for cluster in clusters]
+        for site in sites:
+            _say_lines("\n".join((f"Found in {site}:", *findings(site))))
+        plan = await plan_join(sites)
+        unapproved = plan.new_roots - {each.replace(":", "").lower() for each in roots}
+        if yes and unapproved:
+            words = " ".join(f"--approve-root {each}" for each in sorted(unapproved))
+            plan.problems.append(f"--yes: does not approve a new root; compare it, and add {words}")
+        await _offer(plan, codes, dry_run=dry_run, yes=yes)
+
+    run_all(kubeconfig, contexts, work)
+
+
+@click.command(epilog=_LEAVE)
+@_common_options
+@click.option("--peers", default=(), type=Names(), help="The contexts of linked clusters that keep peerd.")
+@click.option("--force", is_flag=True, help="Go on without a peer, or without a working remote secret.")
+def leave(
+    *,
+    kubeconfig: str,
+    contexts: tuple[str, ...],
+    dry_run: bool,
+    yes: bool,
+    no_restart: bool,
+    patience: float,
+    peers: tuple[str, ...],
+    force: bool,
+) -> None:
+    """Remove peerd, and restore the remote secrets, roots and flags that `peerd join` found.
+
+    The command prints what each step does to running calls, and asks before it changes anything. Run it again
+    to continue after an interruption.
+    """
+    if peers and (not contexts or set(peers) & set(contexts)):
+        fail("--peers: name the clusters that leave with --contexts, and only the others with --peers")
+    options = Options(say, kubeconfig, patience, restart=not no_restart, force=force)
+
+    async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
+        leaving = [await read_site(each, options) for each in clusters if each.context not in peers]
+        staying = [await read_site(each, options) for each in clusters if each.context in peers]
+        await _offer(await plan_leave(leaving, staying), codes, dry_run=dry_run, yes=yes)
+
+    run_all(kubeconfig, contexts + peers, work)
+
+
+async def _offer(plan: Plan, codes: list[int], *, dry_run: bool, yes: bool) -> None:
+    if plan.steps:
+        say("Plan:", bold=True)
+    for number, step in enumerate(plan.steps, 1):
+        say(f"{number:3}. {step.site}: {step.title}")
+        say(f"     Calls: {step.effect}")
+    for note in plan.notes:
+        _say_lines(f"Note: {note}")
+    for problem in plan.problems:
+        _say_lines(f"peerd: error: {problem}", error=True)
+    if not plan.steps and not plan.problems:
+        say("There is nothing to do.")
+    elif plan.problems or dry_run or not (yes or click.confirm("Carry out this plan?")):
+        say("Nothing was changed.")
+        codes.append(0 if dry_run and not plan.problems else FINDINGS)
+    else:
+        with reported(codes):
+            await plan.carry_out()
+        say("Run the command again to continue from this step." if codes else "Done.", error=bool(codes))
+
+
+def _say_lines(text: str, *, error: bool = False) -> None:
+    for line in text.replace("\n", "\n    ").split("\n"):
+        say(line, error=error)
+
+
+def _check_contexts(option: str, given: Collection[str], clusters: Collection[Cluster]) -> None:
+    if unknown := sorted(set(given) - {each.context for each in clusters}):
+        raise click.UsageError(f"{option}: {unknown[0]} is not one of --contexts")
+
+
+def _read_values(file: IO[bytes]) -> dict[str, Any]:
+    fix = f"write Helm values below the keys {' and '.join(releases.NAMES)}"
+    try:
+        values = msgspec.json.decode(
+            msgspec.json.encode(read_settings(file.read()) or {}), type=dict[str, dict[str, Any]]
+        )
+    except (UnreadableFileError, msgspec.ValidationError, TypeError) as error:
+        fail(f"--values {file.name}: {error}; {fix}")
+    if unknown := sorted(values.keys() - releases.NAMES):
+        fail(f"--values {file.name}: {unknown[0]}: is unknown; {fix}")
+    return values

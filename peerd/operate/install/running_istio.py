@@ -1,0 +1,216 @@
+"""Reads the Istio that runs in a cluster.
+
+Everything comes from namespaces that an administrator has named, so no tenant can change the result.
+"""
+
+import base64
+import time
+from itertools import pairwise
+from pathlib import Path
+
+import msgspec
+from cryptography import x509
+
+from peerd.derive.local.mesh import parse_mesh
+from peerd.identity import pem
+from peerd.identity.ca_bundle import BundleError, CaBundle, one_layout, parse_bundle
+from peerd.kube.resources import (
+    CONFIG_MAP,
+    DAEMON_SET,
+    DEPLOYMENT,
+    OPERATOR_CA,
+    ROOTS_CONFIG_MAP,
+    ROOTS_KEY,
+    SECRET,
+    SELF_SIGNED_CA,
+    SERVICE,
+)
+from peerd.model import keys
+from peerd.model.documents import UnreadableFileError, read_settings, write_yaml
+from peerd.model.kube.core import ConfigMap
+from peerd.model.mesh import MeshConfig
+from peerd.model.record import Record
+from peerd.operate.check.facts import containers, variable
+from peerd.operate.clusters import Cluster
+from peerd.operate.errors import NotDoneError
+from peerd.operate.install.releases import with_defaults
+from peerd.operate.namespaces import OPTION, component_namespaces
+from peerd.operate.trees import NAMESPACE, Tree, key_of, label
+
+DEFAULT_CLUSTER = "Kubernetes"
+PROXY_NETWORK = "ISTIO_META_NETWORK"
+
+
+class NoIstiodError(NotDoneError):
+    """The cluster has no istiod."""
+
+
+class Istio(Record, frozen=True):
+    """One installation of Istio."""
+
+    namespace: str
+    istiods: tuple[Tree, ...]
+    """The Deployments of all revisions. The first one serves the ztunnels."""
+    ztunnels: tuple[Tree, ...]
+    network: str
+    mesh: MeshConfig
+    proxy_variables: dict[str, str]
+    """The variables that istiod gives to waypoints, ingress gateways and sidecars."""
+    roots: tuple[x509.Certificate, ...]
+    """The roots that proxies get."""
+
+    @property
+    def cluster(self) -> str:
+        return variable(self.istiods[0], "CLUSTER_ID") or DEFAULT_CLUSTER
+
+    @property
+    def revision(self) -> str:
+        return _revision(self.istiods[0])
+
+    @property
+    def root_namespace(self) -> str:
+        return self.mesh.root_namespace or self.namespace
+
+    @property
+    def trust_domain(self) -> str:
+        return self.mesh.trust_domain
+
+    @property
+    def domain(self) -> str:
+        return argument(self.istiods[0], "--domain") or "cluster.local"
+
+    @property
+    def ca_address(self) -> str:
+        """The address of the ztunnels' CA, or "" if that is their istiod."""
+        for tree in self.ztunnels:
+            if (address := variable(tree, "CA_ADDRESS") or "") != variable(tree, "XDS_ADDRESS"):
+                return "" if address.startswith(("istiod.", "istiod-")) else address
+        return ""
+
+
+async def read_istio(cluster: Cluster) -> Istio:
+    """Raises NotDoneError, ApiError and ApiUnreachableError."""
+    client = cluster.client
+    istiods = await _istiods(cluster)
+    namespace = istiods[0]["metadata"]["namespace"]
+    ztunnels = await _ztunnels(cluster, istiods)
+    if ztunnels:
+        # The Service may be that of a revision tag, so its name does not tell the revision.
+        name = (variable(ztunnels[0], "XDS_ADDRESS") or "istiod").partition(".")[0]
+        service = await client.get(SERVICE, namespace, name) or {"spec": {}}
+        selector = service["spec"].get("selector", {}).items()
+        istiods.sort(key=lambda each: not selector <= each["spec"]["template"]["metadata"]["labels"].items())
+    suffix = f"-{_revision(istiods[0])}".rstrip("-")
+
+    async def text(name: str, key: str) -> str:
+        tree = await client.get(CONFIG_MAP, namespace, name) if name else None
+        return str(((tree or {}).get("data") or {}).get(key, ""))
+
+    async def settings(name: str, key: str) -> Tree:
+        try:
+            return msgspec.convert(read_settings((await text(name, key)).encode(), strict=False) or {}, Tree)
+        except (UnreadableFileError, msgspec.ValidationError) as error:
+            raise NotDoneError(f"{cluster}: ConfigMap {namespace}/{name}: {key}: {error}") from error
+
+    shared = await settings(variable(istiods[0], "SHARED_MESH_CONFIG") or "", "mesh")
+    mesh = with_defaults(await settings(f"istio{suffix}", "mesh"), shared)
+    variables = (mesh.get("defaultConfig") or {}).get("proxyMetadata") or {}
+    values = await settings(f"istio-sidecar-injector{suffix}", "values")
+    if network := (values.get("global") or {}).get("network"):
+        variables[PROXY_NETWORK] = network
+    return Istio(
+        namespace=namespace,
+        istiods=tuple(istiods),
+        ztunnels=tuple(ztunnels),
+        network=label(await client.get(NAMESPACE, "", namespace) or {"metadata": {}}, keys.NETWORK),
+        mesh=_mesh_config(cluster, mesh),
+        proxy_variables=variables,
+        roots=await distributed_roots(cluster, namespace),
+    )
+
+
+async def _istiods(cluster: Cluster) -> list[Tree]:
+    allowed = cluster.system_namespaces or await component_namespaces(cluster, ())
+    found = [
+        tree
+        for namespace in sorted(allowed)
+        for tree in await cluster.client.list(DEPLOYMENT, namespace, labels="app=istiod")
+        if label(tree, "app.kubernetes.io/name") != "peerd"
+    ]
+    namespaces = dict.fromkeys(tree["metadata"]["namespace"] for tree in found)
+    if not found:
+        raise NoIstiodError(
+            f"{cluster}: no istiod runs in {' or '.join(sorted(allowed))}; name its namespace with {OPTION},"
+            " or use `peerd install` for a cluster without Istio"
+        )
+    if len(namespaces) > 1:
+        raise NotDoneError(f"{cluster}: istiods run in {' and '.join(namespaces)}; choose one with {OPTION}")
+    return found
+
+
+async def _ztunnels(cluster: Cluster, istiods: list[Tree]) -> list[Tree]:
+    """Return the DaemonSets whose account istiod accepts as a ztunnel's."""
+    listed = ",".join(variable(tree, "CA_TRUSTED_NODE_ACCOUNTS") or "" for tree in istiods)
+    accounts = sorted({each.strip().partition("/") for each in listed.split(",")})
+    return [
+        tree
+        for namespace, _, account in accounts
+        if namespace
+        for tree in await cluster.client.list(DAEMON_SET, namespace)
+        if tree["spec"]["template"]["spec"].get("serviceAccountName") == account
+    ]
+
+
+def _mesh_config(cluster: Cluster, mesh: Tree) -> MeshConfig:
+    tree = {"metadata": {"name": "istio"}, "data": {"mesh": write_yaml([mesh])}}
+    parsed = parse_mesh(msgspec.convert(tree, ConfigMap))
+    if parsed.config is None:
+        raise NotDoneError(f"{cluster}: the mesh configuration: {parsed.diagnostics[0].message}")
+    return parsed.config
+
+
+async def distributed_roots(cluster: Cluster, namespace: str) -> tuple[x509.Certificate, ...]:
+    tree = await cluster.client.get(CONFIG_MAP, namespace, ROOTS_CONFIG_MAP) or {}
+    try:
+        return pem.read_certificates((tree.get("data") or {}).get(ROOTS_KEY, "").encode())
+    except pem.PemError as error:
+        raise NotDoneError(f"{cluster}: ConfigMap {namespace}/{ROOTS_CONFIG_MAP}: {error}") from error
+
+
+class Ca(Record, frozen=True):
+    """A Secret from which istiod signs."""
+
+    secret: Tree
+    files: dict[str, bytes]
+    bundle: CaBundle
+
+
+async def read_ca(cluster: Cluster, namespace: str, name: str = "") -> Ca | None:
+    """Read the Secret *name*. By default, read the one that istiod would choose at its next start."""
+    if not name:
+        return await read_ca(cluster, namespace, OPERATOR_CA) or await read_ca(
+            cluster, namespace, SELF_SIGNED_CA
+        )
+    secret = await cluster.client.get(SECRET, namespace, name)
+    if secret is None:
+        return None
+    files = {key: base64.b64decode(value or "") for key, value in (secret.get("data") or {}).items()}
+    if name == SELF_SIGNED_CA:  # istiod reads only the certificate and the key there
+        files |= {ROOTS_KEY: files.get("ca-cert.pem", b""), "cert-chain.pem": b""}
+    where = f"Secret {key_of(secret)}"
+    try:
+        files = one_layout(files, where)
+        return Ca(secret, files, parse_bundle(files, Path(where), time.time()))
+    except BundleError as error:
+        raise NotDoneError(f"{cluster}: {error}") from error
+
+
+def argument(workload: Tree, option: str) -> str:
+    """Return the value of `--option=value` or `--option value`, or ""."""
+    words = [part for word in next(containers(workload)).get("args") or () for part in word.split("=", 1)]
+    return next((value for name, value in pairwise(words) if name == option), "")
+
+
+def _revision(istiod: Tree) -> str:
+    revision = label(istiod, keys.REVISION)
+    return "" if revision == "default" else revision

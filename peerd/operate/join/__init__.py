@@ -1,0 +1,1 @@
+"""`peerd join` and `peerd leave`: add peerd to a running Istio, and take it out again."""

@@ -1,0 +1,76 @@
+"""What `join` has changed in a cluster, and what is left to do.
+
+Each change is noted before it is made. After an interruption, `join` can finish it and `leave` can undo it.
+"""
+
+import base64
+from collections.abc import Mapping
+from typing import Any, Literal
+
+import msgspec
+
+from peerd.kube.resources import SECRET
+from peerd.operate.apply import MANAGER
+from peerd.operate.clusters import Cluster
+from peerd.operate.errors import NotDoneError
+
+NAME = "peerd-join"
+"""The name of the journal's Secret, and of the ProxyConfig."""
+
+Part = Literal["istiod", "ztunnels", "gateways"]
+
+
+class Peer(msgspec.Struct):
+    """What was changed for one other cluster."""
+
+    roots: set[str] = set()
+    """The SHA-256 of the roots that we trust for its sake."""
+    linked: bool = False
+    secret_key: str = ""
+    """The key that decrypts our former remote secret, which that cluster keeps."""
+
+
+class Journal(msgspec.Struct):
+    """A stored format: fields may be added, but not renamed."""
+
+    name: str = ""
+    network: str = ""
+    peers: dict[str, Peer] = {}
+    made_cacerts: bool = False
+    flags: dict[str, dict[str, str | None]] = {}
+    """The former values of istiod's flags, by Deployment. None: the flag was not set."""
+    stale: set[Part] = set()
+    """The parts that have not been restarted since `changed_at`."""
+    changed_at: str = ""
+    served_since: float = 0.0
+    """Since when all new certificates come with the current roots."""
+    image: str = ""
+    """Empty unless `join` has begun to install peerd's releases."""
+    values: dict[str, Any] = {}
+    installed: str = ""
+    """A digest of the releases, once they are ready."""
+
+
+async def read_journal(cluster: Cluster, namespace: str) -> Journal:
+    stored = await read_secret(cluster, namespace, NAME, "journal")
+    try:
+        return msgspec.json.decode(stored or b"{}", type=Journal)
+    except msgspec.DecodeError as error:
+        raise NotDoneError(
+            f"{cluster}: Secret {namespace}/{NAME} is damaged: {error}; restore it from a backup"
+        ) from error
+
+
+async def write_journal(cluster: Cluster, namespace: str, journal: Journal) -> None:
+    await write_secret(cluster, namespace, NAME, {"journal": msgspec.json.encode(journal, order="sorted")})
+
+
+async def read_secret(cluster: Cluster, namespace: str, name: str, key: str) -> bytes:
+    tree = await cluster.client.get(SECRET, namespace, name) or {}
+    return base64.b64decode((tree.get("data") or {}).get(key) or "")
+
+
+async def write_secret(cluster: Cluster, namespace: str, name: str, files: Mapping[str, bytes]) -> None:
+    data = {key: base64.b64encode(value).decode() for key, value in files.items()}
+    manifest = {"metadata": {"name": name, "namespace": namespace}, "data": data}
+    await cluster.client.apply(SECRET, manifest, manager=MANAGER)

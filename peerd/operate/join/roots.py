@@ -1,0 +1,119 @@
+"""Lets a mesh trust the root of another one, while each keeps its own CA.
+
+ztunnel trusts only the roots that come with its certificates, and istiod takes those from the Secret cacerts.
+Envoys, peerd and its gateway get the same roots. So that Secret is the one place to change.
+"""
+
+import base64
+from collections.abc import Collection, Iterable, Sequence
+
+from cryptography import x509
+
+from peerd.identity.pem import write_certificates
+from peerd.kube.resources import OPERATOR_CA, ROOTS_CONFIG_MAP, ROOTS_KEY, SECRET, SELF_SIGNED_CA
+from peerd.operate.apply import MANAGER
+from peerd.operate.install.running_istio import Ca, read_ca
+from peerd.operate.join.journal import write_secret
+from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
+from peerd.operate.trees import key_of
+from peerd.transport.tls import public_key_sha256
+
+Roots = dict[str, x509.Certificate]
+
+
+def by_key(roots: Iterable[x509.Certificate]) -> Roots:
+    return {public_key_sha256(root): root for root in roots}
+
+
+def own_roots(site: Site) -> Roots:
+    """Return the roots under which a cluster signs. Those that it merely trusts are never passed on."""
+    return by_key(site.ca.bundle.signing_roots if site.ca else site.istio.roots)
+
+
+def plan_trust(plan: Plan, site: Site, others: Sequence[Site]) -> None:
+    ca, served = site.ca, by_key(site.istio.roots)
+    if not served:
+        where = f"ConfigMap {site.istio.namespace}/{ROOTS_CONFIG_MAP}"
+        plan.refuse(site, f"{where} has no root, and peerd needs it; let the mesh's CA write it")
+    elif ca and served.keys().isdisjoint(own_roots(site)):
+        plan.refuse(
+            site,
+            f"istiod does not use the CA in Secret {key_of(ca.secret)} yet, so its next start would change"
+            " the root; finish that change, or delete the Secret",
+        )
+    trusted = by_key(ca.bundle.roots) if ca else served
+    new: Roots = {}
+    owners = []
+    for other in others:
+        theirs = own_roots(other)
+        if not trusted.keys().isdisjoint(theirs):
+            site.peer(other).roots |= theirs.keys() & _added(site, site.journal.peers)
+        elif obstacle := _obstacle(site, other):
+            plan.refuse(
+                site,
+                f"it does not trust the root of {other}, and {obstacle}; add that root where this mesh's"
+                " roots come from, and restart istiod, the ztunnels and the waypoints",
+            )
+        else:
+            site.peer(other).roots.update(theirs)
+            new |= theirs
+            owners.append(f"{other} ({', '.join(theirs)})")
+    if ca and new:
+        is_copy = ca.secret["metadata"]["name"] == SELF_SIGNED_CA
+        site.journal.made_cacerts |= is_copy
+        plan.new_roots.update(new)
+        copy = ", a new copy of this cluster's CA" if is_copy else ""
+        plan.add(
+            site,
+            f"Add the root of {' and '.join(owners)} to Secret {OPERATOR_CA}{copy}",
+            "none fails. That root can then sign any identity of this mesh",
+            lambda: _write(site, ca, (*ca.bundle.roots, *new.values())),
+            "istiod",
+            "ztunnels",
+        )
+
+
+def _obstacle(site: Site, other: Site) -> str:
+    if site.ca is None:
+        return "an external CA signs here"
+    if other.ca is None and len(own_roots(other)) > 1:
+        return "the external CA there has several roots"
+    manager = manager_of(site.ca.secret) or ("" if ROOTS_KEY in site.ca.files else "its issuer")
+    is_read_only = site.ca.secret["metadata"]["name"] == SELF_SIGNED_CA
+    return f"Secret {OPERATOR_CA} belongs to {manager}" if manager and not is_read_only else ""
+
+
+def _added(site: Site, peers: Iterable[str]) -> set[str]:
+    return {key for name in peers for key in site.journal.peers[name].roots}
+
+
+def plan_distrust(plan: Plan, site: Site, gone: Collection[str]) -> None:
+    """Remove the roots that only the peers *gone* needed."""
+    ca, peers = site.ca, site.journal.peers.keys()
+    unused = _added(site, peers & gone) - _added(site, peers - gone) - own_roots(site).keys()
+    if ca is None or unused.isdisjoint(by_key(ca.bundle.roots)):
+        return
+    kept = tuple(root for root in ca.bundle.roots if public_key_sha256(root) not in unused)
+
+    async def run() -> None:
+        namespace = site.istio.namespace
+        first = await read_ca(site.cluster, namespace, SELF_SIGNED_CA) if site.journal.made_cacerts else None
+        if first and first.files == ca.files | {ROOTS_KEY: write_certificates(*kept)}:
+            await site.cluster.client.delete(SECRET, namespace, OPERATOR_CA)
+        else:
+            await _write(site, ca, kept)
+
+    title = f"Stop trusting the root {' and '.join(sorted(unused))}"
+    plan.add(site, title, NO_EFFECT, run, "istiod", "ztunnels")
+
+
+async def _write(site: Site, ca: Ca, roots: Iterable[x509.Certificate]) -> None:
+    text, namespace, metadata = write_certificates(*roots), site.istio.namespace, ca.secret["metadata"]
+    if metadata["name"] == SELF_SIGNED_CA:
+        await write_secret(site.cluster, namespace, OPERATOR_CA, ca.files | {ROOTS_KEY: text})
+        return
+    patch = {
+        "metadata": {"resourceVersion": metadata["resourceVersion"]},
+        "data": {ROOTS_KEY: base64.b64encode(text).decode()},
+    }
+    await site.cluster.client.merge(SECRET, namespace, OPERATOR_CA, patch, manager=MANAGER)

@@ -1,0 +1,210 @@
+"""Clusters with a recorded installation of Istio, for `peerd join` and `peerd leave`.
+
+Rollouts end at once, and roots spread as in Istio: istiod reads them when it starts, and so does a ztunnel.
+Stand-ins replace helm and the links of running peerds.
+"""
+
+import base64
+import json
+import re
+import time
+from contextlib import asynccontextmanager
+from copy import deepcopy
+from functools import cache
+from pathlib import Path
+
+import yaml
+from click.testing import CliRunner
+
+from peerd.cli.main import main
+from peerd.identity import pem
+from peerd.identity.ca_create import make_cluster_ca, make_root
+from peerd.kube.base import ApiUnreachableError
+from peerd.kube.client import KubeClient
+from peerd.operate.clusters import Cluster
+from tests.support.fakes.fake_apiserver import kinds
+from tests.support.fakes.fake_apiserver.storage import Definition
+
+SYSTEM = "istio-system"
+_RECORDINGS = Path(__file__).parents[2] / "conformance/golden/installs"
+_KINDS = (
+    Definition("apps", "v1", "daemonsets", "DaemonSet"),
+    Definition("networking.istio.io", "v1beta1", "proxyconfigs", "ProxyConfig"),
+    Definition(
+        "rbac.authorization.k8s.io", "v1", "clusterrolebindings", "ClusterRoleBinding", namespaced=False
+    ),
+)
+
+
+@cache
+def root(_name):
+    return make_root("cluster.local", time.time())
+
+
+def root_pem(*names):
+    return pem.write_certificates(*(root(name).certificate for name in names))
+
+
+def self_signed(name):
+    return secret(
+        "istio-ca-secret", {"ca-cert.pem": root_pem(name), "ca-key.pem": pem.write_key(root(name).key)}
+    )
+
+
+@cache
+def ca_files(name):
+    return make_cluster_ca(root(name), "any", time.time())
+
+
+def secret(name, files, **metadata):
+    data = {key: base64.b64encode(value).decode() for key, value in files.items()}
+    return tree_of("v1", "Secret", name, **metadata) | {"data": data}
+
+
+def tree_of(api_version, kind, name, namespace=SYSTEM, **metadata):
+    return {
+        "apiVersion": api_version,
+        "kind": kind,
+        "metadata": {"name": name, "namespace": namespace, **metadata},
+    }
+
+
+def recorded(name, **replacements):
+    text = (_RECORDINGS / f"{name}.json").read_text()
+    for old, new in replacements.items():
+        text = text.replace(old, new)
+    return json.loads(text)
+
+
+class IstioCluster(Cluster):
+    """It is also its client's transport, so that it sees each write."""
+
+    def __init__(self, meshes, context, trees):
+        self.context, self.system_namespaces, self.client = context, (), KubeClient(self)
+        self.api, self._meshes = kinds.cluster(), meshes
+        self.releases, self.restarts, self._templates = {}, [], {}
+        self.namespace = next(each["metadata"]["namespace"] for each in trees if each["kind"] == "Deployment")
+        for each in _KINDS:
+            self.api.define(each)
+        for tree in trees:
+            self.api.put(tree | {"metadata": {"uid": f"{context}-{id(tree)}"} | tree["metadata"]})
+        self._roll_out()
+        self.restarts.clear()
+
+    def get(self, kind, name):
+        tree = self.api.objects(kind).get((self.namespace, name))
+        return tree and deepcopy(tree)
+
+    async def request(self, method, path, **options):
+        if method == "GET":
+            return await self.api.transport().request(method, path, **options)
+        self._meshes.before_write()
+        answer = await self.api.transport().request(method, path, **options)
+        self._roll_out()
+        return answer
+
+    def _roll_out(self):
+        for kind in ("Deployment", "DaemonSet"):
+            for key, tree in self.api.objects(kind).items():
+                if key[1] != "peerd" and self._templates.get(key) != tree["spec"]["template"]:
+                    self._templates[key] = deepcopy(tree["spec"]["template"])
+                    self.restarts.append(key[1])
+                    status = tree.get("status", {}) | {"observedGeneration": 1000}
+                    self.api.put(tree | {"apiVersion": "apps/v1", "kind": kind, "status": status})
+                    if key[0] == self.namespace:
+                        self._start(key[1])
+
+    def _start(self, name):
+        if name.startswith("istiod"):
+            data = (self.get("Secret", "cacerts") or self.get("Secret", "istio-ca-secret"))["data"]
+            roots = base64.b64decode(data.get("root-cert.pem") or data["ca-cert.pem"]).decode()
+            tree = tree_of("v1", "ConfigMap", "istio-ca-root-cert", self.namespace)
+            self.api.put(tree | {"data": {"root-cert.pem": roots}})
+        elif name == "ztunnel":
+            self.trusted = self.get("ConfigMap", "istio-ca-root-cert")["data"]["root-cert.pem"].encode()
+
+    def state(self):
+        """Return all that the commands may change. Of their own Secrets, only the names count."""
+        state = {"releases": deepcopy(self.releases), "trusted": self.trusted}
+        for kind in ("Namespace", "Secret", "ConfigMap", "Deployment", "DaemonSet", "Gateway", "ProxyConfig"):
+            for key, tree in self.api.objects(kind).items():
+                spec = tree.get("spec", {})
+                data = None if key[1].startswith("peerd-join") else tree.get("data")
+                state[kind, *key] = (
+                    tree["metadata"].get("labels"),
+                    data,
+                    spec.get("template", {}).get("spec", spec),
+                )
+        return deepcopy(state)
+
+
+class Meshes:
+    def __init__(self, monkeypatch):
+        self.clusters = {}
+        self.writes, self.fail_at = 0, None
+        self.sync_status, self.imported = "synced", set()
+        for name, value in {
+            "cli.contexts.open_clusters": self._open,
+            "operate.install.tools.run": self._helm,
+            "operate.install.readiness.wait": lambda *_: [],
+            "operate.install.preflight.Preflight.look_at": lambda *_: None,
+            "operate.join.linking.make_link": self._link,
+            "operate.join.remote_secrets.read_from_pod": self._clusterz,
+            "operate.join.replacement.imported_hosts": self._imported,
+            "operate.join.remote_secrets._PUSH_SECONDS": 0,
+        }.items():
+            monkeypatch.setattr(f"peerd.{name}", value)
+
+    def add(self, context, *trees):
+        self.clusters[context] = IstioCluster(self, context, trees)
+        return self.clusters[context]
+
+    def run(self, line, answer="y", fail_at=None):
+        """Run a command. Its write number *fail_at* does not arrive."""
+        self.writes, self.fail_at = 0, fail_at
+        return CliRunner().invoke(main, [*line.split(), "--wait=0"], input=answer, catch_exceptions=False)
+
+    def state(self):
+        return {context: each.state() for context, each in self.clusters.items()}
+
+    def before_write(self):
+        self.writes += 1
+        if self.writes == self.fail_at:
+            raise ApiUnreachableError("interrupted")
+
+    @asynccontextmanager
+    async def _open(self, _kubeconfig, contexts, _namespaces):
+        yield tuple(self.clusters[each] for each in contexts)
+
+    def _helm(self, commands):
+        self.before_write()
+        context, verb, name = re.search(
+            r"--kube-context (\S+) (upgrade --install|uninstall) (\w+)", commands
+        ).groups()
+        cluster = self.clusters[context]
+        if verb == "uninstall":
+            cluster.releases.pop(name, None)
+            cluster.api.delete("Deployment", cluster.namespace, name)
+            return
+        values = cluster.releases[name] = yaml.safe_load(commands.split("END")[1].removeprefix("'"))
+        if name == "peerd":
+            cluster.api.put(peerd(values["mode"], values["clusterId"], cluster.namespace))
+
+    async def _link(self, site, other):
+        self.before_write()
+        site.cluster.api.put(kinds.remote_gateway(other.name, "203.0.113.1"))
+
+    async def _imported(self, *_):
+        return self.imported
+
+    async def _clusterz(self, cluster, *_):
+        secrets = cluster.api.objects("Secret").values()
+        names = [name for tree in secrets if tree["metadata"].get("labels") for name in tree["data"]]
+        return json.dumps([{"id": name, "syncStatus": self.sync_status} for name in names]).encode()
+
+
+def peerd(mode, name, namespace=SYSTEM):
+    labels = {"app.kubernetes.io/name": "peerd"}
+    pod = {"containers": [{"args": [f"--mode={mode}", f"--cluster-id={name}"]}]}
+    spec = {"replicas": 0, "selector": {"matchLabels": labels}, "template": {"metadata": {}, "spec": pod}}
+    return tree_of("apps/v1", "Deployment", "peerd", namespace, labels=labels) | {"spec": spec}
