@@ -12,7 +12,6 @@ from peerd.model.audience import ExportedWorkload, KnownCluster
 from peerd.model.clock import Clock
 from peerd.model.federation import FederatedService, Member, PeerInfo, SharedView
 from peerd.model.identity import Caller, CallerKind, SpiffeId, parse_spiffe_id
-from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, DELTA_METHOD, FEDERATED_SERVICE, SEGMENT
 from peerd.model.traffic import EncodedTotals
 from peerd.peering.access import PeerAuthorizer, PeerLocations
@@ -36,7 +35,6 @@ from peerd.transport.log_limit import LogLimit
 from peerd.xds.connections import ConnectionRegistry, TypeView, type_views
 from peerd.xds.core.messages import ProtocolError
 from peerd.xds.core.names import Interest
-from peerd.xds.core.replies import TypeStatus
 from peerd.xds.core.server import DeltaServer, Outgoing
 from peerd.xds.stream import DeltaStream
 
@@ -46,22 +44,6 @@ _CHECK_EVERY = 5.0  # seconds
 
 # The names under which istioctl shows the resource types (decision D19). PeerInfo is not shown.
 _SHOWN = {FEDERATED_SERVICE: "FSDS", SEGMENT: "SGDS", ADDRESS: ADDRESS}
-
-
-class InboundPeer(Record, frozen=True):
-    """One served peer. Times are wall-clock seconds; `last_heartbeat` is 0 until the first heartbeat."""
-
-    cluster: str
-    instance: str
-    software: str
-    identity: str
-    remote: str
-    node: str
-    since: float
-    last_heartbeat: float
-    types: tuple[TypeStatus, ...]
-    sent_bytes: int
-    received_bytes: int
 
 
 class _Session(DeltaStream):
@@ -88,7 +70,7 @@ class _Session(DeltaStream):
         self.view = view
         self.own_view = own_view
         self.since = service.clock.time()
-        self.last_heartbeat = 0.0  # wall-clock time, for status pages
+        self.last_heartbeat = 0.0  # wall-clock time
         self.last_alive = service.clock.monotonic()  # time of the last heartbeat, or of the stream's start
         self.sent_bytes = 0
         self.identity = parse_spiffe_id(certificate.uris[0])
@@ -265,24 +247,6 @@ class PeerService:
                     self._admit(session.transport)
                 except StreamClosed as refused:
                     session.end(refused.copy())
-
-    def inbound(self) -> tuple[InboundPeer, ...]:
-        return tuple(
-            InboundPeer(
-                cluster=session.hello.cluster,
-                instance=session.hello.instance,
-                software=session.hello.software,
-                identity=next(iter(session.certificate.uris), ""),
-                remote=session.transport.remote,
-                node=session.machine.node.id,
-                since=session.since,
-                last_heartbeat=session.last_heartbeat,
-                types=session.machine.statuses(),
-                sent_bytes=session.sent_bytes,
-                received_bytes=session.received_bytes,
-            )
-            for _, session in sorted(self._sessions.items())
-        )
 
     def _admit(self, stream: Stream) -> tuple[Hello, PeerCertificate]:
         try:

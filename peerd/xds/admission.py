@@ -105,13 +105,8 @@ class FirstAnswers:
     def __init__(self, limits: AdmissionLimits) -> None:
         self._limit = limits.first_answer_bytes
         self._places = limits.first_answers_waiting
-        self._used = 0
+        self.used = 0  # bytes in flight
         self._waiting: deque[tuple[int, asyncio.Future[None]]] = deque()
-
-    @property
-    def used(self) -> int:
-        """Bytes in flight."""
-        return self._used
 
     async def take(self, size: int) -> None:
         """Wait until *size* bytes may be written. An answer that is sent alone may exceed the limit.
@@ -120,7 +115,7 @@ class FirstAnswers:
             StreamClosed: RESOURCE_EXHAUSTED if too many answers are waiting.
         """
         if not self._waiting and self._fits(size):
-            self._used += size
+            self.used += size
             return
         hit(FIRST_ANSWER_BYTES)
         if len(self._waiting) >= self._places:
@@ -140,15 +135,15 @@ class FirstAnswers:
 
     def give(self, size: int) -> None:
         """Release *size* bytes after they were written, or after the write failed."""
-        self._used -= size
+        self.used -= size
         while self._waiting and self._fits(self._waiting[0][0]):
             waiting, turn = self._waiting.popleft()
             if not turn.done():
-                self._used += waiting
+                self.used += waiting
                 turn.set_result(None)
 
     def _fits(self, size: int) -> bool:
-        return self._used == 0 or self._used + size <= self._limit
+        return self.used == 0 or self.used + size <= self._limit
 
 
 def _exhausted(reason: str) -> StreamClosed:

@@ -1,12 +1,12 @@
 """The registry of open streams, for debug pages, metrics and `istioctl proxy-status`."""
 
-import ipaddress
 import itertools
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from itertools import accumulate
 
+from peerd.model.address import parse_ip
 from peerd.model.clock import Clock
 from peerd.model.identity import Caller, CallerKind
 from peerd.model.record import Record
@@ -57,7 +57,6 @@ class TypeView(Record, frozen=True):
     sent: str = ""
     sent_at: float = 0.0
     acked: str = ""
-    acked_at: float = 0.0
     error: str = ""
     error_at: float = 0.0
     rejected: tuple[tuple[str, str], ...] = ()
@@ -75,7 +74,6 @@ def type_views(statuses: Iterable[TypeStatus], clock: Clock) -> tuple[TypeView, 
             status.sent,
             wall(status.sent_at),
             status.acked,
-            wall(status.acked_at),
             status.error,
             wall(status.error_at),
             status.rejections,
@@ -195,7 +193,7 @@ def check_node(node: Node | None, caller: Caller) -> None:
             f"node id {node.id[:200]!r} is not <kind>~<ip>~<pod>.<namespace>~<domain>"
             f" with a kind of {', '.join(_KINDS)}",
         )
-    if not _any_ip((parts[1], *node.text("INSTANCE_IPS").split(","))):
+    if not any(map(parse_ip, (parts[1], *node.text("INSTANCE_IPS").split(",")))):
         raise StreamClosed(StatusCode.INVALID_ARGUMENT, f"node id {node.id[:200]!r} names no IP address")
     check_node_identity(caller, node.id, node.text("NAMESPACE"), node.text("SERVICE_ACCOUNT"))
 
@@ -229,13 +227,3 @@ def check_node_identity(caller: Caller, node_id: str, namespace: str, service_ac
             StatusCode.PERMISSION_DENIED,
             f"authorization failed: no identities ([{identity or ''}]) matched {wanted}/{service_account}",
         )
-
-
-def _any_ip(texts: tuple[str, ...]) -> bool:
-    for text in texts:
-        try:
-            ipaddress.ip_address(text)
-        except ValueError:
-            continue
-        return True
-    return False

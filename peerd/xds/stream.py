@@ -36,7 +36,6 @@ class DeltaStream:
         "_reader",
         "_timer",
         "machine",
-        "received_bytes",
         "transport",
     )
 
@@ -45,7 +44,6 @@ class DeltaStream:
     ) -> None:
         self.transport = stream
         self.machine = machine
-        self.received_bytes = 0
         self._clock = clock
         self._large_requests = large_requests
         self._loop = asyncio.get_running_loop()
@@ -153,7 +151,6 @@ class DeltaStream:
         while (message := await self.transport.receive(self._acknowledge)) is not None:
             if self._acknowledge(message):
                 continue
-            self.received_bytes += len(message)
             if len(message) > _LARGE_REQUEST:
                 async with self._large_requests:
                     self.receive(message)
@@ -169,9 +166,8 @@ class DeltaStream:
     def _acknowledge(self, message: bytes) -> bool:
         """Handle a plain ACK, the most common request. Return False for any other request."""
         ack = parse_ack(message)
-        if ack is None or not self.machine.acknowledge(*ack, self._clock.monotonic()):
+        if ack is None or not self.machine.acknowledge(*ack):
             return False
-        self.received_bytes += len(message)
         if not self.machine.is_idle:
             self.wake()
         return True

@@ -12,13 +12,13 @@ from peerd.model.resource import ADDRESS, DEBUG_SYNCZ, DELTA_METHOD, STATE_OF_TH
 from peerd.peering.core.session import PeerState
 from peerd.xds.core.messages import Node, delta_request
 from tests.support.rigs.ads import running_ads, stream_to
-from tests.support.rigs.peering import service
+from tests.support.rigs.peering import inbound, service
 from tests.support.waiting import until
 
 
 def all_acked(west):
-    (peer,) = west.service.inbound()
-    return all(status.sent and status.sent == status.acked for status in peer.types)
+    (peer,) = inbound(west.service)
+    return all(status.sent and status.sent == status.acked for status in peer.machine.statuses())
 
 
 async def test_syncz_names_each_peer_that_is_served_and_what_it_has_of_each_type(new_peer):

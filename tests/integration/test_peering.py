@@ -20,7 +20,7 @@ from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.core.messages import delta_request
 from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.stepping import SteppedTime
-from tests.support.rigs.peering import PeeringCluster, renamed, service
+from tests.support.rigs.peering import PeeringCluster, inbound, renamed, service
 from tests.support.waiting import until
 
 Pair = tuple[PeeringCluster, PeeringCluster]
@@ -133,7 +133,7 @@ async def test_a_peer_whose_sources_are_not_complete_is_never_in_sync(new_peer):
     await west.start(service("reviews"), synced=False)
     key = east.link(west)
     # West answers heartbeats, so the link is up, but west has sent no resources yet.
-    await until(lambda: any(peer.last_heartbeat for peer in west.service.inbound()))
+    await until(lambda: any(peer.last_heartbeat for peer in inbound(west.service)))
     assert east.row(key).status.state is PeerState.SYNCING
     assert east.row(key).counts.freshness is Freshness.STALE
     assert key not in east.imports
@@ -159,7 +159,7 @@ async def test_invalid_resources_are_refused_one_by_one(pair):
     assert set(east.imports[key]) == {"shop/reviews", "shop/ratings", "shop/good"}
     # The server learns which resource was refused, and the link stays up.
     for _ in range(100):
-        views = {view.type_url: view for peer in west.service.inbound() for view in peer.types}
+        views = {view.type_url: view for peer in inbound(west.service) for view in peer.machine.statuses()}
         if views[FEDERATED_SERVICE].rejections:
             break
         await asyncio.sleep(0.01)
@@ -229,7 +229,7 @@ async def test_heartbeats_of_another_issuer_keep_no_session_alive(new_peer):
     with pytest.raises(StreamClosed, match="certificate of another issuer") as refused:
         await asyncio.wait_for(beats.receive(), 30)
     assert refused.value.code is StatusCode.ALREADY_EXISTS
-    assert west.service.inbound()[0].last_heartbeat == 0
+    assert inbound(west.service)[0].last_heartbeat == 0
     await ours.close()
     await theirs.close()
 
@@ -331,10 +331,10 @@ async def test_unlinking_withdraws_everything_and_disconnects(pair):
     assert east.imports[key] == {}
     assert east.views[key] is None
     for _ in range(2000):
-        if not west.service.inbound():
+        if not inbound(west.service):
             break
         await asyncio.sleep(0.01)
-    assert west.service.inbound() == ()
+    assert inbound(west.service) == ()
 
 
 async def test_the_second_of_two_addresses_is_tried(pair):
@@ -345,7 +345,7 @@ async def test_the_second_of_two_addresses_is_tried(pair):
         calls.append(host)
         return east.connect(host, port if host == "127.0.0.1" else 1)
 
-    east.dialer._connect = connect
+    east.dialer.parts.connect = connect
     key = east.link(west, addresses=("127.0.0.2", "127.0.0.1"))
     await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
     assert calls == ["127.0.0.2", "127.0.0.1"]
@@ -360,7 +360,7 @@ async def test_a_name_is_resolved_anew_for_each_dial(new_peer):
         assert name == "west.example"
         return answers.pop(0) if len(answers) > 1 else answers[0]
 
-    east.dialer._resolve = resolve
+    east.dialer.parts.resolve = resolve
     await east.start()
     await west.start(service("reviews"))
     key = east.link(west, addresses=("west.example",))
@@ -424,9 +424,9 @@ async def test_heartbeats_alone_keep_a_peer_live(new_peer):
         assert decode_heartbeat(await beats.receive() or b"") == sequence
         await clock.advance(rules.interval)
     assert clock.monotonic() == 5 * rules.stale_after
-    assert [peer.instance for peer in west.service.inbound()] == ["lazy"]
+    assert [peer.hello.instance for peer in inbound(west.service)] == ["lazy"]
     received = 0
-    while received < west.service.inbound()[0].sent_bytes:
+    while received < inbound(west.service)[0].sent_bytes:
         received += len(await stream.receive() or b"")
     assert received > 1 << 20, "the data must exceed one flow-control window"
     await clock.advance(rules.stale_after + 1)

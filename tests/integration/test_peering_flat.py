@@ -10,7 +10,7 @@ from peerd.peering.core.session import PeerState
 from peerd.peering.persistence import ImportJournal
 from peerd.xds.core.address import encode_address
 from tests.support.builders.mesh_certs import Authority
-from tests.support.rigs.peering import PeeringCluster, renamed, service, workload
+from tests.support.rigs.peering import PeeringCluster, inbound, renamed, service, workload
 from tests.support.waiting import until
 
 Pair = tuple[PeeringCluster, PeeringCluster, ObjectKey]
@@ -105,8 +105,8 @@ async def test_a_bad_workload_is_refused_by_name_and_the_rest_is_used(pair):
     assert "not a global service of the peer" in reason
     west.export((pod(10).uid, pod(10)))
     await east.until(lambda: pod(10).uid in east.workloads[key], "sent once the refusal was heard")
-    (inbound,) = west.service.inbound()
-    (seen,) = [each for each in inbound.types if each.type_url == ADDRESS]
+    (peer,) = inbound(west.service)
+    (seen,) = [each for each in peer.machine.statuses() if each.type_url == ADDRESS]
     assert hijack.uid in seen.error
 
 

@@ -15,7 +15,7 @@ from peerd.transport.http2 import split_address
 from peerd.xds.core.messages import delta_request
 from tests.support.fakes.hostile import healthy
 from tests.support.fakes.stepping import SteppedTime
-from tests.support.rigs.peering import service
+from tests.support.rigs.peering import inbound, service
 from tests.support.rigs.streams import ending
 from tests.support.waiting import until
 
@@ -58,7 +58,7 @@ async def test_a_dialler_that_breaks_the_protocol_is_told_why(clusters, message,
     closed = await ending(stream)
     assert (closed.code, words in closed.message) == (code, True), closed.message
     await channel.close()
-    assert [peer.cluster for peer in west.service.inbound()] == ["east"]
+    assert [peer.hello.cluster for peer in inbound(west.service)] == ["east"]
     await healthy(east, west)
     assert NAMES_PER_STREAM.value == 50_000
 
@@ -117,6 +117,6 @@ async def test_a_dialler_that_flaps_leaves_nothing_behind(clusters):
     for _ in range(10):
         await asyncio.gather(*(flap(number) for number in range(10)))
     await healthy(east, west)
-    await until(lambda: [peer.cluster for peer in west.service.inbound()] == ["east"])
+    await until(lambda: [peer.hello.cluster for peer in inbound(west.service)] == ["east"])
     key = east.gateway(west).key
     assert east.row(key).attempts == 0, "the honest peer must not lose its stream"

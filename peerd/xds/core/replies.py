@@ -31,11 +31,9 @@ class TypeStatus(Record, frozen=True):
     """A subscription for status pages. Times are monotonic seconds; nonces are empty at first."""
 
     type_url: str
-    wildcard: bool
     sent: str
     sent_at: float | None
     acked: str
-    acked_at: float | None
     error: str
     error_at: float | None
     rejections: tuple[tuple[str, str], ...]
@@ -53,7 +51,6 @@ class Replies:
     _sent: str = ""
     _sent_at: float | None = None
     _acked: str = ""
-    _acked_at: float | None = None
     _error: str = ""
     _error_at: float | None = None
 
@@ -82,11 +79,11 @@ class Replies:
         if outstanding is not None:
             outstanding.written = now
 
-    def acknowledge(self, nonce: str, now: float, get: Get) -> bool:
+    def acknowledge(self, nonce: str, get: Get) -> bool:
         """Record the ACK of *nonce*, which also covers earlier responses. Return False for a stale nonce."""
         if not self._answer(nonce):
             return False
-        self._acked, self._acked_at = nonce, now
+        self._acked = nonce
         if self.rejections:
             self._forget_rejections(get)
         return True
@@ -111,14 +108,12 @@ class Replies:
         """
         self._again = tuple(names)
 
-    def status(self, type_url: str, *, wildcard: bool) -> TypeStatus:
+    def status(self, type_url: str) -> TypeStatus:
         return TypeStatus(
             type_url,
-            wildcard,
             self._sent,
             self._sent_at,
             self._acked,
-            self._acked_at,
             self._error if self.rejections else "",
             self._error_at if self.rejections else None,
             tuple((name, rejection.reason) for name, rejection in self.rejections.items()),

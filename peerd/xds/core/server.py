@@ -128,12 +128,12 @@ class DeltaServer:
         self._names(subscription, request, first=False)
         return refused
 
-    def acknowledge(self, type_url: bytes, nonce: str, now: float) -> bool:
+    def acknowledge(self, type_url: bytes, nonce: str) -> bool:
         """Process a plain ACK. Return False if the caller must use `receive` instead."""
         subscription = self._by_url.get(type_url)
         if subscription is None or not nonce:
             return False
-        if not subscription.replies.acknowledge(nonce, now, subscription.get):
+        if not subscription.replies.acknowledge(nonce, subscription.get):
             self._stale()
         return True
 
@@ -267,7 +267,7 @@ class DeltaServer:
         return sum(len(subscription.withheld) for subscription in self._ordered)
 
     def statuses(self) -> tuple[TypeStatus, ...]:
-        return tuple(each.replies.status(each.type_url, wildcard=each.wildcard) for each in self._ordered)
+        return tuple(each.replies.status(each.type_url) for each in self._ordered)
 
     # -- parts of `receive` -------------------------------------------------------------------------------
 
@@ -294,7 +294,7 @@ class DeltaServer:
 
     def _answered(self, subscription: Subscription, request: DeltaRequest, now: float) -> bool:
         if request.error is None:
-            current = subscription.replies.acknowledge(request.nonce, now, subscription.get)
+            current = subscription.replies.acknowledge(request.nonce, subscription.get)
         else:
             current = subscription.reject(request.nonce, request.error, now)
         if not current:

@@ -17,7 +17,7 @@ from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
 from peerd.xds.core.messages import delta_request, parse_delta_response
 from tests.support.builders.mesh_certs import PEERD
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
-from tests.support.rigs.peering import service
+from tests.support.rigs.peering import inbound, service
 from tests.support.rigs.streams import ending
 from tests.support.waiting import until
 
@@ -40,7 +40,7 @@ class West:
         return stream
 
     def served(self):
-        return [peer.instance for peer in self.service.inbound()]
+        return [peer.hello.instance for peer in inbound(self.service)]
 
 
 @pytest.fixture

@@ -524,8 +524,8 @@ def test_the_fast_parser_refuses_acks_with_other_fields(extra):
 
 def test_an_ack_of_an_unknown_type_needs_the_full_parser():
     driver = Driver(ztunnel_store())
-    assert not driver.server.acknowledge(ADDRESS.encode(), "n", 0.0)
+    assert not driver.server.acknowledge(ADDRESS.encode(), "n")
     driver.open()
-    assert not driver.server.acknowledge(ADDRESS.encode(), "", 0.0)
-    assert driver.server.acknowledge(ADDRESS.encode(), "stale", 0.0)
+    assert not driver.server.acknowledge(ADDRESS.encode(), "")
+    assert driver.server.acknowledge(ADDRESS.encode(), "stale")
     assert driver.stale == 1
