@@ -5,9 +5,8 @@ from collections.abc import Callable, Sequence
 
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
-from peerd.app.pipeline import derivation_settings
+from peerd.app.pipeline import derivation_settings, gateway_namespaces
 from peerd.app.publishing import Publishing
-from peerd.app.snapshot import gateway_namespaces
 from peerd.linking.linker import Linking
 from peerd.linking.stores import ClusterLinks, DirectoryLinks
 from peerd.model.changes import ObjectChange

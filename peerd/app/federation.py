@@ -13,7 +13,9 @@ from peerd.app.intake import Follower
 from peerd.app.parts import Parts
 from peerd.derive.commit import Commit
 from peerd.identity.open_streams import OpenStreams
+from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
+from peerd.kube.resources import IMPORTS_CONFIG_MAP
 from peerd.model.address import is_loopback, parse_ip
 from peerd.model.audience import EVERYBODY
 from peerd.model.changes import Change, PeerChange
@@ -32,12 +34,16 @@ from peerd.peering.core.messages import Hello
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
 from peerd.peering.exports import ExportAnnouncer
+from peerd.peering.link import LinkParts
 from peerd.peering.peers import PeerTable
 from peerd.peering.persistence import ImportJournal
 from peerd.peering.removed_peers import RemovedPeers
 from peerd.peering.server import PeerService
-from peerd.publish.import_snapshots import ImportSnapshots, build
+from peerd.peering.targets import resolve_host
+from peerd.publish.import_snapshots import ImportSnapshots
+from peerd.publish.snapshot_stores import InConfigMap, InDirectory, SnapshotStore
 from peerd.transport.base import Handler
+from peerd.transport.tasks import cancel_all
 from peerd.transport.tls import TlsSource
 from peerd.xds.connections import ConnectionRegistry
 
@@ -133,13 +139,22 @@ class Federation:
         return changes
 
     def snapshots(
-        self, permit: Permit | None, report: Callable[[Iterable[Diagnostic]], None]
+        self, permit: Permit, report: Callable[[Iterable[Diagnostic]], None]
     ) -> ImportSnapshots | None:
         """Return None if the state directory is the only place for imports."""
-        if not self._config.peering or (self._parts.kube is None and not self._config.snapshot_dir):
+        config, kube = self._config, self._parts.kube
+        store: SnapshotStore | None = None
+        if kube is not None:
+            store = InConfigMap(KubeClient(kube.transport), config.system_namespace)
+        about = f"ConfigMap/{config.system_namespace}/{IMPORTS_CONFIG_MAP}"
+        if config.snapshot_dir:
+            store = InDirectory(Path(config.snapshot_dir), before=store)
+            about = f"Namespace/{config.system_namespace}"
+        if store is None or not config.peering:
             return None
-        api = None if self._parts.kube is None else self._parts.kube.transport
-        return build(self._config, api, self._parts.clock, self._importer, permit=permit, report=report)
+        return ImportSnapshots(
+            store, self._importer, permit=permit, clock=self._parts.clock, about=about, report=report
+        )
 
     async def restore_snapshot(self, snapshots: ImportSnapshots) -> None:
         """Call this when the links are known, and before `sources_synced`."""
@@ -164,7 +179,7 @@ class Federation:
     ) -> dict[str, Handler]:
         """Connect to peers, and return the handlers that serve them. *listed* has more trust domains."""
         config, parts = self._config, self._parts
-        dialer = Dialer(
+        shared = LinkParts(
             hello=Hello(
                 config.cluster_id,
                 self._replica,
@@ -179,7 +194,7 @@ class Federation:
             table=self.table,
             clock=parts.clock,
             source=parts.random,
-            resolve=parts.resolve,
+            resolve=parts.resolve or resolve_host,
             owner=self.owner_of_announced,
             rules=self._rules,
             derived=self._derived,
@@ -204,7 +219,7 @@ class Federation:
             rules=self._rules,
             accepted=self._accepted,
         )
-        exports = ExportAnnouncer(service.commit, parts.clock)
+        dialer, exports = Dialer(shared), ExportAnnouncer(service.commit, parts.clock)
         self._connections = _Connections(dialer, authorizer, service, exports)
         service.commit_info(info)
         unsent: dict[str, Any] = {field: tuple(changes.items()) for field, changes in self._unsent.items()}
@@ -225,9 +240,7 @@ class Federation:
 
     async def close(self) -> None:
         """Write the last changes to the disk."""
-        if self._writing is not None:
-            self._writing.cancel()
-            await asyncio.gather(self._writing, return_exceptions=True)
+        await cancel_all(self._writing)
         self._journal.close()
 
     # -- commits and Gateways ----------------------------------------------------------------------------
@@ -360,7 +373,7 @@ class Federation:
         """Return the announcements of other clusters about themselves and about each other."""
         if self._connections is None:
             return Announced()
-        discovery = self._connections.dialer.discovery
+        discovery = self._connections.dialer.parts.discovery
         asked = () if discovery is None else sorted(discovery.asked)
         reported = [member for key in asked for member in self._importer.members(key)]
         return Announced(self._connections.service.introduced(), reported)

@@ -57,16 +57,7 @@ class LineageCheck:
 
     def __call__(self, changes: Sequence[ObjectChange]) -> None:
         for change in changes:
-            if (
-                change.kind == "Namespace"
-                and change.key.name == self._namespace
-                and change.object is not None
-            ):
-                self._problems.replace("lineage", self._check(change.object.metadata.uid))
-
-    def _check(self, uid: str) -> tuple[Diagnostic, ...]:
-        if uid == self._lineage:
-            return ()
-        return (
-            ProcessProblem.ClusterRecreated(f"Namespace/{self._namespace}", "metadata.uid", self._lineage),
-        )
+            if change.kind == "Namespace" and change.key.name == self._namespace and change.object:
+                where, is_same = f"Namespace/{self._namespace}", change.object.metadata.uid == self._lineage
+                problem = ProcessProblem.ClusterRecreated(where, "metadata.uid", self._lineage)
+                self._problems.replace("lineage", () if is_same else (problem,))

@@ -1,17 +1,12 @@
-"""The ports of one peerd."""
+"""Checks the addresses on which peerd is to listen, and says why it cannot."""
 
-import asyncio
 import errno
 import socket
-from collections.abc import Mapping
 from itertools import takewhile
 
-from peerd.app.parts import Network
 from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
 from peerd.transport.address import split_address
-from peerd.transport.base import Handler, Server
-from peerd.transport.tls import TlsError, TlsSource
 
 _ALWAYS = ("http-addr", "peer-addr", "gateway-addr")
 _FOR_ZTUNNELS = ("xds-addr", "insecure-plaintext-addr")  # unused in mode beside
@@ -103,56 +98,6 @@ def _bind(address: str) -> None:
             missing = error
     if missing is not None and not bound:
         raise missing
-
-
-class Listeners:
-    """All gRPC servers of one peerd. Each method that binds an address may raise ConfigError."""
-
-    def __init__(self, config: ServeConfig, network: Network) -> None:
-        self._config = config
-        self._network = network
-        self._servers: list[Server] = []
-
-    async def discovery(
-        self,
-        handlers: Mapping[str, Handler],
-        plain: Mapping[str, Handler],
-        tls: TlsSource,
-    ) -> dict[str, str]:
-        """Serve *handlers* to ztunnels. If `--insecure-plaintext-addr` is set, serve *plain* there."""
-        config = self._config
-        bound = {
-            "--xds-addr": await self._listen(
-                "--xds-addr", config.xds_addr, self._network.listen(config.xds_addr, handlers, tls)
-            )
-        }
-        address = config.insecure_plaintext_addr
-        if address:
-            flag = "--insecure-plaintext-addr"
-            bound[flag] = await self._listen(flag, address, self._network.listen(address, plain, None))
-        return bound
-
-    async def peers(self, handlers: Mapping[str, Handler], tls: TlsSource) -> str:
-        """Serve the control planes of other clusters. Return the bound address."""
-        address = self._config.peer_addr
-        return await self._listen("--peer-addr", address, self._network.listen_peers(address, handlers, tls))
-
-    async def gateways(self, handlers: Mapping[str, Handler], tls: TlsSource) -> str:
-        """Serve the east-west gateways of this cluster. Return the bound address."""
-        address = self._config.gateway_addr
-        server = self._network.listen_peers(address, handlers, tls)
-        return await self._listen("--gateway-addr", address, server)
-
-    async def close(self, grace: float) -> None:
-        await asyncio.gather(*(server.close(grace) for server in self._servers))
-
-    async def _listen(self, flag: str, address: str, server: Server) -> str:
-        try:
-            bound = await server.start()
-        except (OSError, TlsError) as error:
-            raise address_error(flag, address, error) from error
-        self._servers.append(server)
-        return bound
 
 
 def own_hosts(address: str) -> tuple[str, ...]:

@@ -10,18 +10,21 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from itertools import chain, count
-from typing import Protocol
 
 from peerd.derive.commit import Commit
+from peerd.derive.imports.network_gateways import trusted_namespaces
 from peerd.derive.world import World
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.config import ServeConfig
+from peerd.model.federation import GatewayNamespaces
+from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
 from peerd.transport.tasks import Slice
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
+from peerd.xds.core.store import ResourceStore
 
 # Maps the kind of a changed object, or the class of a change, to the push reason that istiod would report.
 _REASONS = {
@@ -63,14 +66,13 @@ def derivation_settings(config: ServeConfig) -> Settings:
     )
 
 
-class ResourceSink(Protocol):
-    """The part of the resource store that the pipeline writes to."""
-
-    def stage(self, changes: Iterable[ResourceChange]) -> None:
-        """Collect changes for the next `commit`."""
-
-    def commit(self) -> int:
-        """Publish all staged changes as one revision."""
+def gateway_namespaces(config: ServeConfig) -> GatewayNamespaces:
+    settings = derivation_settings(config)
+    return GatewayNamespaces(
+        run=(config.system_namespace, *config.gateway_namespaces) if config.gateway_image else (),
+        east_west=trusted_namespaces(EAST_WEST_CLASS, settings),
+        remote=trusted_namespaces(REMOTE_CLASS, settings),
+    )
 
 
 class Pipeline:
@@ -85,7 +87,7 @@ class Pipeline:
     def __init__(
         self,
         world: World,
-        store: ResourceSink,
+        store: ResourceStore,
         on_commit: Callable[[Commit], Awaitable[Sequence[Change]]],
         encode_more: Callable[[Commit], Iterable[ResourceChange]] = lambda _commit: (),
     ) -> None:

@@ -20,6 +20,7 @@ from peerd.app.peerd import Peerd
 from peerd.inventories.choose import choose_inventories
 from peerd.model.config import ServeConfig
 from peerd.sources.choose import choose
+from peerd.transport.tasks import cancel_all
 
 _SWITCH_SECONDS = 0.001  # how long a thread that writes to disk may block the event loop; the default is 5 ms
 
@@ -91,6 +92,5 @@ async def _unless_stopped(
     await asyncio.wait({stopping, task}, return_when=asyncio.FIRST_COMPLETED)
     if task.done():
         return task.result()
-    task.cancel()
-    await asyncio.gather(task, return_exceptions=True)
+    await cancel_all(task)
     return None

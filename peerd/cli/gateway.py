@@ -27,6 +27,7 @@ from peerd.model.gateway_config import (
     STATS_PORT,
 )
 from peerd.model.identity import SpiffeId
+from peerd.transport.tasks import cancel_all
 
 _EXAMPLE = """
     \b
@@ -309,7 +310,6 @@ async def _run_until_end(companion: Companion) -> int:
         await asyncio.ensure_future(companion.stop())
         return 0
     finally:
-        renewal.cancel()
-        await asyncio.gather(renewal, return_exceptions=True)
+        await cancel_all(renewal)
     say(f"peerd: error: Envoy ended with exit code {code}; see its log", error=True)
     return code or 1

@@ -17,6 +17,7 @@ import h2.events
 import h2.exceptions
 from hyperframe.frame import Frame, GoAwayFrame
 
+from peerd.transport.tasks import cancel_all
 from peerd.transport.tls import TlsError, TlsMaterial, peer_certificate
 
 _CHUNK = 65_536
@@ -224,9 +225,8 @@ class Http2:
         with contextlib.suppress(h2.exceptions.ProtocolError, OSError, HboneError):
             self._state.close_connection()
             await self.flush()
-        for task in (*self._tasks, *([self._runner] if self._runner else [])):
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+        await cancel_all(*self._tasks)
+        await cancel_all(self._runner)
         await self._pipe.close()
 
     async def flush(self) -> None:

@@ -12,6 +12,7 @@ from peerd.model.authorization import Authorization
 from peerd.model.resource import ADDRESS, AUTHORIZATION, DELTA_METHOD, DecodeError
 from peerd.transport.base import ClientStream, StreamClosed
 from peerd.transport.grpcaio import GrpcChannel
+from peerd.transport.tasks import cancel_all
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.authorization import decode_policy
 from peerd.xds.core.client import DeltaClient
@@ -59,16 +60,11 @@ class Ztunnel:
         self._stream: ClientStream | None = None
         self._reader: asyncio.Task[None] | None = None
         self._changed = asyncio.Condition()
-        self._ended = ""
+        self.ended = ""  # why the stream ended
         self.services: dict[str, Service] = {}
         self.workloads: dict[str, Workload] = {}
         self.policies: dict[str, Authorization] = {}
         self.messages: list[Message] = []
-
-    @property
-    def ended(self) -> str:
-        """Return why the stream ended; empty while it is open."""
-        return self._ended
 
     async def connect(self, seconds: float) -> None:
         """Open the stream, and wait until the client has accepted a response of each type.
@@ -85,7 +81,7 @@ class Ztunnel:
         except (StreamClosed, TimeoutError) as error:
             reason = str(error) or "no answer in time"
             raise DemoError(f"{self._cluster}: its ztunnel could not connect: {reason}") from error
-        self._ended = ""
+        self.ended = ""
         self._reader = asyncio.create_task(self._read(self._stream))
         await self.until(
             lambda: self._machine.ready(ADDRESS) and self._machine.ready(AUTHORIZATION),
@@ -100,19 +96,17 @@ class Ztunnel:
         """
         try:
             async with asyncio.timeout(seconds), self._changed:
-                await self._changed.wait_for(lambda: happened() or bool(self._ended))
+                await self._changed.wait_for(lambda: happened() or bool(self.ended))
         except TimeoutError:
             raise DemoError(
                 f"{self._cluster}: its ztunnel did not receive within {seconds:.0f} s: {what}"
             ) from None
         if not happened():
-            raise DemoError(f"{self._cluster}: its ztunnel's stream ended ({self._ended}) before: {what}")
+            raise DemoError(f"{self._cluster}: its ztunnel's stream ended ({self.ended}) before: {what}")
         return self.messages[-1].at if self.messages else time.monotonic()
 
     async def close(self) -> None:
-        if self._reader is not None:
-            self._reader.cancel()
-            await asyncio.gather(self._reader, return_exceptions=True)
+        await cancel_all(self._reader)
         if self._stream is not None:
             await self._stream.cancel()
         await self._channel.close()
@@ -134,11 +128,11 @@ class Ztunnel:
                 )
                 async with self._changed:
                     self._changed.notify_all()
-            self._ended = "closed by peerd"
+            self.ended = "closed by peerd"
         except StreamClosed as closed:
-            self._ended = str(closed)
+            self.ended = str(closed)
         finally:
-            self._ended = self._ended or "client error"
+            self.ended = self.ended or "client error"
             with contextlib.suppress(RuntimeError):
                 async with self._changed:
                     self._changed.notify_all()

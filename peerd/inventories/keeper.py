@@ -6,7 +6,6 @@ Every replica reads the inventories, so that each can say whether they are curre
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
 
 from msgspec.structs import replace
 
@@ -22,7 +21,7 @@ from peerd.model.diagnostic import INVENTORY_PLACE, Diagnostic, Level
 from peerd.model.kube.meta import KubeObject
 from peerd.model.problems.sources import InventoryProblem
 from peerd.model.record import Record
-from peerd.transport.tasks import Slice
+from peerd.transport.tasks import Slice, is_set_within
 
 Report = Callable[[str, Iterable[Diagnostic]], None]
 """Receives a place, and all its present problems."""
@@ -148,9 +147,7 @@ class Keeper:
                     failure=Failure("has not answered since peerd started", "check the inventory")
                 )
             await self._follow(answer)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(_LOOK_SECONDS):
-                    await self._changed.wait()
+            await is_set_within(self._changed, _LOOK_SECONDS)
             await asyncio.sleep(_GATHER_SECONDS)
 
     async def _follow(self, answer: Answer | None) -> None:

@@ -9,6 +9,7 @@ from typing import Generic, TypeVar
 from peerd.kube.base import TOO_MANY_REQUESTS, ApiError, ApiUnreachableError
 from peerd.model.clock import Clock
 from peerd.model.retry import TokenBucket, retry_wait
+from peerd.transport.tasks import is_set_within
 
 _Key = TypeVar("_Key", bound=Hashable)
 
@@ -77,8 +78,4 @@ async def keep_working(work: Callable[[], Awaitable[float | None]], wake: asynci
     while True:
         wake.clear()
         wait = await work()
-        try:
-            async with asyncio.timeout(wait):
-                await wake.wait()
-        except TimeoutError:
-            pass
+        await is_set_within(wake, wait)

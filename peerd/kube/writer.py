@@ -22,7 +22,6 @@ import math
 import random
 from collections import Counter
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
@@ -39,6 +38,7 @@ from peerd.kube.write_queue import WriteQueue
 from peerd.limits import KUBE_WRITE_S, KUBE_WRITES, OBJECT_WRITES, hit
 from peerd.model.clock import Clock
 from peerd.model.retry import TokenBucket, retry_wait
+from peerd.transport.tasks import cancel_all, is_set_within
 
 OBJECT_WRITE_SECONDS = 10.0
 """Seconds between two writes of one object, once the object has used up its burst of OBJECT_WRITES writes."""
@@ -178,13 +178,9 @@ class Writer:
                 wait = self._begin(writes)
                 if not writes:
                     return wait
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(wait):
-                        await self._queue.wake.wait()
+                await is_set_within(self._queue.wake, wait)
         finally:
-            for task in writes:
-                task.cancel()
-            await asyncio.gather(*writes, return_exceptions=True)
+            await cancel_all(*writes)
 
     def _begin(self, writes: set[asyncio.Task[None]]) -> float | None:
         """Begin the allowed writes. Return the seconds until the next one, or None to wait for `wake`."""

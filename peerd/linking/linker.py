@@ -21,13 +21,12 @@ from peerd.model.keys import EXPIRE_AFTER
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
 from peerd.model.problems.links import LinkProblem
-from peerd.model.steps import run_to_end
 from peerd.peering.core.linking import Announced, Choice, CurrentLink, allow_list, choose_links
 from peerd.peering.core.members import CAPABILITY
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot, PeerTable
 from peerd.publish.link_manifests import automatic_link, link_name
-from peerd.transport.tasks import run_in_turns
+from peerd.transport.tasks import is_set_within, run_in_turns
 
 log = structlog.get_logger("peerd.linking")
 
@@ -138,19 +137,12 @@ class Linking:
             except Exception:  # data from a peer could trigger a bug here, and that must not end peerd
                 log.exception("linking_failed")
             await asyncio.sleep(max(_PAUSE, _REST * (self._clock.monotonic() - began)))
-            try:
-                async with asyncio.timeout(_LOOK):
-                    await self._wake.wait()
-            except TimeoutError:
-                pass
+            await is_set_within(self._wake, _LOOK)
 
     async def _find_ended(self) -> None:
         revisions = {each.revision for each in self._federation.table.remotes() if each.automatic}
         others = sorted(revisions - {"", self._revision})
         self._ended = {each for each in others if await self._store.has_ended(each)}
-
-    def _update(self) -> None:
-        run_to_end(self._steps())
 
     def _steps(self) -> Generator[None, None, None]:
         """Decide once. Other tasks run at each `yield`."""

@@ -1,27 +1,17 @@
 """Keeps one link for each istio-remote Gateway, and updates the age of all imports."""
 
 import asyncio
-import random
-from collections.abc import Awaitable, Callable, Iterable, Mapping
-from contextlib import nullcontext
+from collections.abc import Iterable, Mapping
 
 import msgspec
 import structlog
 
-from peerd.limits import PEER_DIALS, PEER_SYNCS
-from peerd.model.clock import Clock
 from peerd.model.federation import Freshness, HostPort, Member, RemotePeer
 from peerd.model.kube.meta import ObjectKey
-from peerd.peering.core.heartbeat import HeartbeatRules
-from peerd.peering.core.importer import IMPORT_BATCH, Importer
-from peerd.peering.core.messages import Hello
+from peerd.peering.core.importer import IMPORT_BATCH
 from peerd.peering.core.session import PeerEvent, PeerState
-from peerd.peering.discovery_peers import DiscoveryPeers
-from peerd.peering.link import Connect, PeerLink, Trusting
-from peerd.peering.peers import PeerTable
-from peerd.peering.rounds import Rounds
-from peerd.peering.targets import Resolve, Targets, resolve_host, resolver_of_announced
-from peerd.transport.tasks import Slice
+from peerd.peering.link import LinkParts, PeerLink
+from peerd.transport.tasks import Slice, cancel_all
 
 log = structlog.get_logger(__name__)
 
@@ -30,48 +20,12 @@ _AGEING = frozenset({PeerState.CONNECTING, PeerState.STALE, PeerState.REFUSED})
 
 
 class Dialer:
-    """Runs the links. Call `start`, then `configure` for each change of a Gateway, and finally `close`.
+    """Runs the links. Call `start`, then `configure` for each change of a Gateway, and finally `close`."""
 
-    *owner* returns the object in our cluster that owns a given IP address. Such addresses are refused, so
-    that no peer can make us dial our own cluster. *derived* waits until derivation has processed the changes
-    that the importer emitted. *publish* waits in the same way, and then sends the result to clients. If
-    *automatic* is true, we ask some peers which clusters they know.
-    """
-
-    def __init__(
-        self,
-        *,
-        hello: Hello,
-        namespace: str,
-        connect: Connect,
-        importer: Importer,
-        table: PeerTable,
-        clock: Clock,
-        source: random.Random,
-        resolve: Resolve | None = None,
-        owner: Callable[[bytes], str] = lambda _address: "",
-        rules: HeartbeatRules | None = None,
-        derived: Callable[[], Awaitable[None]] | None = None,
-        publish: Callable[[], Awaitable[None]] | None = None,
-        automatic: bool = False,
-        trusting: Trusting = lambda _certificate: nullcontext(),
-    ) -> None:
-        self._trusting = trusting
-        self._hello = hello
-        self._namespace = namespace
-        self._connect = connect
-        self._importer = importer
-        self._table = table
-        self._clock = clock
-        self._random = source
-        self._resolve = resolve or resolve_host
-        self._resolve_announced = resolver_of_announced(self._resolve, owner)
-        self._rules = rules or HeartbeatRules()
-        self._derived = derived or _no_derivation
-        self._dials = asyncio.Semaphore(PEER_DIALS.value)
-        self._syncs = asyncio.Semaphore(PEER_SYNCS.value)
-        self._rounds = Rounds(publish or self._derived)
-        self.discovery = DiscoveryPeers(source) if automatic else None
+    def __init__(self, parts: LinkParts) -> None:
+        self.parts = parts
+        self._importer = parts.importer
+        self._table = parts.table
         self._remotes: dict[ObjectKey, RemotePeer] = {}
         self._links: dict[ObjectKey, PeerLink] = {}
         self._tasks: dict[ObjectKey, asyncio.Task[None]] = {}
@@ -81,13 +35,15 @@ class Dialer:
         self._background: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
-        self._background = [asyncio.create_task(self._rounds.run()), asyncio.create_task(self._update_ages())]
+        self._background = [
+            asyncio.create_task(each()) for each in (self.parts.rounds.run, self._update_ages)
+        ]
 
     def configure(self, changes: Iterable[tuple[ObjectKey, RemotePeer | None]]) -> None:
         """Add, edit or delete (None) Gateways. A link restarts only if its `_link_settings` change."""
         for key, remote in changes:
             previous = self._remotes.get(key)
-            self._importer.configure(key, remote, self._clock.time())
+            self._importer.configure(key, remote, self.parts.clock.time())
             if remote is None:
                 self._unlinking.discard(key)
                 self._remotes.pop(key, None)
@@ -126,10 +82,10 @@ class Dialer:
 
     def update_hello(self, segment: str, network: str, member: Member | None = None) -> None:
         """Set how this cluster describes itself to peers. If anything changed, every link reconnects."""
-        hello = msgspec.structs.replace(self._hello, segment=segment, network=network, member=member)
-        if hello == self._hello:
+        hello = msgspec.structs.replace(self.parts.hello, segment=segment, network=network, member=member)
+        if hello == self.parts.hello:
             return
-        self._hello = hello
+        self.parts.hello = hello
         for key in list(self._links):
             if self._table.state(key) is not PeerState.SELF:
                 self._stop(key)
@@ -151,38 +107,14 @@ class Dialer:
 
     async def close(self) -> None:
         """Stop all links. Imports stay."""
-        tasks = [*self._tasks.values(), *self._stopping, *self._withdrawing.values(), *self._background]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(
+            *self._tasks.values(), *self._stopping, *self._withdrawing.values(), *self._background
+        )
         self._tasks.clear()
         self._links.clear()
 
     def _dial(self, remote: RemotePeer) -> None:
-        link = self._links[remote.key] = PeerLink(
-            remote,
-            hello=self._hello,
-            namespace=self._namespace,
-            connect=self._connect,
-            # The addresses of an automatic link come from other clusters, not from an operator. So they are
-            # checked like announced addresses.
-            targets=Targets(
-                remote,
-                self._resolve_announced if remote.automatic else self._resolve,
-                self._resolve_announced,
-            ),
-            importer=self._importer,
-            entry=self._table.attach(remote.key),
-            clock=self._clock,
-            random=self._random,
-            rules=self._rules,
-            dials=self._dials,
-            syncs=self._syncs,
-            rounds=self._rounds,
-            derived=self._derived,
-            trusting=self._trusting,
-            discovery=self.discovery,
-        )
+        link = self._links[remote.key] = PeerLink(remote, self.parts)
         task = self._tasks[remote.key] = asyncio.ensure_future(link.run())
         task.add_done_callback(_log_failure)
 
@@ -191,19 +123,19 @@ class Dialer:
         if task is not None:
             self._table.detach(key)
             self._links.pop(key).stop()
-            if self.discovery is not None:
-                self.discovery.gone(key)
+            if self.parts.discovery is not None:
+                self.parts.discovery.gone(key)
             task.cancel()
             self._stopping.add(task)
             task.add_done_callback(self._stopping.discard)
 
     async def _update_ages(self) -> None:
         while True:
-            now = self._clock.time()
+            now = self.parts.clock.time()
             for key in self._importer.ageing(now):
                 if key in self._remotes and key not in self._unlinking:
                     self._update_age(key, now)
-            await asyncio.sleep(self._rules.interval / 15)
+            await asyncio.sleep(self.parts.rules.interval / 15)
 
     def _update_age(self, key: ObjectKey, now: float) -> None:
         previous = self._importer.freshness(key)
@@ -225,7 +157,7 @@ class Dialer:
     async def _withdraw(self, key: ObjectKey) -> None:
         work = Slice()
         while self._importer.withdraw(key, IMPORT_BATCH):
-            await self._derived()
+            await self.parts.derived()
             await work.pause()  # there may have been nothing to derive
 
 
@@ -244,10 +176,6 @@ def _link_settings(remote: RemotePeer) -> tuple[object, ...]:
         remote.domains,
         remote.automatic,
     )
-
-
-async def _no_derivation() -> None:
-    """Return at once."""
 
 
 def _log_failure(task: asyncio.Task[None]) -> None:

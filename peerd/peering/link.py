@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from dataclasses import dataclass, field
 from random import Random
 
 import structlog
@@ -25,11 +26,11 @@ from peerd.peering.core.shared_traffic import totals_in
 from peerd.peering.core.subscription import Delivery
 from peerd.peering.core.validation import PeerIsSelfError, check_certificate
 from peerd.peering.discovery_peers import DiscoveryPeers
-from peerd.peering.peers import PeerEntry, PeerTraffic
+from peerd.peering.peers import PeerTable, PeerTraffic
 from peerd.peering.rounds import Rounds
-from peerd.peering.targets import Target, Targets
+from peerd.peering.targets import Resolve, Target, Targets, resolve_host, resolver_of_announced
 from peerd.transport.base import Channel, ClientStream, PeerCertificate, StatusCode, StreamClosed
-from peerd.transport.tasks import Slice, first_of, run_in_turns
+from peerd.transport.tasks import Slice, first_of, is_set_within, run_in_turns
 
 # The first and the longest delay between connection attempts, in seconds (exponential backoff with jitter).
 RETRY_FIRST = 1.0
@@ -61,53 +62,59 @@ class _LostError(Exception):
     """The connection ended. The message says why, or is empty if the peer closed the connection normally."""
 
 
-class PeerLink:
-    """Runs until cancelled, or until the peer turns out to be our own cluster.
+async def _no_derivation() -> None:
+    """Return at once."""
 
-    *dials* limits how many links connect at the same time. *syncs* limits how many links import a large
-    message at the same time. After the first sync, each small message waits for the next round of *rounds*.
-    *derived* waits until derivation has processed the changes that the importer emitted. We ask some peers
-    which clusters they know, and *discovery* chooses those peers. It is None if this cluster does not
-    link automatically.
+
+@dataclass(kw_only=True)
+class LinkParts:
+    """What all links share.
+
+    `owner` returns the object in our cluster that owns a given IP address. Such addresses are refused, so
+    that no peer can make us dial our own cluster. `derived` waits until derivation has processed the changes
+    that the importer emitted. `publish` waits in the same way, and then sends the result to clients. If
+    `automatic` is true, we ask the peers that `discovery` chooses which clusters they know.
     """
 
-    def __init__(
-        self,
-        remote: RemotePeer,
-        *,
-        hello: Hello,
-        namespace: str,
-        connect: Connect,
-        targets: Targets,
-        importer: Importer,
-        entry: PeerEntry,
-        clock: Clock,
-        random: Random,
-        rules: HeartbeatRules,
-        dials: asyncio.Semaphore,
-        syncs: asyncio.Semaphore,
-        rounds: Rounds,
-        derived: Callable[[], Awaitable[None]],
-        trusting: Trusting,
-        discovery: DiscoveryPeers | None = None,
-    ) -> None:
+    hello: Hello
+    namespace: str
+    connect: Connect
+    importer: Importer
+    table: PeerTable
+    clock: Clock
+    source: Random
+    resolve: Resolve = resolve_host
+    owner: Callable[[bytes], str] = lambda _address: ""
+    rules: HeartbeatRules = field(default_factory=HeartbeatRules)
+    derived: Callable[[], Awaitable[None]] = _no_derivation
+    publish: Callable[[], Awaitable[None]] | None = None
+    automatic: bool = False
+    trusting: Trusting = lambda _certificate: nullcontext()
+
+    def __post_init__(self) -> None:
+        self.resolve_announced = resolver_of_announced(self.resolve, self.owner)
+        self.dials = asyncio.Semaphore(PEER_DIALS.value)  # links that connect
+        self.syncs = asyncio.Semaphore(PEER_SYNCS.value)  # links that import a large message
+        self.rounds = Rounds(self.publish or self.derived)  # after a link's first sync, for small messages
+        self.discovery = DiscoveryPeers(self.source) if self.automatic else None
+
+
+class PeerLink:
+    """Runs until cancelled, or until the peer turns out to be our own cluster."""
+
+    def __init__(self, remote: RemotePeer, parts: LinkParts) -> None:
         self._remote = remote
         self._key = remote.key
-        self._hello = hello
-        self._namespace = namespace
-        self._connect = connect
-        self.targets = targets
-        self._importer = importer
-        self._entry = entry
-        self._clock = clock
-        self._backoff = Backoff(random, first=RETRY_FIRST, longest=RETRY_LONGEST, least=0.0)
-        self._rules = rules
-        self._dials = dials
-        self._syncs = syncs
-        self._rounds = rounds
-        self._derived = derived
-        self._trusting = trusting
-        self._discovery = discovery
+        self._parts = parts
+        self._hello = parts.hello  # a new one restarts the link
+        self._importer = parts.importer
+        self._clock = parts.clock
+        # The addresses of an automatic link come from other clusters, not from an operator. So they are
+        # checked like announced addresses.
+        resolve = parts.resolve_announced if remote.automatic else parts.resolve
+        self.targets = Targets(remote, resolve, parts.resolve_announced)
+        self._entry = parts.table.attach(remote.key)
+        self._backoff = Backoff(parts.source, first=RETRY_FIRST, longest=RETRY_LONGEST, least=0.0)
         self._pending = 0  # changes that wait for derivation
         self._work = Slice()
         self._log = log.bind(peer=str(remote.key), cluster=remote.cluster or None)
@@ -186,18 +193,14 @@ class PeerLink:
         self._entry.set_attempts(self._attempts, self._clock.time() + wait)
         self._log.info("peer_retry", target=self._target, wait_seconds=round(wait, 1), attempt=self._attempts)
         self._retry_now.clear()
-        try:
-            async with asyncio.timeout(wait):
-                await self._retry_now.wait()
-        except TimeoutError:
-            return
-        self._log.info("peer_dialled_back")
+        if await is_set_within(self._retry_now, wait):
+            self._log.info("peer_dialled_back")
 
     async def _connect_once(self) -> None:
         self._address, self._was_connected, self._shown = "", False, None
         channel, stream = await self._open_any(await self.targets.find())
         try:
-            async with self._trusting(stream.certificate):
+            async with self._parts.trusting(stream.certificate):
                 await self._run_connection(channel, stream)
         except StreamClosed as closed:
             if is_barred(closed):
@@ -225,11 +228,11 @@ class PeerLink:
 
     async def _open(self, target: Target) -> tuple[Channel, ClientStream]:
         """Open the data stream at *target*. If that succeeds, the caller must close the channel."""
-        channel = self._connect(target.host, target.port)
+        channel = self._parts.connect(target.host, target.port)
         try:
-            if self._dials.locked():
+            if self._parts.dials.locked():
                 hit(PEER_DIALS)
-            async with self._dials:
+            async with self._parts.dials:
                 stream = await channel.open(DELTA_METHOD, self._hello.metadata())
             if target.announced is None:
                 self._shown = stream.certificate
@@ -241,8 +244,8 @@ class PeerLink:
 
     async def _run_connection(self, channel: Channel, stream: ClientStream) -> None:
         heartbeat_stream = await channel.open(HEARTBEAT_METHOD, self._hello.metadata())
-        session = PeerSession(self._hello, self._namespace, self._importer.resume_state(self._key))
-        heartbeats = HeartbeatClient(self._clock.monotonic(), self._rules)
+        session = PeerSession(self._hello, self._parts.namespace, self._importer.resume_state(self._key))
+        heartbeats = HeartbeatClient(self._clock.monotonic(), self._parts.rules)
         self._first_answer = self._last_alive = 0.0
         self._accepted = False
         self._issuer = "" if stream.certificate is None else stream.certificate.issuer_key_sha256
@@ -263,8 +266,8 @@ class PeerLink:
             await first_of(self._tasks)
         finally:
             self._tasks = []  # ended tasks would keep the whole session in memory
-            if self._discovery is not None:
-                self._discovery.gone(self._key)
+            if self._parts.discovery is not None:
+                self._parts.discovery.gone(self._key)
             closed(self._clock.time())
             self._update_traffic(session, heartbeats)
         raise _LostError
@@ -315,8 +318,8 @@ class PeerLink:
             del message, delivery  # free their memory now, because the next message may come hours later
 
     async def _join_round(self) -> None:
-        if self._rounds.must_wait(self._clock.monotonic() - self._last_message):
-            await self._rounds.wait()
+        if self._parts.rounds.must_wait(self._clock.monotonic() - self._last_message):
+            await self._parts.rounds.wait()
             self._pending = 0  # earlier rounds are derived, so `_reserve` need not wait for them
         self._last_message = self._clock.monotonic()
 
@@ -330,12 +333,12 @@ class PeerLink:
     def _room_for(self, message: bytes) -> AbstractAsyncContextManager[None]:
         if len(message) < _LARGE_MESSAGE:
             return nullcontext()
-        if self._syncs.locked():
+        if self._parts.syncs.locked():
             hit(PEER_SYNCS)
-        return self._syncs
+        return self._parts.syncs
 
     def _ask_for_members(self, session: PeerSession) -> list[bytes]:
-        info, discovery = self._importer.counts(self._key).info, self._discovery
+        info, discovery = self._importer.counts(self._key).info, self._parts.discovery
         if discovery is None or info is None or CAPABILITY not in info.capabilities:
             return []
         return session.follow(MEMBER) if discovery.connected(self._key) else []
@@ -390,7 +393,7 @@ class PeerLink:
     async def _reserve(self, changes: int) -> None:
         if self._pending + changes > IMPORT_BATCH:
             self._pending = 0
-            await self._derived()
+            await self._parts.derived()
             await self._work.pause()  # there may have been nothing to derive
         self._pending += changes
 
@@ -400,7 +403,7 @@ class PeerLink:
         while True:
             now = self._clock.monotonic()
             if heartbeats.silent(now):
-                raise _LostError(f"no heartbeat for {self._rules.stale_after:g} seconds")
+                raise _LostError(f"no heartbeat for {self._parts.rules.stale_after:g} seconds")
             message = heartbeats.due(now)
             if message is not None:
                 # `send` blocks if the peer does not read. Use a timeout to notice a silent peer in time.
@@ -429,7 +432,7 @@ class PeerLink:
             # A connection counts as healthy once it has lasted for about one heartbeat interval.
             if not self._first_answer:
                 self._first_answer = now
-            elif now - self._first_answer >= self._rules.interval / 2 and self._attempts:
+            elif now - self._first_answer >= self._parts.rules.interval / 2 and self._attempts:
                 self._backoff.reset()
                 self._attempts = 0
                 self._entry.set_attempts(0, 0.0)

@@ -3,17 +3,12 @@
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from pathlib import Path
 
 import structlog
 
-from peerd.kube.base import ApiTransport
-from peerd.kube.client import KubeClient
-from peerd.kube.lease import AlwaysAllowed, Permit, while_held
-from peerd.kube.resources import IMPORTS_CONFIG_MAP
+from peerd.kube.lease import Permit, while_held
 from peerd.limits import SNAPSHOT_BYTES, SNAPSHOT_PAUSE_S, hit
 from peerd.model.clock import Clock
-from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import RemotePeer
 from peerd.model.kube.meta import ObjectKey
@@ -23,7 +18,7 @@ from peerd.model.retry import TokenBucket
 from peerd.peering.core.importer import Importer
 from peerd.peering.core.imports import HeldPeer
 from peerd.peering.core.snapshot import Planner, Snapshot, decode_snapshot, encode_snapshot
-from peerd.publish.snapshot_stores import InConfigMap, InDirectory, OvertakenError, SnapshotStore, StoreError
+from peerd.publish.snapshot_stores import OvertakenError, SnapshotStore, StoreError
 from peerd.transport.tasks import Slice, run_in_turns
 
 log = structlog.get_logger("peerd.imports")
@@ -172,25 +167,3 @@ def _mark(peer: HeldPeer) -> object:
     """Return a value that changes when the peer's entry may need a write."""
     heartbeat = None if peer.connected else peer.last_heartbeat
     return peer.edition, peer.whole, peer.history, peer.origin, peer.remote.created, heartbeat
-
-
-def build(
-    config: ServeConfig,
-    api: ApiTransport | None,
-    clock: Clock,
-    importer: Importer,
-    *,
-    permit: Permit | None,
-    report: Callable[[Iterable[Diagnostic]], None],
-) -> ImportSnapshots:
-    """There must be an API server, or `--snapshot-dir`."""
-    namespace = config.system_namespace
-    store: SnapshotStore | None = None
-    about = f"ConfigMap/{namespace}/{IMPORTS_CONFIG_MAP}"
-    if api is not None:
-        store = InConfigMap(KubeClient(api), namespace)
-    if config.snapshot_dir or store is None:
-        store, about = InDirectory(Path(config.snapshot_dir), before=store), f"Namespace/{namespace}"
-    return ImportSnapshots(
-        store, importer, permit=permit or AlwaysAllowed(), clock=clock, about=about, report=report
-    )

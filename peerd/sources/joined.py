@@ -7,6 +7,7 @@ from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.sources.base import Sink, Source
+from peerd.transport.tasks import cancel_all
 
 _Key = tuple[str, ObjectKey]
 
@@ -27,9 +28,7 @@ class JoinedSource:
         try:
             await asyncio.gather(*tasks)
         finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
+            await cancel_all(*tasks)
 
 
 class _Joined:

@@ -1,4 +1,4 @@
-"""Helpers for tasks: wait for the first of several, and let other tasks run during long work.
+"""Helpers for tasks: wait for them, cancel them, and let other tasks run during long work.
 
 Long work has two ways to let other tasks run (D3). A coroutine awaits `Slice.pause` in its loop. The core has
 no event loop and no clock, so there the work is a generator, which `run_in_turns` runs.
@@ -7,12 +7,27 @@ no event loop and no clock, so there the work is a generator, which `run_in_turn
 import asyncio
 from collections import deque
 from collections.abc import Callable, Generator, Sequence
+from contextlib import suppress
 from time import monotonic
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from peerd.limits import SLICE_MS
 
 T = TypeVar("T")
+
+
+async def cancel_all(*tasks: asyncio.Future[Any] | None) -> None:
+    """Cancel *tasks*, and wait until they have ended. Their errors are dropped."""
+    for task in filter(None, tasks):
+        task.cancel()
+    await asyncio.gather(*filter(None, tasks), return_exceptions=True)
+
+
+async def is_set_within(event: asyncio.Event, seconds: float | None) -> bool:
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            return await event.wait()
+    return False
 
 
 async def first_of(tasks: Sequence[asyncio.Task[None]]) -> None:
@@ -24,9 +39,7 @@ async def first_of(tasks: Sequence[asyncio.Task[None]]) -> None:
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_all(*tasks)
     try:
         for task in tasks:
             if task in done:

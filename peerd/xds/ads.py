@@ -3,8 +3,8 @@
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable, Collection, Mapping
-from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 import structlog
 
@@ -17,7 +17,7 @@ from peerd.model.resource import ADDRESS, AUTHORIZATION, DEBUG_SYNCZ, DELTA_METH
 from peerd.transport.address import host_of
 from peerd.transport.base import Handler, StatusCode, Stream, StreamClosed
 from peerd.transport.log_limit import LogLimit
-from peerd.transport.tasks import Slice
+from peerd.transport.tasks import Slice, cancel_all
 from peerd.xds.admission import Admission, AdmissionLimits, FirstAnswers, memory_bound, resident_bytes
 from peerd.xds.connections import ConnectionRegistry, check_node, type_views
 from peerd.xds.core.messages import DeltaRequest, Node
@@ -100,7 +100,6 @@ class AdsService:
         ready: Callable[[], str] = lambda: "",
         assumed: Collection[str] = (),
         resident: Callable[[], int] = resident_bytes,
-        window_seconds: float | None = None,
         sweep_seconds: float = _SWEEP_SECONDS,
     ) -> None:
         limits = limits or AdmissionLimits(memory=memory_bound())
@@ -124,8 +123,7 @@ class AdsService:
         self._unentitled = Admission(few, clock, ready=ready, resident=resident, counts_as=UNENTITLED_STREAMS)
         self._log_limit = LogLimit()
         self._streams: dict[AdsStream, None] = {}
-        options = {} if window_seconds is None else {"seconds": window_seconds}
-        self.window = MergeWindow(store, self.interest, lambda: self._streams, **options)
+        self.window = MergeWindow(store, self.interest, lambda: self._streams)
         self._sweep_seconds = sweep_seconds
         self._sweeper: asyncio.Task[None] | None = None
 
@@ -135,14 +133,8 @@ class AdsService:
 
     def handlers_for(self, authenticate: Authenticate) -> Mapping[str, Handler]:
         """Return the gRPC methods for a second listener that authenticates callers in another way."""
-
-        async def delta(stream: Stream) -> None:
-            await self.delta(stream, authenticate)
-
-        async def state_of_the_world(stream: Stream) -> None:
-            await self.state_of_the_world(stream, authenticate)
-
-        return {DELTA_METHOD: delta, STATE_OF_THE_WORLD_METHOD: state_of_the_world}
+        methods = {DELTA_METHOD: self.delta, STATE_OF_THE_WORLD_METHOD: self.state_of_the_world}
+        return {name: partial(each, authenticate=authenticate) for name, each in methods.items()}
 
     async def start(self) -> None:
         """Start the periodic check for slow clients. Call this on the event loop that serves the streams."""
@@ -164,11 +156,7 @@ class AdsService:
     async def close(self) -> None:
         """Stop all timers; the transport ends the streams."""
         self.window.close()
-        if self._sweeper is not None:
-            self._sweeper.cancel()
-            with suppress(asyncio.CancelledError):
-                await self._sweeper
-            self._sweeper = None
+        await cancel_all(self._sweeper)
 
     async def delta(self, stream: Stream, authenticate: Authenticate) -> None:
         try:
@@ -216,11 +204,6 @@ class AdsService:
     def withheld(self) -> int:
         """Return how many names are withheld now, summed over all clients (decision D13)."""
         return sum(stream.machine.withholding for stream in self._streams)
-
-    @property
-    def followed(self) -> int:
-        """The number of names, aliases and groups in on-demand subscriptions."""
-        return len(self.interest)
 
     def _admit(self, stream: Stream, caller: Caller, *, entitled: bool) -> None:
         allowance = allowance_of(caller, trusted=entitled)

@@ -81,7 +81,7 @@ async def test_a_peer_that_has_moved_is_dialled_where_it_says_that_it_is(pair, m
     """
     east, west = pair
     assert east.peerd is not None
-    dials = east.peerd._dials
+    dials = east.peerd.dials
     # peerd refuses announced addresses of its own machine, but all clusters of this test run on one machine.
     monkeypatch.setattr(dials, "_resolve_announced", dials._resolve)
     monkeypatch.setattr(peer_dials, "PAUSE", 0.0)

@@ -75,7 +75,7 @@ class CallChecks(Checks):
             return self._fabric.fault(replica.name, gateway)
         pods = [
             workload
-            for workload in replica.peerd._world.flat.owned.values.values()
+            for workload in replica.peerd.world.flat.owned.values.values()
             if workload.cluster_id == peer
         ]
         faults = {self._fabric.fault(replica.name, ip_text(each.addresses[0])) for each in pods}

@@ -217,7 +217,7 @@ def _check_objects(rig):
     assert theirs.keys() == {("shop", "theirs")}
     assert theirs["shop", "theirs"]["spec"] == kinds.service_entry("theirs", "db.example.org")["spec"]
     writers = [
-        each for each in rig.replicas if each.peerd and each.peerd._own_cluster.publishing.view().writes
+        each for each in rig.replicas if each.peerd and each.peerd.own_cluster.publishing.view().writes
     ]
     assert len(writers) == 1
     events = {tree["reason"] for _, tree in rig.server.storage.items(EVENT.name)}

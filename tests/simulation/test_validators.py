@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from peerd.app import peerd as app
+from peerd.app import components
 from peerd.derive.exports import flat_exports
 from peerd.derive.gateways import gateway_config
 from peerd.derive.gateways.gateway_endpoints import Member
@@ -84,7 +84,7 @@ def forgets_policies_first(patch):
         by_type[ADDRESS] = msgspec.structs.replace(by_type[ADDRESS], puts_after="")
         return dict(sorted(by_type.items(), reverse=True))  # Address goes first
 
-    wrap(patch, app, "ztunnel_rules", without)
+    wrap(patch, components, "ztunnel_rules", without)
 
 
 @breaks(NO_PHANTOM_DELETE, RESTART)

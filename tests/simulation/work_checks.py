@@ -110,7 +110,7 @@ class WorkChecks(Checks):
         def see_fire(key, event, error=""):
             connections = federation._connections
             if event in {PeerEvent.OPENED, PeerEvent.CHANGED} and connections is not None:
-                hello = connections.dialer._hello
+                hello = connections.dialer.parts.hello
                 way = connections.dialer._remotes[key], hello.segment, hello.network
                 before, dialled[key] = dialled.get(key), way
                 if event is PeerEvent.CHANGED:

@@ -268,14 +268,14 @@ async def _(world):
 def _one_by_one(replica):
     """Withdraw the imports of a peer one by one, with a pause of a second after each."""
     its_dialer = replica.peerd.federation._connections.dialer
-    derived = its_dialer._derived
+    derived = its_dialer.parts.derived
 
     async def slowly():
         await derived()
         await asyncio.sleep(1.0)
 
     with (
-        mock.patch.object(its_dialer, "_derived", slowly),
+        mock.patch.object(its_dialer.parts, "derived", slowly),
         mock.patch.object(dialer, "IMPORT_BATCH", 1),
         mock.patch.object(federation, "IMPORT_BATCH", 1),
     ):

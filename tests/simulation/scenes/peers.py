@@ -215,17 +215,17 @@ async def _(world):
 async def _(world):
     east = world.replicas["east"]
     dialer = east.peerd.federation._connections.dialer
-    resolve = dialer._resolve
+    resolve = dialer.parts.resolve
 
     async def unknown(_host):
         raise OSError("no such name")
 
-    dialer._resolve = unknown
+    dialer.parts.resolve = unknown
     _edit(world)
     await world.pass_time(5)
     error = last_error(east, "west")
     must(STATUS, "cannot be resolved" in error, f"unexpected error in the status: {error!r}")
-    dialer._resolve = resolve
+    dialer.parts.resolve = resolve
     _edit(world)
 
 

@@ -30,6 +30,7 @@ from peerd.peering.core.messages import Hello
 from peerd.peering.core.storage import ImportStorage
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
+from peerd.peering.link import LinkParts
 from peerd.peering.peers import PeerSnapshot, PeerTable
 from peerd.peering.server import PeerService
 from peerd.transport.address import split_address
@@ -105,7 +106,7 @@ class PeeringCluster:
         clock: Clock | None = None,
         connect: Callable[[str, int], Channel] | None = None,
         rules: HeartbeatRules | None = None,
-        derived: Callable[[], Awaitable[None]] | None = None,
+        derived: Callable[[], Awaitable[None]] = LinkParts.derived,
         registry: ConnectionRegistry | None = None,
     ) -> None:
         self.name = name
@@ -134,7 +135,7 @@ class PeeringCluster:
             locations=self.locations,
             rules=rules,
         )
-        self.dialer = Dialer(
+        shared = LinkParts(
             hello=Hello(name, instance or f"peerd-{name}", software="test"),
             namespace="istio-system",
             connect=connect or self.connect,
@@ -142,9 +143,10 @@ class PeeringCluster:
             table=self.table,
             clock=self.clock,
             source=random.Random(7),
-            rules=rules,
+            rules=rules or HeartbeatRules(),
             derived=derived,
         )
+        self.dialer = Dialer(shared)
         self.address = ""
         self._server: Http2Server | None = None
 
@@ -254,3 +256,8 @@ def member(cluster, address="", *, issuer="", **fields):
         (DataPlaneAddress("IPAddress", address or f"192.0.2.{len(cluster)}", 15008, 15012),),
     )
     return replace(default, **fields)
+
+
+def inbound(service):
+    """Return the data streams that a PeerService serves."""
+    return tuple(session for _, session in sorted(service._sessions.items()))

@@ -13,6 +13,7 @@ from peerd.model.federation import DataPlaneAddress, Freshness, Member, PeerInfo
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
+from peerd.model.steps import run_to_end
 from peerd.peering.core.linking import FIRST_ANSWER, Announced
 from peerd.peering.core.members import CAPABILITY
 from peerd.peering.core.session import PeerState
@@ -58,7 +59,7 @@ class Cluster:
             issuer=lambda: "e" * 64,
             report=lambda problems: setattr(self, "problems", problems),
         )
-        self.linking._update()
+        run_to_end(self.linking._steps())
 
     def put(self, tree, *, proven):
         self.written.append(tree)
@@ -156,7 +157,7 @@ def test_more_addresses_of_a_gateway_are_not_announced():
     for addresses, announced in (((ADDRESS,), 1), ((second, ADDRESS), 1), ((second, third), 2)):
         cluster.federation.info = msgspec.structs.replace(cluster.federation.info, addresses=addresses)
         cluster.federation.table.snapshot = lambda addresses=addresses: (link("edge", addresses=addresses),)
-        cluster.linking._update()
+        run_to_end(cluster.linking._steps())
         assert len(cluster.introduced) == announced
         assert len(words) == announced
 
@@ -185,11 +186,11 @@ def test_a_cluster_that_left_is_not_linked_again_while_others_still_name_it():
         ((), Announced),  # the other clusters no longer announce west
     ):
         cluster.federation.table.snapshot, cluster.federation.announced = lambda rows=rows: rows, announced
-        cluster.linking._update()
+        run_to_end(cluster.linking._steps())
         assert cluster.written == []
     assert cluster.deleted == [link("edge").key]
     cluster.federation.announced = reports_west  # west is a member again
-    cluster.linking._update()
+    run_to_end(cluster.linking._steps())
     assert len(cluster.written) == 1
     assert not cluster.proven
 
@@ -198,7 +199,7 @@ def test_of_two_automatic_links_to_a_cluster_the_one_that_works_stays():
     cluster = Cluster()
     silent, live = link("edge", PeerState.STALE), link("istio-system")
     cluster.federation.table.snapshot = lambda: (silent, live)
-    cluster.linking._update()
+    run_to_end(cluster.linking._steps())
     assert (cluster.written, cluster.deleted) == ([], [silent.key])
 
 
@@ -208,9 +209,9 @@ def test_a_link_that_another_replica_made_stays_even_if_only_that_one_hears_the_
     row = link("edge", PeerState.CONNECTING)
     never = msgspec.structs.replace(row, counts=msgspec.structs.replace(row.counts, last_heartbeat=0.0))
     cluster.federation.table.snapshot = lambda: (never,)
-    cluster.linking._update()
+    run_to_end(cluster.linking._steps())
     cluster.time += 2 * FIRST_ANSWER
-    cluster.linking._update()
+    run_to_end(cluster.linking._steps())
     assert cluster.deleted == []
 
 
@@ -229,7 +230,7 @@ async def test_a_link_of_an_ended_revision_is_treated_as_our_own(allow):
     cluster = Cluster(allow=allow, links=(ended, green))
     assert cluster.deleted == []
     await cluster.linking._find_ended()
-    cluster.linking._update()
+    run_to_end(cluster.linking._steps())
     assert cluster.deleted == [ended.key]
 
 

@@ -19,8 +19,10 @@ from peerd.peering.core.importer import Importer
 from peerd.peering.core.messages import Hello
 from peerd.peering.core.session import PeerState, ResumeState
 from peerd.peering.core.validation import LocalCluster
-from peerd.peering.dialer import Dialer, resolve_host
+from peerd.peering.dialer import Dialer
+from peerd.peering.link import LinkParts
 from peerd.peering.peers import PeerTable
+from peerd.peering.targets import resolve_host
 from peerd.transport.base import Channel, PeerCertificate, StatusCode, StreamClosed
 from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
@@ -45,7 +47,7 @@ class Dialling:
         self.moved = asyncio.Event()
         importer = Importer(LocalCluster("east", "istio-system", "lineage"), lambda _changes: None)
         self.table = PeerTable(importer, SystemClock(), lambda _key: self.moved.set())
-        self.dialer = Dialer(
+        shared = LinkParts(
             hello=Hello("east", "peerd-0"),
             namespace="istio-system",
             connect=self.connect,
@@ -55,6 +57,7 @@ class Dialling:
             source=random.Random(7),
             **parts,
         )
+        self.dialer = Dialer(shared)
 
     def connect(self, host, port):
         return self.network.channel(f"{host}:{port}", certificate=CERTIFICATE)
@@ -186,7 +189,7 @@ async def test_of_a_name_with_many_addresses_the_first_are_tried():
         tried.put_nowait(host)
         return dialling.connect(host, port)  # nobody listens there
 
-    dialling.dialer._connect = connect
+    dialling.dialer.parts.connect = connect
     dialling.dialer.configure([(KEY, REMOTE)])
     async with asyncio.timeout(30):
         dialled = [await tried.get() for _ in range(PEER_ADDRESSES.value + 1)]
@@ -217,7 +220,7 @@ async def test_only_so_many_connections_are_made_at_once():
             pass
 
     dialling = Dialling(resolve=_itself)
-    dialling.dialer._connect = lambda _host, _port: Slow()
+    dialling.dialer.parts.connect = lambda _host, _port: Slow()
     keys = [ObjectKey("istio-system", f"peer-{number}") for number in range(2 * PEER_DIALS.value)]
     dialling.dialer.configure((key, msgspec.structs.replace(REMOTE, key=key)) for key in keys)
     await enough.wait()

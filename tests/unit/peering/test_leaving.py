@@ -14,6 +14,7 @@ from peerd.peering.core.messages import Hello
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info
 from peerd.peering.core.session import PeerEvent, PeerState
 from peerd.peering.dialer import Dialer
+from peerd.peering.link import LinkParts
 from peerd.peering.peers import PeerTable
 from tests.support.fakes.memory_transport import MemoryNetwork
 from tests.support.rigs.delta import FakeClock
@@ -37,7 +38,7 @@ class Stage:
         self._gone = 0
         self.importer = Importer(EAST, self._tell)
         self.table = PeerTable(self.importer, self.clock)
-        self.dialer = Dialer(
+        shared = LinkParts(
             hello=Hello("east", "peerd-0"),
             namespace="istio-system",
             connect=self._connect,
@@ -48,6 +49,7 @@ class Stage:
             resolve=_itself,
             derived=self._derived,
         )
+        self.dialer = Dialer(shared)
         self.dialer.configure([(KEY, REMOTE)])
         self.importer.put(KEY, PEER_INFO, [received(encode_peer_info(INFO))])
         self.importer.heartbeat(KEY, self.clock.time())

@@ -14,7 +14,7 @@ async def test_some_peers_are_asked_which_clusters_they_know(monkeypatch, new_pe
     monkeypatch.setattr(choice, "MEMBER_TELLERS", MEMBER_TELLERS._replace(value=1))
     names = ("east", "west", "north", "old")
     east, west, north, old = (new_peer(name) for name in names)
-    discovery = east.dialer.discovery = DiscoveryPeers(Random(1))
+    discovery = east.dialer.parts.discovery = DiscoveryPeers(Random(1))
     for each in (west, north):
         each.info = renamed(each.info, capabilities=(CAPABILITY,))
         each.service.commit_members([("south", member("south")), ("far", member("far"))])
