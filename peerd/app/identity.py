@@ -42,6 +42,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import ListedDomain, Trust
 from peerd.model.forms import ConfigError
 from peerd.model.identity import SpiffeId
+from peerd.publish.root_config_maps import RootConfigMaps
 from peerd.state.keyed_log import Table
 from peerd.transport.base import Handler
 from peerd.transport.tls import TlsSource, public_key_sha256
@@ -52,7 +53,7 @@ class Identity:
 
     Args:
         trust_domain: returns the present trust domain.
-        permit: says whether this replica may write ConfigMaps; None without an API server.
+        permit: says whether this replica may write ConfigMaps.
         table: returns the storage that survives a restart. It is used only without an API server.
         is_gateway: says whether `<namespace>/<name>` is one of our east-west gateways.
 
@@ -65,7 +66,7 @@ class Identity:
         config: ServeConfig,
         parts: Parts,
         trust_domain: Callable[[], str],
-        permit: Permit | None,
+        permit: Permit,
         table: Callable[[], Table],
         *,
         is_gateway: Callable[[str], bool],
@@ -84,11 +85,15 @@ class Identity:
             if self.ca is None
             else CaIdentity(self.ca, parts.clock)
         )
-        self.root_config_maps = (
-            None
-            if parts.kube is None or self.ca is None
-            else parts.kube.roots(config, parts.clock, parts.random, permit)
-        )
+        self.root_config_maps = None
+        if parts.kube is not None and self.ca is not None:
+            self.root_config_maps = RootConfigMaps(
+                parts.kube.server,
+                clock=parts.clock,
+                permit=permit,
+                ztunnels=config.ztunnels,
+                with_istiod=config.mode.has_istiod,
+            )
         self.machines = Machines()
         self.authorisation = Authorisation(config.ztunnels, config.system_namespace, self.machines.has)
         verifier = _token_verifier(config, parts, self._is_ztunnel)

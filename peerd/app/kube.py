@@ -2,7 +2,6 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
 
@@ -10,21 +9,17 @@ import structlog
 
 from peerd.identity.ca_bundle import BundleError
 from peerd.kube.base import ApiError, ApiTransport, ApiUnreachableError
-from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.http import Credentials, HttpTransport
 from peerd.kube.kubeconfig import CredentialsError
-from peerd.kube.lease import AlwaysAllowed, Permit
 from peerd.kube.messages import MalformedResponseError
 from peerd.kube.permissions import Permissions, PermissionsTransport
 from peerd.kube.reflector import RETRY_FIRST, RETRY_LONGEST
+from peerd.kube.watched_server import WatchedServer
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
-from peerd.model.generated import IstiodFlags
 from peerd.model.retry import Backoff
 from peerd.publish.ca_secret import CaSecret, open_ca
-from peerd.publish.root_config_maps import RootConfigMaps
-from peerd.sources.istiod import IstiodWatch
 from peerd.sources.kubernetes import KubernetesSource
 
 log = structlog.get_logger("peerd.kube")
@@ -35,7 +30,7 @@ class Kube:
     """The connection to the API server. It is created after the server has responded."""
 
     transport: ApiTransport
-    cluster_uid: ClusterUid
+    server: WatchedServer
     lineage: str
     """The uid of the system Namespace (decision D18)."""
     ca: CaSecret | None
@@ -56,33 +51,6 @@ class Kube:
             random=random,
             events=self.events,
             installed=self.installed,
-        )
-
-    async def istiod(
-        self, config: ServeConfig, random: Random, changed: Callable[[IstiodFlags], None]
-    ) -> None:
-        """Follow the flags of the istiod in this cluster, until cancelled."""
-        await IstiodWatch(
-            self.transport,
-            self.cluster_uid,
-            random,
-            namespace=config.system_namespace,
-            revision=config.revision,
-            mode=config.mode,
-            changed=changed,
-        ).run()
-
-    def roots(
-        self, config: ServeConfig, clock: Clock, random: Random, permit: Permit | None
-    ) -> RootConfigMaps:
-        return RootConfigMaps(
-            self.transport,
-            cluster_uid=self.cluster_uid,
-            clock=clock,
-            random=random,
-            permit=permit or AlwaysAllowed(),
-            ztunnels=config.ztunnels,
-            with_istiod=config.mode.has_istiod,
         )
 
 
@@ -113,22 +81,14 @@ async def join(transport: ApiTransport, config: ServeConfig, clock: Clock, rando
     """Wait until the API server behind *transport* responds."""
     rights = Permissions(clock)
     transport = PermissionsTransport(transport, rights)
-    cluster_uid = ClusterUid(transport, config.system_namespace)
+    server = WatchedServer(transport, config.system_namespace, random)
     backoff = Backoff(random, first=RETRY_FIRST, longest=RETRY_LONGEST)
     while True:
         try:
-            uid = await cluster_uid.read()
-            if uid:
-                ca = None
-                if not config.ca_dir and not config.external_ca:
-                    ca = await open_ca(
-                        transport,
-                        organization=config.cluster_id,
-                        cluster_uid=cluster_uid,
-                        clock=clock,
-                        random=random,
-                    )
-                return Kube(transport, cluster_uid, uid, ca, rights)
+            if uid := await server.cluster_uid():
+                is_in_secret = not config.ca_dir and not config.external_ca
+                ca = await open_ca(server, config.cluster_id, clock) if is_in_secret else None
+                return Kube(transport, server, uid, ca, rights)
             problem, wait = f"there is no Namespace {config.system_namespace}", backoff.next()
         except BundleError as error:
             raise ConfigError(

@@ -19,7 +19,7 @@ from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.observe.problems import Problems
 from peerd.publish.generated_entries import GeneratedEntries
-from peerd.sources.istiod import explicit_flags
+from peerd.sources.istiod import IstiodWatch, explicit_flags
 
 _INTERVAL = 1.0  # seconds between two checks for unused objects and problems
 
@@ -31,7 +31,6 @@ class OwnCluster:
         self, config: ServeConfig, parts: Parts, kube: Kube, emit: Callable[[Sequence[Change]], None]
     ) -> None:
         self._config = config
-        self._random = parts.random
         self._kube = kube
         self._emit = emit
         self._flags_known = not derivation_settings(config).mode.has_istiod
@@ -67,7 +66,9 @@ class OwnCluster:
         if explicit is not None:
             self._set_flags(explicit)
         else:
-            await self._kube.istiod(self._config, self._random, self._set_flags)
+            await IstiodWatch(
+                self._kube.server, self._config.revision, self._config.mode, self._set_flags
+            ).run()
 
     def _set_flags(self, flags: IstiodFlags) -> None:
         self._flags_known = True

@@ -10,6 +10,12 @@ from peerd.kube.resources import SERVICE_ACCOUNT, Resource
 
 _WRITE_SECONDS = 60.0
 """An API server times out a webhook after 30 s, and a request after 60 s. Callers set shorter limits."""
+_WRITES = {
+    "create": ("POST", "application/json"),
+    "replace": ("PUT", "application/json"),
+    "apply": ("PATCH", "application/apply-patch+yaml"),
+    "patch": ("PATCH", "application/merge-patch+json"),
+}
 
 
 class KubeClient:
@@ -52,15 +58,8 @@ class KubeClient:
         self, resource: Resource, manifest: Mapping[str, Any], *, manager: str, subresource: str = ""
     ) -> dict[str, Any]:
         """Apply *manifest* (server-side apply): *manager* takes over fields that others own."""
-        namespace, name = _names(manifest)
-        return await self._write(
-            f"apply {resource.kind} {namespace}/{name}",
-            "PATCH",
-            resource.path(namespace, name, subresource),
-            _complete(resource, manifest),
-            query={"fieldManager": manager, "force": "true"},
-            content_type="application/apply-patch+yaml",
-        )
+        place = *_names(manifest), subresource
+        return await self._write("apply", resource, place, _complete(resource, manifest), manager)
 
     async def merge(
         self,
@@ -73,40 +72,22 @@ class KubeClient:
         subresource: str = "",
     ) -> dict[str, Any]:
         """Send a JSON merge patch. A field set to None is deleted, even if another manager owns it."""
-        return await self._write(
-            f"patch {resource.kind} {namespace}/{name}",
-            "PATCH",
-            resource.path(namespace, name, subresource),
-            patch,
-            query={"fieldManager": manager},
-            content_type="application/merge-patch+json",
-        )
+        return await self._write("patch", resource, (namespace, name, subresource), patch, manager)
 
     async def create(
         self, resource: Resource, manifest: Mapping[str, Any], *, manager: str = "", subresource: str = ""
     ) -> dict[str, Any]:
         """Create an object. If the name is in use, the ApiError has the reason `AlreadyExists`."""
         metadata = manifest.get("metadata", {})
-        name = metadata["name"] if subresource else ""
-        return await self._write(
-            f"create {resource.kind}",
-            "POST",
-            resource.path(metadata.get("namespace", ""), name, subresource),
-            _complete(resource, manifest),
-            query={"fieldManager": manager} if manager else {},
-        )
+        place = metadata.get("namespace", ""), metadata["name"] if subresource else "", subresource
+        return await self._write("create", resource, place, _complete(resource, manifest), manager)
 
     async def replace(
         self, resource: Resource, manifest: Mapping[str, Any], *, manager: str = ""
     ) -> dict[str, Any]:
         """Replace an object, but only if it still has the `metadata.resourceVersion` given in *manifest*."""
-        namespace, name = _names(manifest)
         return await self._write(
-            f"replace {resource.kind} {namespace}/{name}",
-            "PUT",
-            resource.path(namespace, name),
-            _complete(resource, manifest),
-            query={"fieldManager": manager} if manager else {},
+            "replace", resource, _names(manifest), _complete(resource, manifest), manager
         )
 
     async def delete(self, resource: Resource, namespace: str, name: str, *, uid: str = "") -> bool:
@@ -121,24 +102,19 @@ class KubeClient:
         return True
 
     async def _write(
-        self,
-        request: str,
-        method: str,
-        path: str,
-        body: Mapping[str, Any],
-        *,
-        query: Mapping[str, str],
-        content_type: str = "application/json",
+        self, verb: str, resource: Resource, place: Sequence[str], tree: Mapping[str, Any], manager: str
     ) -> dict[str, Any]:
-        response = await self._transport.request(
-            method,
-            path,
-            query=query,
-            body=msgspec.json.encode(body),
-            content_type=content_type,
-            timeout=_WRITE_SECONDS,
+        """*place* has the namespace, the name, and perhaps a subresource."""
+        method, content_type = _WRITES[verb]
+        query = ({"fieldManager": manager} if manager else {}) | (
+            {"force": "true"} if verb == "apply" else {}
         )
-        return _decode(request, response)
+        path, body = resource.path(*place), msgspec.json.encode(tree)
+        response = await self._transport.request(
+            method, path, query=query, body=body, content_type=content_type, timeout=_WRITE_SECONDS
+        )
+        name = "" if verb == "create" else f" {place[0]}/{place[1]}"
+        return _decode(f"{verb} {resource.kind}{name}", response)
 
 
 def _names(manifest: Mapping[str, Any]) -> tuple[str, str]:

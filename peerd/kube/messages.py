@@ -19,6 +19,11 @@ class ObjectVersion(Record, frozen=True):
     version: str
 
 
+def object_json(raw: bytes | msgspec.Raw, *, event: bool) -> bytes | msgspec.Raw:
+    """Return the JSON of an object. If *event* is true, *raw* is the whole watch event."""
+    return msgspec.json.decode(raw, type=dict[str, msgspec.Raw])["object"] if event else raw
+
+
 class Event(Record, frozen=True):
     """One line of a watch.
 

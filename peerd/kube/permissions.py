@@ -9,6 +9,7 @@ terminating namespace.
 import re
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
+from typing import Any
 
 from peerd.kube.base import CONFLICT, EXPIRED, FORBIDDEN, NOT_FOUND, ApiError, ApiTransport, Response
 from peerd.model.clock import Clock
@@ -94,19 +95,8 @@ class PermissionsTransport:
         self._transport = transport
         self._rights = rights
 
-    async def request(
-        self,
-        method: str,
-        path: str,
-        *,
-        query: Mapping[str, str] | None = None,
-        body: bytes = b"",
-        content_type: str = "application/json",
-        timeout: float = 30.0,  # noqa: ASYNC109 (as in ApiTransport)
-    ) -> Response:
-        response = await self._transport.request(
-            method, path, query=query, body=body, content_type=content_type, timeout=timeout
-        )
+    async def request(self, method: str, path: str, **options: Any) -> Response:
+        response = await self._transport.request(method, path, **options)
         if response.status == FORBIDDEN:
             self._rights.refused(ApiError(method, response))
         elif response.status < 400 or response.status in _ALLOWED:

@@ -3,7 +3,7 @@
 The handler receives every change once. Rules:
 
 1. An object is gone if the server says so. It is also gone if a complete list from the same cluster lacks it
-   (peerd/kube/cluster_uid.py). A failed request never removes an object.
+   (peerd/kube/watched_server.py). A failed request never removes an object.
 2. A kind is gone if its CustomResourceDefinition is gone. A 404 for the kind is not enough, because it may
    come from a server that is still starting.
 3. A broken watch continues from its last version. The reflector lists everything again if the server no
@@ -15,10 +15,8 @@ The handler receives every change once. Rules:
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import aclosing
-from random import Random
-from typing import Protocol
 
 import msgspec
 
@@ -28,12 +26,10 @@ from peerd.kube.base import (
     NOT_FOUND,
     UNAUTHORIZED,
     ApiError,
-    ApiTransport,
     ApiUnreachableError,
     Response,
     is_absent,
 )
-from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.known import KnownObjects, News
 from peerd.kube.messages import (
     Event,
@@ -45,6 +41,7 @@ from peerd.kube.messages import (
 )
 from peerd.kube.pod_events import read_pod_event
 from peerd.kube.resources import CRD, Resource
+from peerd.kube.watched_server import WatchedServer
 from peerd.limits import LIST_PAGE_OBJECTS
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.record import Record
@@ -95,11 +92,14 @@ class Target(Record, frozen=True):
         return f"{first.plural}.{first.group}" if first.group else first.plural
 
 
-class Handler(Protocol):
-    """Receives the changes that a reflector finds. Calls must not block."""
+class Handler:
+    """Receives what a reflector finds, and by default ignores it. Calls must not block."""
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
         """Receive a changed object. *raw* is its JSON, or the whole watch event if *event* is true."""
+
+    def put_pod(self, head: ObjectVersion, pod: KubeObject) -> None:
+        """Receive a changed Pod that arrived as protobuf."""
 
     def delete(self, key: ObjectKey) -> None: ...
 
@@ -109,39 +109,25 @@ class Handler(Protocol):
     def trouble(self, problem: str) -> None:
         """Receive the reason why the kind cannot be followed now. An empty *problem* means it is solved."""
 
+    def forbidden(self, problem: str) -> None:
+        """Called after `trouble` if the *problem* is that peerd may not read the kind."""
+
 
 class ListAgainError(Exception):
     """The reflector must list all objects again. The message says why."""
 
 
 class Reflector:
-    """Follows *target* for *handler*.
-
-    Args:
-        cluster_uid: shows whether the cluster is still the same one. Shared by all reflectors of a cluster.
-        random: randomises timeouts and the waits between retries.
-        events: counts what changed (`peerd.kube.known.KnownObjects`).
-        pods: receives the new and changed Pods that arrive as protobuf. Required to follow Pods.
-    """
+    """Follows *target* for *handler*. *events* counts what changed (`peerd.kube.known.KnownObjects`)."""
 
     def __init__(
-        self,
-        transport: ApiTransport,
-        target: Target,
-        handler: Handler,
-        cluster_uid: ClusterUid,
-        random: Random,
-        *,
-        events: Counter[str] | None = None,
-        pods: Callable[[ObjectVersion, KubeObject], None] | None = None,
+        self, server: WatchedServer, target: Target, handler: Handler, events: Counter[str] | None = None
     ) -> None:
-        self._pods = pods
-        self._transport = transport
+        self._server = server
+        self._transport = server.transport
         self._target = target
         self._handler = handler
-        self._cluster_uid = cluster_uid
-        self._random = random
-        self._backoff = Backoff(random, first=RETRY_FIRST, longest=RETRY_LONGEST)
+        self._backoff = Backoff(server.random, first=RETRY_FIRST, longest=RETRY_LONGEST)
         self._known = KnownObjects(events)
         self._resource = target.versions[0]
         self._can_stream = True  # true until the server refuses to stream a list
@@ -184,6 +170,8 @@ class Reflector:
         if error.status in {FORBIDDEN, UNAUTHORIZED}:
             problem = f"the API server refuses: {problem}"
             self._report(problem)
+        if error.status == FORBIDDEN:
+            self._handler.forbidden(problem)
         await self._wait(problem, error.retry_after)
 
     async def _wait(self, problem: str, at_least: float = 0.0) -> None:
@@ -206,10 +194,10 @@ class Reflector:
 
     async def _list(self) -> None:
         """Read all objects, or find that the kind does not exist."""
-        uid = await self._cluster_uid.read()
+        uid = await self._server.cluster_uid()
         if not uid:
             raise MalformedResponseError(
-                f"the API server has no Namespace {self._cluster_uid.namespace}, the system namespace:"
+                f"the API server has no Namespace {self._server.namespace}, the system namespace:"
                 " peerd keeps the known objects until that Namespace is back"
             )
         for version in self._target.versions:
@@ -258,11 +246,11 @@ class Reflector:
         """Delete the objects missing from a complete list, if the cluster is still the same one."""
         missing = self._known.missing
         if missing:
-            now = await self._cluster_uid.read()
+            now = await self._server.cluster_uid()
             if not now or now != uid:
                 raise ListAgainError(
                     f"{len(missing)} {self._target.name} are missing from a list, but the API server has"
-                    f" also lost the Namespace {self._cluster_uid.namespace};"
+                    f" also lost the Namespace {self._server.namespace};"
                     " peerd keeps these objects until that Namespace is back"
                 )
         for key in missing:
@@ -286,10 +274,10 @@ class Reflector:
         self._known.begin_list()
         await self._end_list("", uid)
         while undefined:
-            await asyncio.sleep(self._random.uniform(*ABSENT_SECONDS))
+            await asyncio.sleep(self._server.random.uniform(*ABSENT_SECONDS))
             undefined = await self._is_undefined()
         if undefined is None:
-            await asyncio.sleep(self._random.uniform(*ABSENT_SECONDS))
+            await asyncio.sleep(self._server.random.uniform(*ABSENT_SECONDS))
 
     async def _is_undefined(self) -> bool | None:
         """Return whether the kind has no CustomResourceDefinition; None if peerd lacks the right to check."""
@@ -322,7 +310,7 @@ class Reflector:
     async def _continue_watch(self) -> None:
         """Watch from the last known version, if the server's history still contains it."""
         try:
-            uid = await self._cluster_uid.read()
+            uid = await self._server.cluster_uid()
             went_back = uid != self._uid or await self._went_back()
         except ApiError as error:
             if error.status != FORBIDDEN:
@@ -335,7 +323,7 @@ class Reflector:
         loop = asyncio.get_running_loop()
         recheck_at = loop.time() + RECHECK_SECONDS
         while loop.time() < recheck_at:
-            query = self._watch_query(int(self._random.uniform(*WATCH_SECONDS)))
+            query = self._watch_query(int(self._server.random.uniform(*WATCH_SECONDS)))
             if not await self._watch({**query, "resourceVersion": self._known.version}):
                 return
 
@@ -438,8 +426,7 @@ class Reflector:
         if event.object is None:
             self._handler.put(event.head, line, event=True)
         else:
-            assert self._pods is not None  # noqa: S101 (only Pods arrive decoded)
-            self._pods(event.head, event.object)
+            self._handler.put_pod(event.head, event.object)
 
 
 def _api_error(kind: str, event: Event) -> ApiError:

@@ -66,6 +66,8 @@ class DiskAllocator(Allocator):
     A slow disk delays other changes only for a moment. `retry` is called when `record` should run again.
     """
 
+    diagnostics: tuple[Diagnostic, ...] = ()
+
     def __init__(
         self, allocations: DiskAllocations, takeovers: DiskTakeovers, retry: Callable[[], None]
     ) -> None:
@@ -89,11 +91,6 @@ class DiskAllocator(Allocator):
         """While this task runs, only its thread may use the records; requests wait in `_later`."""
         self._later: list[Callable[[], None]] = []
         self._timer: asyncio.TimerHandle | None = None
-        self._diagnostics: tuple[Diagnostic, ...] = ()
-
-    @property
-    def diagnostics(self) -> tuple[Diagnostic, ...]:
-        return self._diagnostics
 
     def restore(self) -> list[Change]:
         return [*self._allocations.restore(), *self._takeovers.restore()]
@@ -122,7 +119,7 @@ class DiskAllocator(Allocator):
         if not self._writing.done():
             return []
         task, self._writing = self._writing, None
-        self._diagnostics = self._allocations.diagnostics
+        self.diagnostics = self._allocations.diagnostics
         return self._take_written(task)
 
     async def recorded(self, *, of_peers: bool = False) -> bool:
@@ -213,7 +210,7 @@ class DiskAllocator(Allocator):
             log.info("allocations_recorded_again")
         self._failing = False
         self._recovered.set()
-        self._pending = bool(self._diagnostics or self._later)
+        self._pending = bool(self.diagnostics or self._later)
         if self._later:
             self._retry()
         elif self._pending:

@@ -10,7 +10,6 @@ import base64
 import binascii
 from collections.abc import Callable
 from datetime import datetime
-from random import Random
 from typing import Any
 
 import msgspec
@@ -18,12 +17,12 @@ import structlog
 
 from peerd.identity import ca_create
 from peerd.identity.ca_bundle import BundleError, CaBundle, bundle_of
-from peerd.kube.base import CONFLICT, FORBIDDEN, ApiError, ApiTransport
+from peerd.kube.base import CONFLICT, FORBIDDEN, ApiError
 from peerd.kube.client import KubeClient
-from peerd.kube.cluster_uid import ClusterUid
-from peerd.kube.messages import ObjectVersion
+from peerd.kube.messages import ObjectVersion, object_json
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import OPERATOR_CA, SECRET, SELF_SIGNED_CA
+from peerd.kube.watched_server import WatchedServer
 from peerd.model.clock import Clock
 from peerd.model.generated import FIELD_MANAGER
 from peerd.model.kube.meta import ObjectKey
@@ -35,32 +34,17 @@ _TYPE = "istio.io/ca-root"  # the type that istiod uses; a Secret's type cannot 
 _Tree = dict[str, Any]
 
 
-class CaSecret:
-    """The CA that is stored in one Secret.
+class CaSecret(Handler):
+    """The CA that is stored in the Secret *name*: `cacerts` or `istio-ca-secret`.
 
     `bundle` is the CA that signs now. If the Secret has newer content that is not used, `problem` says why.
-    This class is also the `peerd.kube.reflector.Handler` of that Secret.
-
-    Args:
-        name: `cacerts` or `istio-ca-secret`.
-        cluster_uid: reads the uid of the system Namespace, which contains the Secret.
     """
 
-    def __init__(
-        self,
-        transport: ApiTransport,
-        name: str,
-        bundle: CaBundle,
-        *,
-        cluster_uid: ClusterUid,
-        clock: Clock,
-        random: Random,
-    ) -> None:
-        self._transport = transport
+    def __init__(self, server: WatchedServer, name: str, bundle: CaBundle, clock: Clock) -> None:
+        self._server = server
         self._name = name
-        self._cluster_uid = cluster_uid
+        self._label = f"Secret/{server.namespace}/{name}"
         self._clock = clock
-        self._random = random
         self._changed: Callable[[CaBundle], None] = lambda _bundle: None  # until `watch`
         self._faulty: Callable[[str], None] = lambda _problem: None
         self.bundle = bundle
@@ -75,15 +59,15 @@ class CaSecret:
                 tasks.create_task(self._follow(OPERATOR_CA, _UnusedSecret(self._report)))
 
     async def _follow(self, name: str, handler: Handler) -> None:
-        target = Target((SECRET,), self._cluster_uid.namespace, f"metadata.name={name}")
-        await Reflector(self._transport, target, handler, self._cluster_uid, self._random).run()
+        target = Target((SECRET,), self._server.namespace, f"metadata.name={name}")
+        await Reflector(self._server, target, handler).run()
 
     # -- Handler -----------------------------------------------------------------------------------------
 
     def put(self, _head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        tree = msgspec.json.decode(raw)
+        tree = msgspec.json.decode(object_json(raw, event=event))
         try:
-            bundle = _read(self._label, tree["object"] if event else tree, self._clock.time(), self._name)
+            bundle = _read(self._label, tree, self._clock.time(), self._name)
         except BundleError as error:
             self._report(f"{error}; the last good CA continues to sign")
             return
@@ -95,16 +79,9 @@ class CaSecret:
     def delete(self, _key: ObjectKey) -> None:
         self._report(f"{self._label}: is gone; until peerd restarts, it signs with the last good CA")
 
-    def listed(self) -> None:
-        """Do nothing; `Handler` requires this method."""
-
     def trouble(self, problem: str) -> None:
         if problem:
             self._faulty(f"{self._label}: cannot be followed: {problem}")
-
-    @property
-    def _label(self) -> str:
-        return f"Secret/{self._cluster_uid.namespace}/{self._name}"
 
     def _report(self, problem: str) -> None:
         if problem != self.problem:
@@ -112,40 +89,23 @@ class CaSecret:
             self._faulty(problem)
 
 
-class _UnusedSecret:
-    """Reports a Secret `cacerts` that appears while peerd signs with the CA in `istio-ca-secret`."""
+class _UnusedSecret(Handler):
+    """Reports a Secret `cacerts` that appears while peerd signs with the CA in `istio-ca-secret`.
+
+    It ignores the trouble of its watch, because the watch of that Secret reports the same.
+    """
 
     def __init__(self, report: Callable[[str], None]) -> None:
         self._report = report
 
-    def put(
-        self,
-        head: ObjectVersion,
-        _raw: bytes | msgspec.Raw,
-        *,
-        event: bool,  # noqa: ARG002 (Handler)
-    ) -> None:
+    def put(self, head: ObjectVersion, _raw: bytes | msgspec.Raw, *, event: bool) -> None:  # noqa: ARG002
         self._report(
             f"Secret/{head.key}: appeared while {SELF_SIGNED_CA} signs; to use it, add its root to"
             f" root-cert.pem of {SELF_SIGNED_CA}, wait until all workloads trust the root, then restart peerd"
         )
 
-    def delete(self, _key: ObjectKey) -> None: ...
 
-    def listed(self) -> None: ...
-
-    def trouble(self, _problem: str) -> None:
-        """Report nothing, because the watch of `istio-ca-secret` reports the same problem."""
-
-
-async def open_ca(
-    transport: ApiTransport,
-    *,
-    organization: str,
-    cluster_uid: ClusterUid,
-    clock: Clock,
-    random: Random,
-) -> CaSecret:
+async def open_ca(server: WatchedServer, organization: str, clock: Clock) -> CaSecret:
     """Return the CA from Secret `cacerts`, or else from `istio-ca-secret`, which is created if missing.
 
     If several replicas start at once, one replica creates the root and all replicas use that root.
@@ -154,7 +114,7 @@ async def open_ca(
         BundleError: the Secret exists, but does not contain a usable CA.
         ApiError, ApiUnreachableError: the Secret can be neither read nor created.
     """
-    client, namespace = KubeClient(transport), cluster_uid.namespace
+    client, namespace = KubeClient(server.transport), server.namespace
     name, tree = OPERATOR_CA, await client.get(SECRET, namespace, OPERATOR_CA)
     if tree is None:
         name = SELF_SIGNED_CA
@@ -162,7 +122,7 @@ async def open_ca(
         tree = tree or await _create(client, namespace, organization, clock.time())
     # A damaged revocation list is not reported here. `watch` reads the Secret again and reports it then.
     bundle = _read(f"Secret/{namespace}/{name}", tree, clock.time(), name, at_start=True)
-    return CaSecret(transport, name, bundle, cluster_uid=cluster_uid, clock=clock, random=random)
+    return CaSecret(server, name, bundle, clock)
 
 
 async def _create(client: KubeClient, namespace: str, organization: str, now: float) -> _Tree:

@@ -12,7 +12,6 @@ import asyncio
 from collections.abc import Iterable
 from functools import lru_cache
 from itertools import chain
-from random import Random
 
 import msgspec
 import structlog
@@ -20,14 +19,14 @@ from cryptography import x509
 
 from peerd.identity.ca_bundle import CRL, CaBundle
 from peerd.identity.pem import PemError, read_certificates
-from peerd.kube.base import NOT_FOUND, ApiError, ApiTransport, ApiUnreachableError
+from peerd.kube.base import NOT_FOUND, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
-from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.lease import Permit, while_held
-from peerd.kube.messages import ObjectVersion
+from peerd.kube.messages import ObjectVersion, object_json
 from peerd.kube.pace import ObjectLimits, Overload
-from peerd.kube.reflector import Reflector, Target
+from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import CONFIG_MAP, CRL_CONFIG_MAP, ROOTS_CONFIG_MAP, ROOTS_KEY
+from peerd.kube.watched_server import WatchedServer
 from peerd.kube.writer import OBJECT_WRITE_SECONDS
 from peerd.limits import KUBE_WRITE_S, KUBE_WRITES, OBJECT_WRITES, hit
 from peerd.model.changes import Change, ObjectChange
@@ -66,33 +65,25 @@ class _ConfigMap(Record, frozen=True):
     data: _Data = {}
 
 
-class _Event(Record, frozen=True):
-    object: _ConfigMap
-
-
 class RootConfigMaps:
     """Keeps the ConfigMaps current. Call `apply` and `set_ca` at any time, and `run` in a task."""
 
     def __init__(
         self,
-        transport: ApiTransport,
+        server: WatchedServer,
         *,
-        cluster_uid: ClusterUid,
         clock: Clock,
-        random: Random,
         permit: Permit,
         ztunnels: Iterable[str] = (),
         with_istiod: bool = False,
     ) -> None:
         """*ztunnels* are accounts, as `namespace/account`. They need the roots even in kube-system."""
-        needed = {cluster_uid.namespace, *(each.partition("/")[0] for each in ztunnels)}
+        needed = {server.namespace, *(each.partition("/")[0] for each in ztunnels)}
         self._ignored = _IGNORED_NAMESPACES - needed
         self._with_istiod = with_istiod
-        self._transport = transport
-        self._client = KubeClient(transport)
-        self._cluster_uid = cluster_uid
+        self._server = server
+        self._client = KubeClient(server.transport)
         self._clock = clock
-        self._random = random
         self._permit = permit
         self._namespaces: set[str] = set()
         self._wanted: dict[str, _Data] = {}  # by name of the ConfigMap
@@ -103,7 +94,7 @@ class RootConfigMaps:
         self._due: dict[ObjectKey, None] = {}
         self._busy: set[ObjectKey] = set()  # ConfigMaps that are being written or wait for a retry
         self._failures: dict[ObjectKey, int] = {}  # failed writes in a row
-        self._overload = Overload(clock, random)
+        self._overload = Overload(clock, server.random)
         self._slots = {retry: asyncio.Semaphore(count) for retry, count in _PARALLEL_WRITES.items()}
         self._wake = asyncio.Event()
         self._limit = TokenBucket(KUBE_WRITES.value, KUBE_WRITES.value, clock.monotonic())
@@ -116,9 +107,7 @@ class RootConfigMaps:
         async with asyncio.TaskGroup() as tasks:
             for name in (ROOTS_CONFIG_MAP, CRL_CONFIG_MAP):
                 target = Target((CONFIG_MAP,), field_selector=f"metadata.name={name}")
-                handler = _ConfigMapHandler(name, self)
-                reflector = Reflector(self._transport, target, handler, self._cluster_uid, self._random)
-                tasks.create_task(reflector.run())
+                tasks.create_task(Reflector(self._server, target, _ConfigMapHandler(name, self)).run())
             tasks.create_task(self._write_all())
 
     def apply(self, changes: Iterable[Change]) -> None:
@@ -251,7 +240,7 @@ class RootConfigMaps:
         except (TimeoutError, ApiError, ApiUnreachableError) as error:
             if not isinstance(error, TimeoutError) or self._permit.remaining() > 0:
                 failures = self._failures[key] = self._failures.get(key, 0) + 1
-                wait = max(self._overload.failed(key, error), retry_wait(failures, self._random))
+                wait = max(self._overload.failed(key, error), retry_wait(failures, self._server.random))
                 if not _namespace_ends(error):
                     log.warning("root_not_written", config_map=str(key), reason=str(error) or "no answer")
         else:
@@ -289,8 +278,8 @@ def _namespace_ends(error: Exception) -> bool:
     return gone or "being terminated" in str(error)
 
 
-class _ConfigMapHandler:
-    """The `peerd.kube.reflector.Handler` for all ConfigMaps with a given name."""
+class _ConfigMapHandler(Handler):
+    """Receives all ConfigMaps with a given name."""
 
     def __init__(self, name: str, config_maps: RootConfigMaps) -> None:
         self._name = name
@@ -298,10 +287,7 @@ class _ConfigMapHandler:
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
         try:
-            if event:
-                found = msgspec.json.decode(raw, type=_Event).object
-            else:
-                found = msgspec.json.decode(raw, type=_ConfigMap)
+            found = msgspec.json.decode(object_json(raw, event=event), type=_ConfigMap)
         except msgspec.ValidationError:
             found = _ConfigMap()  # overwrite it
         by_istiod = _Writer(_ISTIOD) in found.metadata.managed_fields

@@ -1,16 +1,14 @@
 """Watch the settings of the istiod in the same cluster (decision D41)."""
 
 from collections.abc import Callable
-from random import Random
 
 import msgspec
 
 from peerd.derive.generated.istiod_flags import istiod_flags
-from peerd.kube.base import ApiTransport
-from peerd.kube.cluster_uid import ClusterUid
-from peerd.kube.messages import ObjectVersion
-from peerd.kube.reflector import Reflector, Target
+from peerd.kube.messages import ObjectVersion, object_json
+from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import DEPLOYMENT
+from peerd.kube.watched_server import WatchedServer
 from peerd.model.config import ServeConfig
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.core import Deployment
@@ -28,47 +26,29 @@ def explicit_flags(config: ServeConfig) -> IstiodFlags | None:
     return _EXPLICIT.get(config.istiod_flags)
 
 
-class _Event(msgspec.Struct, frozen=True, gc=False):
-    object: Deployment
-
-
-class IstiodWatch:
+class IstiodWatch(Handler):
     """Calls *changed* with istiod's flags once all Deployments are known, and again when the flags change.
 
-    This class is a `peerd.kube.reflector.Handler` for the Deployments of the system namespace. It ignores a
-    Deployment that cannot be decoded.
+    It ignores a Deployment that cannot be decoded.
     """
 
     def __init__(
-        self,
-        transport: ApiTransport,
-        cluster_uid: ClusterUid,
-        random: Random,
-        *,
-        namespace: str,
-        revision: str,
-        mode: RunMode,
-        changed: Callable[[IstiodFlags], None],
+        self, server: WatchedServer, revision: str, mode: RunMode, changed: Callable[[IstiodFlags], None]
     ) -> None:
-        self._namespace = namespace
+        self._server = server
         self._revision = revision
         self._mode = mode
         self._changed = changed
         self._deployments: dict[ObjectKey, Deployment] = {}
         self._complete = False
         self.flags: IstiodFlags | None = None
-        target = Target((DEPLOYMENT,), namespace)
-        self._reflector = Reflector(transport, target, self, cluster_uid, random)
 
     async def run(self) -> None:
-        await self._reflector.run()
+        await Reflector(self._server, Target((DEPLOYMENT,), self._server.namespace), self).run()
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
         try:
-            if event:
-                deployment = msgspec.json.decode(raw, type=_Event).object
-            else:
-                deployment = msgspec.json.decode(raw, type=Deployment)
+            deployment = msgspec.json.decode(object_json(raw, event=event), type=Deployment)
         except msgspec.ValidationError:
             return
         self._deployments[head.key] = deployment
@@ -82,11 +62,11 @@ class IstiodWatch:
         self._complete = True
         self._update()
 
-    def trouble(self, problem: str) -> None:
+    def forbidden(self, problem: str) -> None:
         """Report only a missing permission, because other failures may be temporary."""
-        if " 403 " in problem and self.flags is None:
+        if self.flags is None:
             message = f"peerd may not read Deployments, so istiod's flags are unknown: {problem}"
-            self.flags = IstiodFlags(False, message, f"Namespace/{self._namespace}")
+            self.flags = IstiodFlags(False, message, f"Namespace/{self._server.namespace}")
             self._changed(self.flags)
 
     def _update(self) -> None:
@@ -94,7 +74,7 @@ class IstiodWatch:
             return
         flags = istiod_flags(
             self._deployments.values(),
-            namespace=self._namespace,
+            namespace=self._server.namespace,
             revision=self._revision,
             mode=self._mode,
             before=self.flags,

@@ -14,10 +14,10 @@ from typing import Any
 import msgspec
 
 from peerd.kube.base import ApiTransport
-from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.messages import ObjectVersion
-from peerd.kube.reflector import Reflector, Target
+from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import CRL_CONFIG_MAP, resource_of
+from peerd.kube.watched_server import WatchedServer
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GENERATED_KINDS, GENERATED_PREFIX, is_derived
@@ -58,12 +58,10 @@ class KubernetesSource:
     ) -> None:
         self._events = {} if events is None else events
         self._installed = set() if installed is None else installed
-        self._transport = transport
+        self._server = WatchedServer(transport, system_namespace, random)
         self._system_namespace = system_namespace
         self._revision = revision
         self._kinds = (*KINDS, *(ATTACHED_KINDS.values() if has_istiod else ()))
-        self._random = random
-        self._cluster_uid = ClusterUid(transport, system_namespace)
 
     async def run(self, sink: Sink) -> None:
         batcher = Batcher(sink)
@@ -76,17 +74,9 @@ class KubernetesSource:
             def follow(kinds: Iterable[Kind]) -> list[_Handler]:
                 handlers = [handler for kind in kinds for handler in self._handlers(kind, batcher, failures)]
                 for handler in handlers:
-                    reflector = Reflector(
-                        self._transport,
-                        handler.target,
-                        handler,
-                        self._cluster_uid,
-                        self._random,
-                        events=self._events.setdefault(handler.kind, Counter()),
-                        pods=handler.put_pod,
-                    )
-                    handler.reflector = reflector
-                    tasks.create_task(reflector.run())
+                    events = self._events.setdefault(handler.kind, Counter())
+                    handler.reflector = Reflector(self._server, handler.target, handler, events)
+                    tasks.create_task(handler.reflector.run())
                 return handlers
 
             pods = follow([POD])
@@ -277,9 +267,7 @@ def _may_be_generated(value: KubeObject) -> bool:
     return GENERATED_LABEL in meta.labels or meta.name.startswith(GENERATED_PREFIX)
 
 
-class _Handler:
-    """`peerd.kube.reflector.Handler` for one target."""
-
+class _Handler(Handler):
     def __init__(
         self, kind: Kind, target: Target, installed: set[str], objects: KindObjects, failures: "_Failures"
     ) -> None:
@@ -296,7 +284,6 @@ class _Handler:
         self._objects.put(head, raw, event=event)
 
     def put_pod(self, head: ObjectVersion, pod: KubeObject) -> None:
-        """Receive a Pod that arrived as protobuf."""
         self._objects.put_decoded(head.key, pod)
 
     def delete(self, key: ObjectKey) -> None:
@@ -312,11 +299,13 @@ class _Handler:
 
     def trouble(self, problem: str) -> None:
         self._failures.put(self.target, problem)
-        if self._optional and " 403 " in problem:
+        if not problem:
+            self._mark_unreadable(is_unreadable=False)
+
+    def forbidden(self, _problem: str) -> None:
+        if self._optional:
             self._mark_unreadable(is_unreadable=True)
             self.complete.set()  # peerd starts without it
-        elif not problem:
-            self._mark_unreadable(is_unreadable=False)
 
     def _mark_unreadable(self, *, is_unreadable: bool) -> None:
         """Derivation must assume that a kind which we may not read has a policy for every waypoint."""

@@ -9,9 +9,9 @@ import pytest
 from peerd.app.parts import SystemClock
 from peerd.identity.token_review import TokenReviewVerifier
 from peerd.identity.tokens import TokenRefusedError, VerifiedToken
-from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.resources import ROOTS_CONFIG_MAP, SELF_SIGNED_CA
+from peerd.kube.watched_server import WatchedServer
 from peerd.model.changes import ObjectChange
 from peerd.publish.ca_secret import CaSecret, open_ca
 from peerd.publish.root_config_maps import RootConfigMaps
@@ -41,13 +41,7 @@ def a_pod(name):
 
 
 def ca_of(transport):
-    return open_ca(
-        transport,
-        organization="east",
-        cluster_uid=ClusterUid(transport, SYSTEM),
-        clock=SystemClock(),
-        random=Random(1),
-    )
+    return open_ca(WatchedServer(transport, "istio-system", Random(1)), "east", SystemClock())
 
 
 async def test_a_bound_token_names_its_pod_and_dies_with_it(api_server, transport):
@@ -100,10 +94,8 @@ async def test_every_namespace_gets_the_roots(api_server, transport):
     """New namespaces get the roots too, and peerd undoes an edit of the roots' ConfigMap."""
     ca = await ca_of(transport)
     roots = RootConfigMaps(
-        transport,
-        cluster_uid=ClusterUid(transport, SYSTEM),
+        WatchedServer(transport, SYSTEM, Random(1)),
         clock=SystemClock(),
-        random=Random(1),
         permit=AlwaysAllowed(),
     )
     roots.set_ca(ca.bundle)

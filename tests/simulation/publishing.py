@@ -229,7 +229,7 @@ class Rig:
         self.writes[f"{replica.name}-{replica._runs}", path] += 1
         lease = self.server.storage.get("leases.coordination.k8s.io", ("istio-system", "peerd"))
         holder = "" if lease is None else lease["spec"]["holderIdentity"]
-        own = None if replica.built is None else replica.built._own_cluster.publishing
+        own = None if replica.built is None else replica.built.own_cluster.publishing
         if own is not None and own.lease.identity != holder and self.loop.time() > self.unsettled:
             self._violation(f"{replica.name} wrote {path}, but the lease holder is {holder}")
         if "(stale)" in answer.body.decode(errors="replace"):

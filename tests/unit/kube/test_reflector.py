@@ -9,9 +9,9 @@ from random import Random
 import pytest
 
 from peerd.kube.base import ApiUnreachableError, Response
-from peerd.kube.cluster_uid import ClusterUid
-from peerd.kube.reflector import ABSENT_SECONDS, PAGE_SECONDS, SILENCE_SECONDS, Reflector, Target
+from peerd.kube.reflector import ABSENT_SECONDS, PAGE_SECONDS, SILENCE_SECONDS, Handler, Reflector, Target
 from peerd.kube.resources import Resource
+from peerd.kube.watched_server import WatchedServer
 from peerd.limits import LIST_PAGE_OBJECTS
 from peerd.transport.tasks import Slice
 from tests.simulation.loop import run
@@ -31,7 +31,7 @@ ENTRIES = Target(
 WATCH = "/api/v1/pods"
 
 
-class Recorder:
+class Recorder(Handler):
     def __init__(self):
         self.objects = {}
         self.events = []
@@ -79,8 +79,7 @@ class Bench:
 
     @asynccontextmanager
     async def following(self, target=PODS):
-        cluster_uid = ClusterUid(self.transport, "istio-system")
-        reflector = Reflector(self.transport, target, self.handler, cluster_uid, Random(1))
+        reflector = Reflector(WatchedServer(self.transport, "istio-system", Random(1)), target, self.handler)
         task = asyncio.ensure_future(reflector.run())
         try:
             yield self.handler

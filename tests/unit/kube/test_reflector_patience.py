@@ -6,9 +6,9 @@ from random import Random
 import msgspec
 
 from peerd.kube.base import Response
-from peerd.kube.cluster_uid import ClusterUid
-from peerd.kube.reflector import PAGE_SECONDS, SILENCE_SECONDS, Reflector, Target
+from peerd.kube.reflector import PAGE_SECONDS, SILENCE_SECONDS, Handler, Reflector, Target
 from peerd.kube.resources import Resource
+from peerd.kube.watched_server import WatchedServer
 from tests.simulation.loop import run
 from tests.support.waiting import cancel
 
@@ -38,19 +38,11 @@ class Quiet:
         pass
 
 
-class Deaf:
-    def put(self, head, raw, *, event): ...
-    def delete(self, key): ...
-    def listed(self): ...
-    def trouble(self, problem): ...
-
-
 def test_after_a_fast_list_the_watch_still_has_its_full_time():
     server = Quiet()
 
     async def follow():
-        cluster_uid = ClusterUid(server, "istio-system")
-        reflector = Reflector(server, Target((PODS,)), Deaf(), cluster_uid, Random(1))
+        reflector = Reflector(WatchedServer(server, "istio-system", Random(1)), Target((PODS,)), Handler())
         running = asyncio.ensure_future(reflector.run())
         await asyncio.sleep(SILENCE_SECONDS + PAGE_SECONDS)
         await cancel(running)

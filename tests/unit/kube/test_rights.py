@@ -172,9 +172,7 @@ async def test_requests_and_answers_are_passed_on_unchanged():
     transport = PermissionsTransport(below, Permissions(SteppedTime()))
     answer = await transport.request("PATCH", "/api/v1/pods", body=b"x", content_type="y", timeout=3.0)
     assert answer == Response(500, b"no")
-    assert asked == [
-        ("PATCH", "/api/v1/pods", {"query": "None", "body": "b'x'", "content_type": "y", "timeout": "3.0"})
-    ]
+    assert asked == [("PATCH", "/api/v1/pods", {"body": "b'x'", "content_type": "y", "timeout": "3.0"})]
     stream = transport.stream("/api/v1/pods", query={"watch": "true"})
     assert await anext(stream) == [b"/api/v1/pods {'watch': 'true'}"]
     await stream.aclose()

@@ -10,8 +10,8 @@ from structlog.testing import capture_logs
 
 from peerd.identity.ca_bundle import BundleError
 from peerd.identity.ca_watch import follow
-from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.resources import OPERATOR_CA, SELF_SIGNED_CA
+from peerd.kube.watched_server import WatchedServer
 from peerd.model.keys import GENERATED_LABEL
 from peerd.publish.ca_secret import _changed, open_ca
 from tests.support.builders.cas import NOW, Turned, secret, self_signed_files
@@ -22,8 +22,7 @@ from tests.support.waiting import cancel
 
 async def opened(server):
     transport = server.transport()
-    uid = ClusterUid(transport, "istio-system")
-    return await open_ca(transport, organization="east", cluster_uid=uid, clock=Turned(), random=Random(1))
+    return await open_ca(WatchedServer(transport, "istio-system", Random(1)), "east", Turned())
 
 
 class Watched:

@@ -10,8 +10,8 @@ from structlog.testing import capture_logs
 from peerd import limits
 from peerd.identity.ca_bundle import CaBundle
 from peerd.kube.base import Response
-from peerd.kube.cluster_uid import ClusterUid
 from peerd.kube.resources import CRL_CONFIG_MAP, ROOTS_CONFIG_MAP
+from peerd.kube.watched_server import WatchedServer
 from peerd.model.changes import ObjectChange
 from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube.core import Namespace
@@ -40,10 +40,8 @@ async def running(*namespaces, server=None, faults=None, permit=None, **options)
     server = server or kinds.cluster()
     transport = server.transport(faults)
     maps = RootConfigMaps(
-        transport,
-        cluster_uid=ClusterUid(transport, "istio-system"),
+        WatchedServer(transport, "istio-system", Random(1)),
         clock=SimClock(asyncio.get_running_loop()),
-        random=Random(1),
         permit=permit or Permission(),
         **options,
     )

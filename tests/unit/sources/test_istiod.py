@@ -6,6 +6,7 @@ import random
 import pytest
 
 from peerd.kube.messages import ObjectVersion
+from peerd.kube.watched_server import WatchedServer
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
@@ -27,15 +28,8 @@ def manifest(flags, **status):
 class Rig:
     def __init__(self):
         self.reported = []
-        self.watch = IstiodWatch(
-            None,
-            None,
-            random.Random(1),
-            namespace="istio-system",
-            revision="",
-            mode=RunMode.BESIDE,
-            changed=self.reported.append,
-        )
+        server = WatchedServer(None, "istio-system", random.Random(1))
+        self.watch = IstiodWatch(server, "", RunMode.BESIDE, self.reported.append)
 
     def put(self, tree, *, event=False):
         raw = {"type": "MODIFIED", "object": tree} if event else tree
@@ -87,11 +81,11 @@ def test_a_missing_right_is_reported(rig):
     """Other failures are not reported: an unreachable API server may come back."""
     rig.watch.trouble("cannot connect")
     assert rig.reported == []
-    rig.watch.trouble("list deployments: 403 Forbidden: no")
+    rig.watch.forbidden("list deployments: 403 Forbidden: no")
     (flags,) = rig.reported
     assert "may not read Deployments" in flags.problem
     rig.put(manifest(RIGHT))
     rig.watch.listed()
     assert rig.reported[-1] == SAFE
-    rig.watch.trouble("list deployments: 403 Forbidden: no")
+    rig.watch.forbidden("list deployments: 403 Forbidden: no")
     assert rig.reported[-1] == SAFE

@@ -1,22 +1,25 @@
-"""Uses the uid of the system Namespace to check that an API server still serves the same cluster."""
+"""What all watches of one API server share."""
 
 import asyncio
+from random import Random
 
 from peerd.kube.base import ApiError, ApiTransport
 from peerd.kube.messages import read_page
 
 
-class ClusterUid:
-    """Reads the uid of the system Namespace. Concurrent callers share one request."""
+class WatchedServer:
+    """*namespace* is the system namespace. *random* spreads timeouts and the waits between retries."""
 
-    def __init__(self, transport: ApiTransport, namespace: str) -> None:
-        self._transport = transport
+    def __init__(self, transport: ApiTransport, namespace: str, random: Random) -> None:
+        self.transport = transport
         self.namespace = namespace
+        self.random = random
         self._reading: asyncio.Task[str] | None = None
 
-    async def read(self) -> str:
-        """Return the uid, or an empty string if the Namespace does not exist.
+    async def cluster_uid(self) -> str:
+        """Return the uid of the system Namespace, or an empty string if that does not exist.
 
+        It shows whether the server still serves the same cluster. Concurrent callers share one request.
         Raises ApiError, ApiUnreachableError and MalformedResponseError.
         """
         if self._reading is None:
@@ -31,7 +34,7 @@ class ClusterUid:
 
     async def _read(self) -> str:
         query = {"fieldSelector": f"metadata.name={self.namespace}"}
-        response = await self._transport.request("GET", "/api/v1/namespaces", query=query)
+        response = await self.transport.request("GET", "/api/v1/namespaces", query=query)
         if response.status != 200:
             raise ApiError("list Namespaces", response)
         page = read_page(response.body)
