@@ -173,6 +173,13 @@ added-names:
 remote-waypoint:
   - tests/unit/derive/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
   - tests/unit/derive/test_two_waypoints.py::test_our_waypoint_does_not_hide_a_caller_from_the_policy_of_a_peer
+past-waypoint:
+  - tests/integration/test_gateway_audiences.py::test_only_a_listed_waypoint_of_a_listed_cluster_goes_past_ours
+  - tests/real/with_istiod/test_addon.py::test_of_two_equal_waypoints_only_the_callers_applies
+selected-entries:
+  - tests/unit/derive/test_hostile_peer.py::test_in_mode_addon_a_peer_joins_no_service_that_it_does_not_export
+rbac-detours:
+  - tests/real/with_istiod/test_addon.py::test_peerd_may_change_no_service_of_a_user
 late-policy:
   - tests/real/with_istiod/test_policies.py::test_a_policy_that_comes_later_closes_the_name
 last-good-policy:
