@@ -3,20 +3,23 @@
 Each Pod has a ztunnel of its own, as if each ran on another node.
 """
 
-import json
 import os
 import subprocess
 import sys
 import time
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
+
+from envoy.config.bootstrap.v3.bootstrap_pb2 import Bootstrap
+from envoy.extensions.filters.network.tcp_proxy.v3.tcp_proxy_pb2 import TcpProxy
 
 from bench import _distance
 from peerd.gateway.companion import find_envoy
 from peerd.identity import local_tokens
 from peerd.identity.ca_create import write_new
+from peerd.model.gateway_config import STATS_PORT
 from peerd.model.keys import LOCAL_HOP
 from tests.support.builders import manifests
 from tests.support.rigs.installed.ambient import REDIRECT
@@ -26,11 +29,23 @@ from tests.support.waiting import eventually
 T = TypeVar("T")
 
 PEERD = str(Path(sys.executable).with_name("peerd"))
+_PODS = ("client", "near", "far", "wide-client", "wide", "tcp-proxy", "istio")
 _NAMESPACE = """\
 apiVersion: v1
 kind: Namespace
 metadata: {{name: istio-system, labels: {{topology.istio.io/network: {name}-net}}}}
 """
+
+
+class Pod(NamedTuple):
+    place: Place
+    address: str
+    ztunnel: int  # the id of the process
+
+
+class Envoy(NamedTuple):
+    address: str
+    pid: int
 
 
 def until(look: Callable[[], T], what: str) -> T:
@@ -63,7 +78,7 @@ class Site:
             "ca-dir": self._files,
             "state-dir": self._files / "state",
             "jwks-file": self._files / "jwks.json",
-            "trusted-ztunnel-accounts": "shop/client,shop/near,shop/far",  # each Pod runs its own
+            "trusted-ztunnel-accounts": ",".join(f"shop/{each}" for each in _PODS),  # each Pod runs its own
             "xds-addr": f"{node}:15012",
             "peer-addr": f"{node}:15013",
             "gateway-addr": f"{node}:15016",
@@ -84,10 +99,9 @@ class Site:
         self._companion = self._peerd(pod, "gateway", gateway)
 
     @property
-    def envoy(self) -> int:
-        """The id of the gateway's Envoy process."""
+    def envoy(self) -> Envoy:
         children = Path(f"/proc/{self._companion}/task/{self._companion}/children")
-        return int(until(children.read_text, "Envoy runs"))
+        return Envoy(self.gateway_ip, int(until(children.read_text, "Envoy runs")))
 
     def write(self, name: str, *objects: str) -> None:
         draft = self._files / "draft"
@@ -98,8 +112,8 @@ class Site:
         gateway = manifests.own_gateway(self.name, [self.gateway_ip], {LOCAL_HOP.name: str(on)})
         self.write("gateway", gateway, manifests.hop_pod(self.gateway_ip))
 
-    def pod(self, name: str, ztunnel: str) -> tuple[str, str, int]:
-        """Start a Pod with a global Service. Return its network namespace, address and ztunnel process."""
+    def pod(self, name: str, **settings: str) -> Pod:
+        """Start a Pod with a global Service. *settings* are more variables of its ztunnel."""
         namespace, address = self.network.join()
         service = manifests.service(name, int(address.rpartition(".")[2]), everywhere=True)
         self.write(name, service, manifests.pod(name, 1, address))
@@ -123,23 +137,21 @@ class Site:
         for rule in (f"OUTPUT -d {self.network.node_ip}", f"PREROUTING -s {self.network.node_ip}"):
             ip("netns", "exec", namespace, *f"iptables -w -t nat -I {rule} -j ACCEPT".split())
         self.start(namespace, sys.executable, "-m", "bench._application")
-        return namespace, address, self.start(namespace, ztunnel, env=os.environ | variables)
+        ztunnel = self.start(namespace, os.environ["ZTUNNEL"], env=os.environ | variables | settings)
+        return Pod(self._stack.enter_context(closing(Place(namespace))), address, ztunnel)
 
-    def tcp_proxy(self, pod: str) -> int:
-        """Lead tunnels from other clusters to the address *pod* through an Envoy that only copies bytes."""
+    def divert(self, caller: Pod, bootstrap: Bootstrap) -> Envoy:
+        """Start another Envoy, which gets all that a *caller* of another cluster sends to this one."""
         namespace, address = self.network.join()
-        here, there = ({"socket_address": {"address": each, "port_value": 15008}} for each in (address, pod))
-        kind = "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy"
-        proxy = {"name": "tcp", "typed_config": {"@type": kind, "stat_prefix": "tcp", "cluster": "pod"}}
-        load = {"cluster_name": "pod", "endpoints": [{"lb_endpoints": [{"endpoint": {"address": there}}]}]}
-        resources = {
-            "listeners": [{"address": here, "filter_chains": [{"filters": [proxy]}]}],
-            "clusters": [{"name": "pod", "load_assignment": load}],
-        }
-        rule = f"iptables -w -t nat -A PREROUTING ! -i pods -d {pod} -j DNAT --to-destination {address}"
+        rule = f"iptables -w -t nat -A PREROUTING -s {caller.address} -j DNAT --to-destination {address}"
         ip("netns", "exec", self.network.node.namespace, *rule.split())
-        options = ("--disable-hot-restart", "--concurrency", "2", "--config-yaml")
-        return self.start(namespace, find_envoy(), *options, json.dumps({"static_resources": resources}))
+        admin = {"address": _socket(address, STATS_PORT)}
+        own = Bootstrap(node={"id": address, "cluster": self.name}, admin=admin, stats_flush_on_admin=True)
+        own.MergeFrom(bootstrap)
+        path = self._files / f"{address}.pb"
+        path.write_bytes(own.SerializeToString())
+        command = (find_envoy(), "--disable-hot-restart", "--concurrency", "2", "--config-path", str(path))
+        return Envoy(address, self.start(namespace, *command, cwd=self._files / "gateway"))
 
     def start(self, namespace: str, *command: str, **options: Any) -> int:
         enter = ("setpriv", "--pdeathsig=KILL", "nsenter", f"--net=/run/netns/{namespace}")
@@ -159,6 +171,20 @@ class Site:
         return str(path)
 
 
+def tcp_proxy(pod: Pod) -> Bootstrap:
+    """Return the configuration of an Envoy that only copies bytes to and from the ztunnel of *pod*."""
+    endpoint = {"endpoint": {"address": _socket(pod.address, 15008)}}
+    load = {"cluster_name": "pod", "endpoints": [{"lb_endpoints": [endpoint]}]}
+    bootstrap = Bootstrap(static_resources={"clusters": [{"name": "pod", "load_assignment": load}]})
+    chain = bootstrap.static_resources.listeners.add(address=_socket("0.0.0.0", 15008)).filter_chains.add()
+    chain.filters.add(name="tcp").typed_config.Pack(TcpProxy(stat_prefix="tcp", cluster="pod"))
+    return bootstrap
+
+
+def _socket(address: str, port: int) -> dict[str, Any]:
+    return {"socket_address": {"address": address, "port_value": port}}
+
+
 def move_apart(one: Site, other: Site, round_trip: float) -> None:
     devices = [site.network.node.do(_distance.open_device()) for site in (one, other)]
     for site, far in ((one, other), (other, one)):
@@ -170,6 +196,12 @@ def move_apart(one: Site, other: Site, round_trip: float) -> None:
         ip("-n", site.network.node.namespace, "-batch", "-", lines=lines)
     command = (sys.executable, "-m", "bench._distance", *map(str, devices), str(round_trip / 2))
     one.start(one.network.node.namespace, *command, pass_fds=devices)
+
+
+def widen_send_buffers(pid: int) -> None:
+    """Let each socket in the network namespace of a process hold 16 MiB. Linux allows 4 MiB by default."""
+    script = f"echo 4096 16384 {16 << 20} > /proc/sys/net/ipv4/tcp_wmem"
+    subprocess.run(["nsenter", f"--target={pid}", "--net", "sh", "-c", script], check=True)
 
 
 def inside(place: Place, work: Callable[[], T]) -> T:
