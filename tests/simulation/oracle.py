@@ -12,8 +12,8 @@ from peerd.derive.world import World
 from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
 from peerd.gateway.envoy_listeners import encode_listener
 from peerd.gateway.envoy_routes import encode_route
-from peerd.model.changes import ImportChange, ImportedWorkloadChange, PeerChange, ProbeChange
-from peerd.model.federation import FederationScope, Freshness, PeerView
+from peerd.model.changes import ImportChange, ImportedWorkloadChange, PeerChange, ProbeChange, TrustChange
+from peerd.model.federation import FederationScope, Freshness, PeerView, Trust
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.model.routing import Health, Probed, ProbedAddress
 from peerd.xds.core.address import encode_address
@@ -82,7 +82,7 @@ class _Derived:
 
     def __init__(self, cluster, allocated):
         self.cluster = cluster
-        self._own = [*cluster.objects.values(), *allocated]
+        self._own = [*cluster.objects.values(), *allocated, TrustChange(Trust(signs=True))]
         self._derive(self._own)
 
     def _derive(self, changes):
