@@ -232,7 +232,7 @@ def syncz(snapshot: Snapshot) -> list[dict[str, Any]]:
                     "acked": view.acked,
                     "sentTime": time_text(view.sent_at),
                     "lastError": view.error,
-                    "status": sync_status(view),
+                    "status": view.status,
                 }
                 for view in stream.types
             },
@@ -358,15 +358,6 @@ def _writer(view: PublishingView | None) -> dict[str, Any] | None:
         "leftoverSecrets": view.leftovers,
         "listsSecrets": view.lists_secrets,
     }
-
-
-def sync_status(view: TypeView) -> str:
-    """Return ERROR, NOT_SENT, SYNCED or STALE, by istiod's rule (wire-contract §5.6)."""
-    if view.error:
-        return "ERROR"
-    if not view.sent:
-        return "NOT_SENT"
-    return "SYNCED" if view.acked == view.sent else "STALE"
 
 
 def time_text(seconds: float) -> str:

@@ -4,6 +4,7 @@ import itertools
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
 from itertools import accumulate
 
 from peerd.model.address import parse_ip
@@ -61,6 +62,15 @@ class TypeView(Record, frozen=True):
     error_at: float = 0.0
     rejected: tuple[tuple[str, str], ...] = ()
 
+    @property
+    def status(self) -> str:
+        """ERROR, NOT_SENT, SYNCED or STALE, by istiod's rule (wire-contract §5.6)."""
+        if self.error:
+            return "ERROR"
+        if not self.sent:
+            return "NOT_SENT"
+        return "SYNCED" if self.acked == self.sent else "STALE"
+
 
 def type_views(statuses: Iterable[TypeStatus], clock: Clock) -> tuple[TypeView, ...]:
     offset = clock.time() - clock.monotonic()
@@ -82,26 +92,17 @@ def type_views(statuses: Iterable[TypeStatus], clock: Clock) -> tuple[TypeView, 
     )
 
 
+@dataclass(slots=True, eq=False)
 class Connection:
     """One open stream. `views` returns the present state of its subscriptions."""
 
-    __slots__ = ("asked", "caller", "connected_at", "id", "node", "remote", "views")
-
-    def __init__(
-        self,
-        id: str,  # noqa: A002 (the plainest name)
-        caller: Caller,
-        remote: str,
-        connected_at: float,
-        views: Callable[[], tuple[TypeView, ...]],
-    ) -> None:
-        self.id = id
-        self.caller = caller
-        self.remote = remote
-        self.connected_at = connected_at
-        self.node = Node()
-        self.asked: tuple[str, ...] = ()  # types that the client requested and is allowed to get
-        self.views = views
+    id: str
+    caller: Caller
+    remote: str
+    connected_at: float
+    views: Callable[[], tuple[TypeView, ...]]
+    node: Node = field(default_factory=Node)
+    asked: tuple[str, ...] = ()  # types that the client requested and is allowed to get
 
     @property
     def proxy(self) -> str:
@@ -206,17 +207,11 @@ def check_node_identity(caller: Caller, node_id: str, namespace: str, service_ac
     on loopback have no identity, so they are not checked.
 
     Raises:
-        StreamClosed: PERMISSION_DENIED if the node does not match the identity; INVALID_ARGUMENT if the node
-            id does not have four parts.
+        StreamClosed: PERMISSION_DENIED if the node does not match the identity.
     """
-    parts = node_id.split("~")
-    if len(parts) != 4:
-        raise StreamClosed(
-            StatusCode.INVALID_ARGUMENT, f"missing parts in the service node {node_id!r}: expected four"
-        )
     if caller.kind is CallerKind.LOOPBACK:
         return
-    wanted = namespace or parts[3].partition(".")[0]
+    wanted = namespace or node_id.rpartition("~")[2].partition(".")[0]
     identity = caller.identity
     if (
         identity is None

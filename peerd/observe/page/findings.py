@@ -25,7 +25,6 @@ from peerd.observe.debug import (
     PublishingView,
     Snapshot,
     StreamView,
-    sync_status,
 )
 from peerd.observe.flows import Flow, State
 from peerd.observe.mesh import MeshCluster
@@ -355,7 +354,7 @@ def ztunnel(missing: MissingZtunnel) -> Finding:
 
 def _subscription(view: TypeView, now: float) -> Finding:
     kind = SHORT_NAMES.get(view.type_url, view.type_url)
-    match sync_status(view):
+    match view.status:
         case "ERROR":
             return Finding(Level.ERROR, "rejected", f"{kind}: {view.error}", "clients")
         case "NOT_SENT":

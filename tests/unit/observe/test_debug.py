@@ -138,8 +138,8 @@ def test_syncz_has_older_fields_for_envoys():
 
 
 def test_sync_status_without_responses_and_with_an_error():
-    assert debug.sync_status(TypeView(ADDRESS, "n", acked="n", error="bad")) == "ERROR"
-    assert debug.sync_status(TypeView(ADDRESS)) == "NOT_SENT"
+    assert TypeView(ADDRESS, "n", acked="n", error="bad").status == "ERROR"
+    assert TypeView(ADDRESS).status == "NOT_SENT"
 
 
 def test_connections_diagnostics_and_overview():

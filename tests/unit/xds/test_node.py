@@ -4,7 +4,8 @@ import pytest
 
 from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.transport.base import StatusCode, StreamClosed
-from peerd.xds.connections import check_node_identity
+from peerd.xds.connections import check_node, check_node_identity
+from peerd.xds.core.messages import Node
 
 ZTUNNEL = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", "ztunnel"))
 NODE = "ztunnel~10.0.0.7~zt-1.istio-system~istio-system.svc.cluster.local"
@@ -48,7 +49,7 @@ def test_a_node_of_another_identity_is_refused(node, namespace, account, matched
 @pytest.mark.parametrize("caller", [ZTUNNEL, Caller(CallerKind.LOOPBACK)])
 def test_a_node_id_has_four_parts(node, caller):
     with pytest.raises(StreamClosed) as caught:
-        check_node_identity(caller, node, "istio-system", "")
+        check_node(Node(node), caller)
 
     assert caught.value.code is StatusCode.INVALID_ARGUMENT
 
