@@ -5,6 +5,7 @@ without the suffix is untyped, because programs that strip the suffix from count
 event twice.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from prometheus_client.core import (
@@ -20,6 +21,9 @@ from peerd.model.resource import SHORT_NAMES
 from peerd.observe.debug import CaView, Snapshot, WorkView
 from peerd.xds.connections import HistogramView
 
+_Rows = Iterable[tuple[str | tuple[str, ...], float]]
+_Kind = type[GaugeMetricFamily | CounterMetricFamily | UnknownMetricFamily]
+
 # istiod's names for the object kinds in its service registry. All other kinds count as configuration.
 _REGISTRY = {
     "Pod": "Pods",
@@ -33,10 +37,8 @@ _REGISTRY = {
 def istiod_metrics(snapshot: Snapshot) -> Iterator[Metric]:
     yield from _streams(snapshot)
     yield from _work(snapshot.work)
-    build = GaugeMetricFamily("istio_build", "The version of peerd.", labels=["component", "tag"])
-    for component in ("peerd", "pilot"):
-        build.add_metric([component, __version__], 1)
-    yield build
+    builds = (((each, __version__), 1) for each in ("peerd", "pilot"))
+    yield family("istio_build", "The version of peerd.", "component tag", builds)
     yield GaugeMetricFamily(
         "istiod_uptime_seconds", "Seconds since the start.", value=snapshot.taken_at - snapshot.started_at
     )
@@ -47,26 +49,29 @@ def istiod_metrics(snapshot: Snapshot) -> Iterator[Metric]:
         yield from _ca(snapshot.ca, snapshot.taken_at)
 
 
+def family(name: str, help_text: str, labels: str, rows: _Rows, kind: _Kind = GaugeMetricFamily) -> Metric:
+    """*labels* are separated by blanks. Each of the *rows* has their values, and then a number."""
+    made = kind(name, help_text, labels=labels.split())
+    for values, number in rows:
+        made.add_metric([values] if isinstance(values, str) else values, number)
+    return made
+
+
 def short(type_url: str) -> str:
     return SHORT_NAMES.get(type_url, type_url).lower()
 
 
 def _streams(snapshot: Snapshot) -> Iterator[Metric]:
-    connected = GaugeMetricFamily("pilot_xds", "Open streams.", labels=["version"])
-    by_version: dict[str, int] = {}
-    for stream in snapshot.streams:
-        by_version[stream.version] = by_version.get(stream.version, 0) + 1
-    for version, count in sorted(by_version.items()):
-        connected.add_metric([version], count)
-    yield connected
+    by_version = Counter(stream.version for stream in snapshot.streams)
+    yield family("pilot_xds", "Open streams.", "version", sorted(by_version.items()))
     # Start each counter at 0, so that its first event is seen as an increase.
     none = dict.fromkeys(snapshot.resources, 0)
     for name, help_text, counts in (
         ("pilot_xds_pushes", "Responses sent.", snapshot.pushes),
         ("pilot_total_xds_rejects", "Rejected responses.", snapshot.rejects),
     ):
-        by_type = [([short(url)], count) for url, count in {**none, **counts}.items()]
-        yield from _counters(name, help_text, ["type"], by_type)
+        by_type = [(short(url), count) for url, count in {**none, **counts}.items()]
+        yield from _counters(name, help_text, "type", by_type)
     yield HistogramMetricFamily(
         "pilot_proxy_convergence_time",
         "Seconds from the first change in a merge window until that change was sent to a stream.",
@@ -87,16 +92,12 @@ def _work(work: WorkView) -> Iterator[Metric]:
     yield from _counter(
         "pilot_total_xds_internal_errors", "Streams ended by an error in peerd.", work.internal_errors
     )
-    triggers = [([reason], count) for reason, count in work.triggers.items()]
-    yield from _counters("pilot_push_triggers", "Changes of resources, by reason.", ["type"], triggers)
-    registry, config = [], []
-    for kind, counts in work.events.items():
-        for event, count in counts.items():
-            if kind in _REGISTRY:
-                registry.append(([_REGISTRY[kind], event], count))
-            else:
-                config.append(([kind, event], count))
-    labels = ["type", "event"]
+    triggers = work.triggers.items()
+    yield from _counters("pilot_push_triggers", "Changes of resources, by reason.", "type", triggers)
+    events = [(kind, *each) for kind, counts in work.events.items() for each in counts.items()]
+    registry = (((_REGISTRY[kind], event), count) for kind, event, count in events if kind in _REGISTRY)
+    config = (((kind, event), count) for kind, event, count in events if kind not in _REGISTRY)
+    labels = "type event"
     yield from _counters("pilot_k8s_reg_events", "Changes of Pods, Services and Nodes.", labels, registry)
     yield from _counters("pilot_k8s_cfg_events", "Changes of other objects.", labels, config)
 
@@ -121,19 +122,14 @@ def _ca(ca: CaView, now: float) -> Iterator[Metric]:
 
 
 def _counter(name: str, help_text: str, value: int) -> Iterator[Metric]:
-    return _counters(name, help_text, [], [([], value)])
+    return _counters(name, help_text, "", [((), value)])
 
 
-def _counters(
-    name: str, help_text: str, labels: list[str], counts: Iterable[tuple[list[str], int]]
-) -> Iterator[Metric]:
+def _counters(name: str, help_text: str, labels: str, counts: _Rows) -> Iterator[Metric]:
     """Yield a counter twice: without and with the suffix `_total`."""
     ordered = sorted(counts)
-    for make in (UnknownMetricFamily, CounterMetricFamily):
-        family = make(name, help_text, labels=labels)
-        for values, count in ordered:
-            family.add_metric(values, count)
-        yield family
+    for kind in (UnknownMetricFamily, CounterMetricFamily):
+        yield family(name, help_text, labels, ordered, kind)
 
 
 def _buckets(view: HistogramView) -> list[tuple[str, float]]:
