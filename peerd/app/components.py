@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
-from peerd.app.automatic_links import AutomaticLinks
 from peerd.app.federation import Federation
 from peerd.app.identity import Identity
 from peerd.app.intake import Intake
@@ -14,7 +13,7 @@ from peerd.app.local_hop import LocalHop
 from peerd.app.own_cluster import OwnCluster
 from peerd.app.parts import Parts
 from peerd.app.peer_paths import PeerPaths
-from peerd.app.pipeline import Pipeline, derivation_settings
+from peerd.app.pipeline import Pipeline, derivation_settings, gateway_namespaces
 from peerd.app.trust_watch import TrustWatch
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.commit import Commit
@@ -25,6 +24,8 @@ from peerd.inventories.guard import Guard
 from peerd.inventories.keeper import Inventories
 from peerd.inventories.stores import InCluster, OnDisk, Store
 from peerd.kube.lease import AlwaysAllowed
+from peerd.linking.linker import Linking
+from peerd.linking.stores import ClusterLinks, DirectoryLinks, LinkStore
 from peerd.model.changes import Change
 from peerd.model.config import ServeConfig
 from peerd.model.kube.meta import ObjectKey
@@ -190,19 +191,33 @@ class Components:
         )
         return inventories, source
 
-    def _build_links(self, state: Path) -> AutomaticLinks | None:
-        if not self.config.peering or (self.own_cluster is None and not self.config.links_itself):
+    def _build_links(self, state: Path) -> Linking | None:
+        """With manual linking, the result only removes leftover automatic links from the API server."""
+        config, namespaces = self.config, gateway_namespaces(self.config).remote
+        if not config.peering or (self.own_cluster is None and not config.links_itself):
             return None
-        return AutomaticLinks(
-            self.config,
-            self.parts.clock,
+        store: LinkStore
+        if self.own_cluster is None:
+            store = DirectoryLinks(self._table(state / "links"), self.objects.apply, self.parts.clock)
+        else:
+            store = ClusterLinks(self.own_cluster.publishing)
+            # peerd may write Gateways only in the namespaces where it may run gateways.
+            writable = {config.system_namespace, *config.gateway_namespaces}
+            namespaces = tuple(name for name in namespaces if name in writable)
+        links = Linking(
+            derivation_settings(config),
+            allow=config.linking_allow if config.links_itself else None,
+            expire_after=config.linking_expire_after,
             federation=self.federation,
-            identity=self.identity,
-            problems=self.problems,
-            apply=self.objects.apply,
-            publishing=None if self.own_cluster is None else self.own_cluster.publishing,
-            table=lambda: self._table(state / "links"),
+            store=store,
+            namespaces=namespaces,
+            clock=self.parts.clock,
+            own=self.identity.own,
+            issuer=self.identity.issuer,
+            report=partial(self.problems.replace, "linking"),
         )
+        self.federation.members_changed = links.wake
+        return links
 
     def _path_changed(self, key: ObjectKey) -> None:
         self.history.peer_changed(key, self.federation.table.row(key), self.paths.of(key))

@@ -176,7 +176,7 @@ class Peerd(Components):
         if self.own_cluster is not None:
             self.own_cluster.follow(self.objects)
         if self._links is not None:
-            followers.append(self._links.follow)
+            followers.append(self._links.store.follow)
         removed_peers = self.federation.removed_peers(self.pipeline.submit)
         self._run(removed_peers.run())
         self.objects.pod_followers += [
@@ -186,7 +186,7 @@ class Peerd(Components):
             removed_peers,
         ]
         if self._links is not None:
-            self._links.restore()
+            self._links.store.restore()
 
     async def derived(self, *, of_peers: bool = False) -> None:
         """Wait until all changes are derived and their addresses are recorded.
@@ -281,6 +281,7 @@ class Peerd(Components):
         if self.config.shares_view:
             self._run(share(self.federation.announce_view, self.view))
         if self._links is not None:
+            self._run(self._links.store.run())
             self._run(self._links.run())
 
     async def _follow_peers(self) -> None:

@@ -12,6 +12,7 @@ import structlog
 
 from peerd.derive.local.own_addresses import is_foreign_name
 from peerd.limits import MEMBERS, TOLD_GATEWAYS, hit
+from peerd.linking.stores import LinkStore
 from peerd.model.address import parse_ip
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
@@ -35,19 +36,6 @@ _REST = 10  # the pause lasts at least 10 times as long as the last decision too
 _DEFAULT_REVISION = "default"  # as in the label istio.io/rev
 _LOOK = 10.0  # seconds until the next decision if no peer has changed
 _LOOK_FOR_REVISIONS = 60.0
-
-
-class LinkStore(Protocol):
-    """Stores automatic links: in the API server, or in memory if the source is a directory."""
-
-    def put(self, tree: dict[str, Any], *, proven: bool) -> None:
-        """Create or change a Gateway. *proven* means that this replica got the address from the peer."""
-
-    def delete(self, key: ObjectKey) -> None:
-        """Delete a Gateway that `put` created in this replica or in another replica."""
-
-    async def has_ended(self, revision: str) -> bool:
-        """Return whether the given *revision* of peerd has stopped running in this cluster."""
 
 
 class Peers(Protocol):
@@ -99,7 +87,7 @@ class Linking:
         self._allow = allow
         self._expire_text, self._expire_after = expire_after, EXPIRE_AFTER.parse(expire_after)
         self._federation = federation
-        self._store = store
+        self.store = store
         self._namespaces = namespaces
         self._clock = clock
         self._own = own
@@ -142,7 +130,7 @@ class Linking:
     async def _find_ended(self) -> None:
         revisions = {each.revision for each in self._federation.table.remotes() if each.automatic}
         others = sorted(revisions - {"", self._revision})
-        self._ended = {each for each in others if await self._store.has_ended(each)}
+        self._ended = {each for each in others if await self.store.has_ended(each)}
 
     def _steps(self) -> Generator[None, None, None]:
         """Decide once. Other tasks run at each `yield`."""
@@ -150,7 +138,7 @@ class Linking:
         if self._allow is None:
             for remote in self._federation.table.remotes():
                 if remote.automatic and self._is_own(remote):
-                    self._store.delete(remote.key)
+                    self.store.delete(remote.key)
         if self._allow is None or info is None:
             return
         self._introduce(info)
@@ -247,7 +235,7 @@ class Linking:
             remote = link.remote
             if remote.automatic and link.cluster and remote.key.name != link_name(link.cluster):
                 log.info("cluster_unlinked", cluster=link.cluster, gateway=str(remote.key))
-                self._store.delete(remote.key)
+                self.store.delete(remote.key)
             else:
                 kept.append(link)
         return tuple(kept)
@@ -281,7 +269,7 @@ class Linking:
                 self._linked[cluster] = member
                 tree = self._manifest(member, pending=cluster in choice.pending)
                 written[cluster] = ObjectKey(tree["metadata"]["namespace"], tree["metadata"]["name"])
-                self._store.put(tree, proven=member in proven)
+                self.store.put(tree, proven=member in proven)
         for link in sorted(links, key=lambda link: link.member is None):
             key = link.remote.key
             if not link.remote.automatic:
@@ -293,7 +281,7 @@ class Linking:
             allowed_there = link.cluster in refused and not self._is_own(link.remote)
             if double or (link.cluster not in choice.links and not allowed_there):
                 log.info("cluster_unlinked", cluster=link.cluster, gateway=str(key))
-                self._store.delete(key)
+                self.store.delete(key)
         self._linked = {cluster: each for cluster, each in self._linked.items() if cluster in choice.links}
         for cluster, reason in refused.items():
             if self._refused.get(cluster) != reason:

@@ -1,4 +1,4 @@
-"""Where automatic links are kept (`LinkStore` in linker.py)."""
+"""Where automatic links are kept: in the API server, or in the state directory if there is none."""
 
 import asyncio
 import datetime as dt
@@ -156,6 +156,7 @@ class ClusterLinks:
                 self._writer.forget(_ref(change.key))
 
     def put(self, tree: dict[str, Any], *, proven: bool) -> None:
+        """Create or change a Gateway. *proven* means that this replica got the address from the peer."""
         metadata = tree["metadata"]
         key = ObjectKey(metadata["namespace"], metadata["name"])
         if self._permit.remaining() > 0:
@@ -180,6 +181,9 @@ class ClusterLinks:
             await write(GATEWAY, tree, manager=FIELD_MANAGER)
         except (ApiError, ApiUnreachableError) as error:
             log.info("link_not_written", gateway=str(key), reason=str(error))
+
+
+LinkStore = DirectoryLinks | ClusterLinks
 
 
 def _same(before: Gateway, now: object) -> bool:

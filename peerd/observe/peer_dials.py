@@ -1,7 +1,6 @@
 """`/debug/probe`: dial a peer now, instead of returning an earlier result."""
 
 import asyncio
-import datetime as dt
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -11,6 +10,7 @@ from peerd.model.clock import Clock
 from peerd.model.federation import NetworkGateway, RemotePeer
 from peerd.model.identity import PeerRefusedError
 from peerd.model.kube.meta import ObjectKey
+from peerd.observe.debug import time_text
 from peerd.observe.http import Query, QueryError
 from peerd.peering.core.session import PeerState
 from peerd.peering.core.validation import check_certificate
@@ -96,12 +96,12 @@ class PeerDials:
         if self._turns.locked():
             hit(PEER_PROBES)
         async with self._turns:
-            at = dt.datetime.fromtimestamp(self._clock.time(), dt.UTC)
+            at = time_text(self._clock.time())
             control, data = await asyncio.gather(self._control(row.remote, tls), self._data(row, tls))
         return {
             "gateway": str(row.key),
             "cluster": row.cluster,
-            "at": at.isoformat(timespec="milliseconds"),
+            "at": at,
             "controlPlane": control,
             "dataPlane": data,
         }

@@ -17,6 +17,7 @@ from peerd.model.clock import Clock
 from peerd.model.printable import printable
 from peerd.observe.prometheus_query import AnswerError, query, read_answer
 from peerd.observe.traffic import Traffic
+from peerd.transport.tasks import cancel_all
 
 _PATIENCE = 1.0  # seconds that a page waits for Prometheus
 _FRESH = 10.0  # seconds for which an answer is cached
@@ -50,9 +51,7 @@ class Prometheus:
         return self._last
 
     async def close(self) -> None:
-        if self._request is not None:
-            self._request.cancel()
-            await asyncio.wait((self._request,))
+        await cancel_all(self._request)
 
     async def _renew(self) -> None:
         fault = ""

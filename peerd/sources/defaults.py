@@ -1,14 +1,14 @@
 """Add to hand-written manifests the fields that an API server or a controller would set (decision D7)."""
 
-import ipaddress
 from collections.abc import Callable
-from typing import Any, cast
+from typing import Any
 
 import msgspec
 
+from peerd.model.address import parse_ip
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube import core, gateway
-from peerd.model.kube.kinds import GATEWAY, POD, SERVICE, Kind
+from peerd.model.kube.kinds import Kind
 from peerd.model.kube.meta import KubeObject
 from peerd.model.problems.base import Problem
 from peerd.model.problems.sources import SourceProblem
@@ -25,12 +25,16 @@ def complete(kind: Kind, value: KubeObject, where: str) -> tuple[KubeObject, tup
     def warn(problem: Problem[()], field: str) -> None:
         warnings.append(problem(label, field, where=where))
 
-    completer = _COMPLETERS.get(kind.name)
-    return (completer(value, warn) if completer is not None else value), tuple(warnings)
+    if isinstance(value, core.Pod):
+        value = _complete_pod(value, warn)
+    elif isinstance(value, core.Service):
+        value = _complete_service(value, warn)
+    elif isinstance(value, gateway.Gateway):
+        value = _complete_gateway(value)
+    return value, tuple(warnings)
 
 
-def _complete_pod(value: KubeObject, warn: Warn) -> core.Pod:
-    pod = cast("core.Pod", value)
+def _complete_pod(pod: core.Pod, warn: Warn) -> core.Pod:
     spec, status = pod.spec, pod.status
     if not spec.service_account_name:
         spec = msgspec.structs.replace(spec, service_account_name="default")
@@ -43,8 +47,7 @@ def _complete_pod(value: KubeObject, warn: Warn) -> core.Pod:
     return msgspec.structs.replace(pod, spec=spec, status=status)
 
 
-def _complete_service(value: KubeObject, warn: Warn) -> core.Service:
-    service = cast("core.Service", value)
+def _complete_service(service: core.Service, warn: Warn) -> core.Service:
     spec = service.spec
     if spec.type == "ExternalName":
         return service
@@ -65,20 +68,13 @@ def _complete_service(value: KubeObject, warn: Warn) -> core.Service:
 
 
 def _families(addresses: tuple[str, ...]) -> tuple[str, ...]:
-    families: list[str] = []
-    for text in addresses:
-        try:
-            family = f"IPv{ipaddress.ip_address(text).version}"
-        except ValueError:
-            continue  # the text is "None", or an invalid address that derivation reports later
-        if family not in families:
-            families.append(family)
-    return tuple(families)
+    """Skip "None", and invalid addresses, which derivation reports later."""
+    valid = filter(None, map(parse_ip, addresses))
+    return tuple(dict.fromkeys("IPv4" if len(each) == 4 else "IPv6" for each in valid))
 
 
-def _complete_gateway(value: KubeObject, _warn: Warn) -> gateway.Gateway:
+def _complete_gateway(gw: gateway.Gateway) -> gateway.Gateway:
     """Copy requested addresses to the status, as a gateway controller would."""
-    gw = cast("gateway.Gateway", value)
     requested = tuple(_with_type(address) for address in gw.spec.addresses)
     assigned = tuple(_with_type(address) for address in gw.status.addresses) or requested
     return msgspec.structs.replace(
@@ -90,10 +86,3 @@ def _complete_gateway(value: KubeObject, _warn: Warn) -> gateway.Gateway:
 
 def _with_type(address: gateway.GatewayAddressField) -> gateway.GatewayAddressField:
     return address if address.type else msgspec.structs.replace(address, type="IPAddress")
-
-
-_COMPLETERS: dict[str, Callable[[KubeObject, Warn], KubeObject]] = {
-    POD.name: _complete_pod,
-    SERVICE.name: _complete_service,
-    GATEWAY.name: _complete_gateway,
-}

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from http import HTTPStatus
 
 from peerd.derive.local.pod_facts import PodFacts
@@ -22,39 +23,31 @@ from peerd.publish.gateway_conditions import PathFacts
 from peerd.xds.core.store import ResourceStore
 
 
+@dataclass(frozen=True)
 class Pages:
-    """*pods* are those of derivation. *path* tells how the endpoints behind a link are reached."""
+    """`pods` are those of derivation. `path` tells how the endpoints behind a link are reached."""
 
-    def __init__(
-        self,
-        *,
-        store: ResourceStore,
-        names: ServedNames,
-        history: History,
-        pods: Mapping[str, PodFacts],
-        path: Callable[[ObjectKey], PathFacts],
-    ) -> None:
-        self._store = store
-        self._names = names
-        self._history = history
-        self._pods = pods
-        self._path = path
+    store: ResourceStore
+    names: ServedNames
+    history: History
+    pods: Mapping[str, PodFacts]
+    path: Callable[[ObjectKey], PathFacts]
 
     async def answer(self, snapshot: Snapshot, query: Query, traffic: Traffic | None) -> Answer:
         choice = Choice(query)
-        missing = await asyncio.to_thread(missing_ztunnels, list(self._pods.values()), snapshot)
-        facts = Facts(snapshot, self._names, self._history.changes(), missing)
+        missing = await asyncio.to_thread(missing_ztunnels, list(self.pods.values()), snapshot)
+        facts = Facts(snapshot, self.names, self.history.changes(), missing)
         if choice.name:
-            served = self._names.get(choice.name)
+            served = self.names.get(choice.name)
             if served is None:
                 return _html(not_found(snapshot, choice, "Global name", choice.name), HTTPStatus.NOT_FOUND)
-            known = await served_for(call_of(served, choice), snapshot, self._store, self._names)
+            known = await served_for(call_of(served, choice), snapshot, self.store, self.names)
             return _html(await asyncio.to_thread(name_view, facts, served, known, choice))
         if choice.peer:
             peer = next((each for each in snapshot.peers if str(each.key) == choice.peer), None)
             if peer is None:
                 return _html(not_found(snapshot, choice, "Peer", choice.peer), HTTPStatus.NOT_FOUND)
-            return _html(await asyncio.to_thread(peer_view, facts, peer, self._path(peer.key), choice))
+            return _html(await asyncio.to_thread(peer_view, facts, peer, self.path(peer.key), choice))
         return _html(await asyncio.to_thread(page, facts, choice, traffic))
 
 
