@@ -3,7 +3,7 @@
 import functools
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import ParamSpec
 
@@ -11,20 +11,13 @@ import click
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from peerd.cli.contexts import (
-    FINDINGS,
-    Names,
-    exit_code,
-    kubeconfig_option,
-    open_contexts,
-    system_namespace_option,
-)
+from peerd.cli.contexts import FINDINGS, Names, Session, with_session
 from peerd.cli.parameters import NonEmptyPath, Text, UserPath
 from peerd.cli.terminal import say
 from peerd.identity import ca_create, ca_rotate, local_tokens, own_certificate, pem
 from peerd.identity.ca_bundle import CACERTS, TLS_SECRET, BundleError, anchored, load_bundle
 from peerd.identity.ca_create import AlreadyThereError
-from peerd.identity.rotation import before_removal, before_signing
+from peerd.identity.rotation import Obstacle, before_removal, before_signing
 from peerd.model import forms
 from peerd.model.printable import printable
 from peerd.operate.roots import obstacles
@@ -230,20 +223,19 @@ A new root, step by step, with a day between the steps (docs/platform/certificat
     help="First check the mesh through these kubeconfig contexts. If the step would cut off a cluster, a"
     " gateway or a ztunnel, nothing is changed.",
 )
-@kubeconfig_option
-@system_namespace_option
 @click.option("--force", is_flag=True, help="With --contexts: if the step cuts something off, only warn.")
 @_days(default=ca_create.CLUSTER_DAYS)
 @_rsa
 @_short_errors
-def rotate(
+@with_session
+async def rotate(
+    session: Session,
     *,
     directories: tuple[Path, ...],
     add_root: Path | None,
     issuer: Path | None,
     remove_root: Path | None,
     contexts: tuple[str, ...],
-    kubeconfig: str,
     force: bool,
     days: int,
     use_rsa: bool,
@@ -260,14 +252,13 @@ def rotate(
         raise click.UsageError("--force is for use with --contexts")
     changed = issuer or remove_root
     if changed is not None:
-        _ask_mesh(
-            directories,
-            ca_create.load_root_certificate(changed),
-            contexts,
-            kubeconfig,
-            signs=issuer is not None,
-            force=force,
-        )
+        root = ca_create.load_root_certificate(changed)
+        in_the_way = await _ask_mesh(session, contexts, directories, root, signs=issuer is not None)
+        for each in in_the_way:
+            say(f"peerd: {'warning' if force else 'error'}: {each}", error=True)
+        if in_the_way and not force:
+            say("Nothing was changed. --force does the step anyway, and breaks connections.", error=True)
+            sys.exit(FINDINGS)
     now = time.time()
     for directory in directories:
         if add_root is not None:
@@ -281,38 +272,25 @@ def rotate(
             say(f"{directory}: root removed")
 
 
-def _ask_mesh(
-    directories: tuple[Path, ...],
+async def _ask_mesh(
+    session: Session,
+    contexts: Sequence[str],
+    directories: Sequence[Path],
     root: x509.Certificate,
-    contexts: tuple[str, ...],
-    kubeconfig: str,
     *,
     signs: bool,
-    force: bool,
-) -> None:
-    """End the command if signing under *root*, or removing *root*, would break connections."""
+) -> tuple[Obstacle, ...]:
+    """Return the clusters that signing under *root*, or removing *root*, would cut off."""
     if not contexts:
         say("Only these folders are checked. Use --contexts to check the whole mesh.", error=True)
-        return
+        return ()
     now = time.time()
     bundles = [load_bundle(each, now) for each in directories]
     if not signs and all(ca_rotate.is_renewed(each, root) for each in bundles):
-        return
+        return ()
     changed = {ca_rotate.cluster_of(each.certificate) for each in bundles}
-
-    async def command() -> int:
-        async with open_contexts(kubeconfig, contexts) as clusters:
-            step = before_signing if signs else before_removal
-            in_the_way = await obstacles(clusters, root, step, now, changed)
-        for each in in_the_way:
-            say(f"peerd: {'warning' if force else 'error'}: {each}", error=True)
-        if in_the_way and not force:
-            say("Nothing was changed. --force does the step anyway, and breaks connections.", error=True)
-            return FINDINGS
-        return 0
-
-    if code := exit_code(command):
-        sys.exit(code)
+    step = before_signing if signs else before_removal
+    return await obstacles(await session.open(contexts), root, step, now, changed)
 
 
 @certs.command(

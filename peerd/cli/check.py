@@ -7,16 +7,7 @@ from pathlib import Path
 
 import click
 
-from peerd.cli.contexts import (
-    FINDINGS,
-    NOT_ASKED,
-    Names,
-    contexts_option,
-    kubeconfig_option,
-    open_contexts,
-    run,
-    system_namespace_option,
-)
+from peerd.cli.contexts import FINDINGS, NOT_ASKED, Names, Session, contexts_option, with_session
 from peerd.cli.parameters import Duration, UserPath, choice
 from peerd.cli.terminal import fail, say, say_json
 from peerd.model.diagnostic import Level
@@ -38,8 +29,7 @@ _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at
 
 
 @click.command(epilog=_EXAMPLES)
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
 @click.option("-p", "--precheck", is_flag=True, help="Check whether the clusters can be linked.")
 @click.option("-v", "--verbose", is_flag=True, help="Also show the results that are OK.")
@@ -64,9 +54,9 @@ _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at
     type=UserPath(path_type=Path, file_okay=False),
     help="Also write a report about the clusters into this new directory. It has no secrets.",
 )
-def check(
+async def check(
+    session: Session,
     *,
-    kubeconfig: str,
     contexts: tuple[str, ...],
     precheck: bool,
     verbose: bool,
@@ -77,47 +67,46 @@ def check(
     directory: Path | None,
 ) -> None:
     """Check that clusters are linked, and that their links work now."""
+    wanted = _chosen(only, skip)
+    if directory is not None and _has_files(directory):
+        fail(f"--directory {directory}: is not empty; name a new directory")
+
+    probes = not precheck and not DIALS.isdisjoint(wanted)
+    clusters = await session.open(contexts)
+    loop, is_told = asyncio.get_running_loop(), False
+    end = loop.time() + patience
+    while True:
+        mesh = await gather_all(clusters, precheck=precheck, probes=probes)
+        result = report.run(mesh, wanted)
+        bad = result.count(Level.ERROR) or result.not_asked
+        if not bad or loop.time() + _SECONDS > end:
+            break
+        if not is_told:
+            say(f"there are errors; checking again for {patience:.0f} s at most", error=True)
+            is_told = True
+        await asyncio.sleep(_SECONDS)
+    if directory is not None:
+        await bug_report.write(directory, clusters, mesh, result)
+        say(f"The report is in {directory}; its README.md says what is inside", error=True)
+    if output == "json":
+        say_json(report.tree(result))
+    else:
+        for line in report.text(result, symbols=_shows_symbols(), verbose=verbose, short=output == "short"):
+            say(line)
+    if bad:
+        session.codes.append(FINDINGS if result.count(Level.ERROR) else NOT_ASKED)
+
+
+def _chosen(only: tuple[str, ...], skip: tuple[str, ...]) -> list[str]:
     for option, names in (("--only", only), ("--skip", skip)):
         for name in names:
             if name not in IDS:
                 fail(f"{option} {name}: is not a check; the checks are {', '.join(IDS)}")
-    wanted = [name for name in only or IDS if name not in skip]
-    if not wanted:
-        fail("--skip: leaves no check; name fewer")
-    if directory is not None and directory.exists() and any(directory.iterdir()):
-        fail(f"--directory {directory}: is not empty; name a new directory")
+    return [name for name in only or IDS if name not in skip] or fail("--skip: leaves no check; name fewer")
 
-    probes = not precheck and not DIALS.isdisjoint(wanted)
 
-    async def command() -> int:
-        async with open_contexts(kubeconfig, contexts) as clusters:
-            loop, is_told = asyncio.get_running_loop(), False
-            end = loop.time() + patience
-            while True:
-                mesh = await gather_all(clusters, precheck=precheck, probes=probes)
-                result = report.run(mesh, wanted)
-                bad = result.count(Level.ERROR) or result.not_asked
-                if not bad or loop.time() + _SECONDS > end:
-                    break
-                if not is_told:
-                    say(f"there are errors; checking again for {patience:.0f} s at most", error=True)
-                    is_told = True
-                await asyncio.sleep(_SECONDS)
-            if directory is not None:
-                await bug_report.write(directory, clusters, mesh, result)
-                say(f"The report is in {directory}; its README.md says what is inside", error=True)
-        if output == "json":
-            say_json(report.tree(result))
-        else:
-            for line in report.text(
-                result, symbols=_shows_symbols(), verbose=verbose, short=output == "short"
-            ):
-                say(line)
-        if result.count(Level.ERROR):
-            return FINDINGS
-        return NOT_ASKED if result.not_asked else 0
-
-    run(command)
+def _has_files(directory: Path) -> bool:
+    return directory.exists() and any(directory.iterdir())
 
 
 def _shows_symbols() -> bool:

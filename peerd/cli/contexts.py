@@ -1,9 +1,10 @@
 """Options and errors of the commands that reach clusters through the contexts of a kubeconfig."""
 
 import asyncio
+import functools
 import sys
-from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
-from contextlib import AbstractAsyncContextManager, contextmanager
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import AsyncExitStack, contextmanager
 from itertools import permutations
 from typing import Any
 
@@ -45,30 +46,19 @@ class Names(CommaList, click.ParamType[tuple[str, ...]]):
         return tuple(filter(None, (name.strip() for name in str(value).split(","))))
 
 
-_SYSTEM_NAMESPACES = "peerd.system_namespaces"
+def _namespaces(ctx: click.Context, param: click.Parameter, names: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(Text(forms.NAMESPACE).convert(name, param, ctx) for name in names)
 
 
-def _remember_namespaces(ctx: click.Context, param: click.Parameter, names: tuple[str, ...]) -> None:
-    ctx.meta[_SYSTEM_NAMESPACES] = tuple(Text(forms.NAMESPACE).convert(name, param, ctx) for name in names)
-
-
-system_namespace_option = click.option(
+_system_namespace_option = click.option(
     "--system-namespace",
     default=(),
     type=Names(),
     envvar="PEERD_SYSTEM_NAMESPACE",
-    expose_value=False,
-    callback=_remember_namespaces,
+    callback=_namespaces,
     show_default="the one in peerd's ClusterRoleBinding, or istio-system",
     help="The namespaces of peerd and Istio. Name no namespace in which tenants can write.",
 )
-
-
-def open_contexts(
-    kubeconfig: str, contexts: Sequence[str]
-) -> AbstractAsyncContextManager[tuple[Cluster, ...]]:
-    """Open the clusters of the running command, with the value of `system_namespace_option`."""
-    return open_clusters(kubeconfig, contexts, click.get_current_context().meta.get(_SYSTEM_NAMESPACES, ()))
 
 
 contexts_option = click.option(
@@ -107,70 +97,50 @@ def choose_pairs(
     return contexts, [] if other else list(permutations(dict.fromkeys(contexts), 2))
 
 
-def run(command: Callable[[], Coroutine[Any, Any, int]]) -> None:
-    sys.exit(exit_code(command))
+class Session(AsyncExitStack):
+    """One run of a command: the clusters that it has opened, and the exit codes of its parts."""
+
+    def __init__(self, kubeconfig: str, system_namespaces: tuple[str, ...]) -> None:
+        super().__init__()
+        self.kubeconfig = kubeconfig
+        self._system_namespaces = system_namespaces
+        self.codes: list[int] = []
+
+    async def open(self, contexts: Sequence[str]) -> tuple[Cluster, ...]:
+        """Return a cluster for each context, or for the current one if *contexts* is empty."""
+        opening = open_clusters(self.kubeconfig, contexts, self._system_namespaces)
+        return await self.enter_async_context(opening)
+
+    @contextmanager
+    def attempt(self) -> Iterator[None]:
+        """Catch an error from a cluster, print it, and note its exit code. The command goes on."""
+        try:
+            yield
+        except NotDoneError as error:
+            say(f"peerd: error: {error}", error=True)
+            self.codes.append(FINDINGS)
+        except (ApiError, ApiUnreachableError, PageError) as error:
+            say(f"peerd: error: {explain(error)}", error=True)
+            self.codes.append(NOT_ASKED)
 
 
-def exit_code(command: Callable[[], Coroutine[Any, Any, int]]) -> int:
-    """Run *command* and return its exit code, or 3 if a cluster refuses or does not answer.
+def with_session(command: Callable[..., Awaitable[None]]) -> Callable[..., None]:
+    """Add --kubeconfig and --system-namespace, and run the *command* with a Session as its first argument."""
 
-    If there are no usable credentials, exit with code 2.
-    """
+    async def run(session: Session, options: dict[str, Any]) -> None:
+        async with session:
+            with session.attempt():
+                await command(session, **options)
 
-    async def guarded() -> int:
-        codes: list[int] = []
-        with reported(codes):
-            codes.append(await command())
-        return worst(codes)
+    @kubeconfig_option
+    @_system_namespace_option
+    @functools.wraps(command)
+    def main(*, kubeconfig: str, system_namespace: tuple[str, ...], **options: Any) -> None:
+        session = Session(kubeconfig, system_namespace)
+        try:
+            asyncio.run(run(session, options))
+        except CredentialsError as error:
+            fail(str(error))
+        sys.exit(min(filter(None, session.codes), default=0))  # FINDINGS comes before NOT_ASKED
 
-    try:
-        return asyncio.run(guarded())
-    except CredentialsError as error:
-        fail(str(error))
-
-
-def run_all(
-    kubeconfig: str,
-    contexts: tuple[str, ...],
-    work: "Callable[[tuple[Cluster, ...], list[int]], Coroutine[Any, Any, None]]",
-) -> None:
-    """Call *work* with all clusters and a list for exit codes, then exit with the worst code in the list."""
-
-    async def command() -> int:
-        codes: list[int] = []
-        async with open_contexts(kubeconfig, contexts) as clusters:
-            await work(clusters, codes)
-        return worst(codes)
-
-    run(command)
-
-
-def run_each(
-    kubeconfig: str, contexts: tuple[str, ...], work: "Callable[[Cluster], Coroutine[Any, Any, object]]"
-) -> None:
-    """Run *work* for each cluster, even if an earlier cluster failed, and exit with the worst code."""
-
-    async def all_of_them(clusters: "tuple[Cluster, ...]", codes: list[int]) -> None:
-        for cluster in clusters:
-            with reported(codes):
-                await work(cluster)
-
-    run_all(kubeconfig, contexts, all_of_them)
-
-
-@contextmanager
-def reported(codes: list[int]) -> Iterator[None]:
-    """Catch an error from a cluster, print it, and add the matching exit code to *codes*."""
-    try:
-        yield
-    except NotDoneError as error:
-        say(f"peerd: error: {error}", error=True)
-        codes.append(FINDINGS)
-    except (ApiError, ApiUnreachableError, PageError) as error:
-        say(f"peerd: error: {explain(error)}", error=True)
-        codes.append(NOT_ASKED)
-
-
-def worst(codes: Iterable[int]) -> int:
-    """Return the exit code for several clusters: `FINDINGS` takes priority over `NOT_ASKED`."""
-    return min(filter(None, codes), default=0)
+    return main

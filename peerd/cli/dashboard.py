@@ -6,11 +6,11 @@ import signal
 import sys
 import threading
 import webbrowser
-from functools import partial
+from contextlib import suppress
 
 import click
 
-from peerd.cli.contexts import context_option, kubeconfig_option, open_contexts, run, system_namespace_option
+from peerd.cli.contexts import Session, context_option, with_session
 from peerd.cli.terminal import fail, say
 from peerd.operate.dashboard import forward_page
 
@@ -18,8 +18,7 @@ _PORT = 15014
 
 
 @click.command(epilog="Example: peerd dashboard --context east")
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @context_option
 @click.option(
     "--port",
@@ -29,31 +28,24 @@ _PORT = 15014
     help="The port on this machine.",
 )
 @click.option("--no-browser", is_flag=True, help="Only print the address.")
-def dashboard(*, kubeconfig: str, context: str, port: int | None, no_browser: bool) -> None:
+async def dashboard(session: Session, *, context: str, port: int | None, no_browser: bool) -> None:
     """Open the page that shows the state of a cluster and its peers.
 
     You need the right to forward ports of Pods. The page is available until you end the command (Ctrl-C).
     """
-    run(partial(_show, kubeconfig, context, port, browser=not no_browser))
-
-
-async def _show(kubeconfig: str, context: str, port: int | None, *, browser: bool) -> int:
     loop, task = asyncio.get_running_loop(), asyncio.current_task()
     assert task is not None  # noqa: S101 (asyncio.run starts a task)
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, task.cancel)
-    opened = _open if browser and _has_screen() else lambda _address: None
-    try:
-        async with open_contexts(kubeconfig, (context,) if context else ()) as (cluster,):
-            try:
-                await forward_page(cluster, port or _PORT, opened, say)
-            except OSError as error:
-                if port is not None:
-                    fail(f"--port {port}: {error.strerror or error}; choose another port")
-                await forward_page(cluster, 0, opened, say)
-    except asyncio.CancelledError:
-        return 0
-    return 0
+    opened = _open if not no_browser and _has_screen() else lambda _address: None
+    with suppress(asyncio.CancelledError):
+        (cluster,) = await session.open((context,) if context else ())
+        try:
+            await forward_page(cluster, port or _PORT, opened, say)
+        except OSError as error:
+            if port is not None:
+                fail(f"--port {port}: {error.strerror or error}; choose another port")
+            await forward_page(cluster, 0, opened, say)
 
 
 def _has_screen() -> bool:

@@ -1,18 +1,8 @@
 """`peerd multicluster drain`."""
 
-from functools import partial
-
 import click
 
-from peerd.cli.contexts import (
-    contexts_option,
-    kubeconfig_option,
-    open_contexts,
-    reported,
-    run,
-    system_namespace_option,
-    worst,
-)
+from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.parameters import Duration, Percent
 from peerd.cli.terminal import fail, say
 from peerd.operate.clusters import has_context
@@ -42,16 +32,15 @@ Examples:
     help="End the open connections through CLUSTER's gateway after this time, and wait for that.",
 )
 @click.option("--from", "source", metavar="PEER", help="Drain only connections from the cluster PEER.")
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
-def drain(
+async def drain(
+    session: Session,
     *,
     cluster: str,
     weight: int,
     grace: float | None,
     source: str | None,
-    kubeconfig: str,
     contexts: tuple[str, ...],
 ) -> None:
     """Send new connections to other clusters, before maintenance of CLUSTER.
@@ -63,19 +52,11 @@ def drain(
         fail("--grace: ends the connections of all callers; leave out --from and --weight")
     seconds = 0 if grace is None else max(1, int(grace))  # in the annotation, 0 means never
 
-    async def command() -> int:
-        codes = [0]
-        where = source or cluster
-        names = contexts or ((where,) if has_context(kubeconfig, where) else ())
-        async with open_contexts(kubeconfig, names) as clusters:
-            sides = await read_sides(clusters, partial(reported, codes))
-            with reported(codes):
-                side, gateways = await gateways_of(sides, cluster, source)
-                for gateway in gateways:
-                    with reported(codes):
-                        say(await set_weight(side, gateway, weight, seconds))
-                if weight == 100 and not source and not worst(codes):
-                    await report_connections(side, gateways, seconds, say)
-        return worst(codes)
-
-    run(command)
+    where = source or cluster
+    clusters = await session.open(contexts or ((where,) if has_context(session.kubeconfig, where) else ()))
+    side, gateways = await gateways_of(await read_sides(clusters, session.attempt), cluster, source)
+    for gateway in gateways:
+        with session.attempt():
+            say(await set_weight(side, gateway, weight, seconds))
+    if weight == 100 and not source and not session.codes:
+        await report_connections(side, gateways, seconds, say)

@@ -6,15 +6,7 @@ from urllib.parse import urlsplit
 
 import click
 
-from peerd.cli.contexts import (
-    FINDINGS,
-    NOT_ASKED,
-    Names,
-    kubeconfig_option,
-    open_contexts,
-    run,
-    system_namespace_option,
-)
+from peerd.cli.contexts import FINDINGS, NOT_ASKED, Names, Session, with_session
 from peerd.cli.parameters import Text, choice
 from peerd.cli.terminal import fail, say, say_json
 from peerd.explain import report
@@ -69,8 +61,7 @@ _SCHEME_PORTS = {"http": 80, "https": 443}
     metavar="'NAME: VALUE'",
     help="One of its headers, such as Host.",
 )
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @click.option(
     "--context",
     default="",
@@ -86,7 +77,8 @@ _SCHEME_PORTS = {"http": 80, "https": 443}
     help="Test through a port-forward whether a program listens on the called Pods' port.",
 )
 @click.option("-o", "--output", default="table", type=choice("table", "json"), help="The format.")
-def explain(
+async def explain(
+    session: Session,
     *,
     name: str,
     source: str,
@@ -94,7 +86,6 @@ def explain(
     method: str,
     path: str,
     headers: tuple[str, ...],
-    kubeconfig: str,
     context: str,
     contexts: tuple[str, ...],
     connect: bool,
@@ -109,27 +100,22 @@ def explain(
         fail(f"--from {source}: is not a Pod; write POD, NAMESPACE/POD, or a workload such as deploy/web")
     if namespace and not (callers := [each for each in callers if each.namespace in {"", namespace}]):
         fail(f"--from {source}: names another namespace than --namespace {namespace}; leave one out")
-
-    async def command() -> int:
-        async with open_contexts(kubeconfig, (context, *contexts) if context else contexts) as clusters:
-            places = {
-                cluster: namespace or default_namespace(kubeconfig, cluster.context)
-                for cluster in (clusters[:1] if context else clusters)
-            }
-            home, space, pod = await _find_caller(source, callers, places)
-            host, port = await _settle_slash(name, target, home, space)
-            call = Call(host, port, space, pod, _request(name, host, method, path, headers))
-            explanation, complete = await explain_call(call, home, clusters, connect=connect)
-        if output == "json":
-            say_json(report.tree(explanation))
-        else:
-            for line in report.text(explanation):
-                say(line)
-        if explanation.fails:
-            return FINDINGS
-        return 0 if complete else NOT_ASKED
-
-    run(command)
+    clusters = await session.open((context, *contexts) if context else contexts)
+    places = {
+        cluster: namespace or default_namespace(session.kubeconfig, cluster.context)
+        for cluster in (clusters[:1] if context else clusters)
+    }
+    home, space, pod = await _find_caller(source, callers, places)
+    host, port = await _settle_slash(name, target, home, space)
+    call = Call(host, port, space, pod, _request(name, host, method, path, headers))
+    explanation, complete = await explain_call(call, home, clusters, connect=connect)
+    if output == "json":
+        say_json(report.tree(explanation))
+    else:
+        for line in report.text(explanation):
+            say(line)
+    if explanation.fails or not complete:
+        session.codes.append(FINDINGS if explanation.fails else NOT_ASKED)
 
 
 def _request(

@@ -4,19 +4,17 @@ from pathlib import Path
 
 import click
 
-from peerd.cli.contexts import contexts_option, kubeconfig_option, run_each, system_namespace_option
+from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.manifests import directory_option, show_file, wait_option
 from peerd.cli.parameters import Text, choice
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
 from peerd.operate import expose as work
-from peerd.operate.clusters import Cluster
 from peerd.operate.files import to_apply
 
 
 @click.command(epilog="Example: peerd multicluster expose --context east")
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
 @click.option(
     "-n",
@@ -36,9 +34,9 @@ from peerd.operate.files import to_apply
 @click.option("--generate", is_flag=True, help="Print manifests, and write nothing into the cluster.")
 @directory_option
 @wait_option("for the gateway's address")
-def expose(
+async def expose(
+    session: Session,
     *,
-    kubeconfig: str,
     contexts: tuple[str, ...],
     namespace: str,
     service_type: str | None,
@@ -52,12 +50,10 @@ def expose(
     """
     if directory and not generate:
         fail("--dir: can be used only with --generate")
-
-    async def one(cluster: Cluster) -> None:
-        if generate:
-            overview, trees = await work.plan(cluster, namespace, service_type or "")
-            show_file(to_apply(overview.cluster, cluster, trees), directory)
-        else:
-            await work.expose(cluster, namespace, service_type or "", say, patience=patience)
-
-    run_each(kubeconfig, contexts, one)
+    for cluster in await session.open(contexts):
+        with session.attempt():
+            if generate:
+                overview, trees = await work.plan(cluster, namespace, service_type or "")
+                show_file(to_apply(overview.cluster, cluster, trees), directory)
+            else:
+                await work.expose(cluster, namespace, service_type or "", say, patience=patience)

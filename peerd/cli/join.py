@@ -6,15 +6,7 @@ from typing import IO, Any
 import click
 import msgspec
 
-from peerd.cli.contexts import (
-    FINDINGS,
-    Names,
-    contexts_option,
-    kubeconfig_option,
-    reported,
-    run_all,
-    system_namespace_option,
-)
+from peerd.cli.contexts import FINDINGS, Names, Session, contexts_option, with_session
 from peerd.cli.parameters import Duration, InputFile, Text
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
@@ -35,8 +27,6 @@ Examples:
   peerd leave --context north --peers east,west
 """
 _COMMON = (
-    kubeconfig_option,
-    system_namespace_option,
     contexts_option,
     click.option("--dry-run", is_flag=True, help="Print the plan, and change nothing."),
     click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation."),
@@ -50,13 +40,14 @@ _COMMON = (
 )
 
 
-def _common_options(command: Callable[..., None]) -> Callable[..., None]:
+def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     for option in reversed(_COMMON):
         command = option(command)
     return command
 
 
 @click.command(epilog=_JOIN)
+@with_session
 @_common_options
 @click.option(
     "--image",
@@ -98,9 +89,9 @@ def _common_options(command: Callable[..., None]) -> Callable[..., None]:
     help="The contexts that keep their remote secrets for now.",
 )
 @click.option("--force", is_flag=True, help="Remove remote secrets even if some callers lose endpoints.")
-def join(
+async def join(
+    session: Session,
     *,
-    kubeconfig: str,
     contexts: tuple[str, ...],
     dry_run: bool,
     yes: bool,
@@ -124,7 +115,7 @@ def join(
         fail(f"--name {wrong[0]}: write CONTEXT=NAME")
     options = Options(
         say=say,
-        kubeconfig=kubeconfig,
+        kubeconfig=session.kubeconfig,
         patience=patience,
         restart=not no_restart,
         force=force,
@@ -134,30 +125,28 @@ def join(
         set_flags=set_istiod_flags,
         keep_secrets=keep_remote_secrets,
     )
-
-    async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
-        _check_contexts("--name", options.names, clusters)
-        _check_contexts("--keep-remote-secrets", keep_remote_secrets, clusters)
-        sites = [await read_site(cluster, options) for cluster in clusters]
-        for site in sites:
-            _say_lines("\n".join((f"Found in {site}:", *findings(site))))
-        plan = await plan_join(sites)
-        unapproved = plan.new_roots - {each.replace(":", "").lower() for each in roots}
-        if yes and unapproved:
-            words = " ".join(f"--approve-root {each}" for each in sorted(unapproved))
-            plan.problems.append(f"--yes: does not approve a new root; compare it, and add {words}")
-        await _offer(plan, codes, dry_run=dry_run, yes=yes)
-
-    run_all(kubeconfig, contexts, work)
+    clusters = await session.open(contexts)
+    _check_contexts("--name", options.names, clusters)
+    _check_contexts("--keep-remote-secrets", keep_remote_secrets, clusters)
+    sites = [await read_site(cluster, options) for cluster in clusters]
+    for site in sites:
+        _say_lines("\n".join((f"Found in {site}:", *findings(site))))
+    plan = await plan_join(sites)
+    unapproved = plan.new_roots - {each.replace(":", "").lower() for each in roots}
+    if yes and unapproved:
+        words = " ".join(f"--approve-root {each}" for each in sorted(unapproved))
+        plan.problems.append(f"--yes: does not approve a new root; compare it, and add {words}")
+    await _offer(plan, session, dry_run=dry_run, yes=yes)
 
 
 @click.command(epilog=_LEAVE)
+@with_session
 @_common_options
 @click.option("--peers", default=(), type=Names(), help="The contexts of linked clusters that keep peerd.")
 @click.option("--force", is_flag=True, help="Go on without a peer, or without a working remote secret.")
-def leave(
+async def leave(
+    session: Session,
     *,
-    kubeconfig: str,
     contexts: tuple[str, ...],
     dry_run: bool,
     yes: bool,
@@ -173,17 +162,14 @@ def leave(
     """
     if peers and (not contexts or set(peers) & set(contexts)):
         fail("--peers: name the clusters that leave with --contexts, and only the others with --peers")
-    options = Options(say, kubeconfig, patience, restart=not no_restart, force=force)
-
-    async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
-        leaving = [await read_site(each, options) for each in clusters if each.context not in peers]
-        staying = [await read_site(each, options) for each in clusters if each.context in peers]
-        await _offer(await plan_leave(leaving, staying), codes, dry_run=dry_run, yes=yes)
-
-    run_all(kubeconfig, contexts + peers, work)
+    options = Options(say, session.kubeconfig, patience, restart=not no_restart, force=force)
+    clusters = await session.open(contexts + peers)
+    leaving = [await read_site(each, options) for each in clusters if each.context not in peers]
+    staying = [await read_site(each, options) for each in clusters if each.context in peers]
+    await _offer(await plan_leave(leaving, staying), session, dry_run=dry_run, yes=yes)
 
 
-async def _offer(plan: Plan, codes: list[int], *, dry_run: bool, yes: bool) -> None:
+async def _offer(plan: Plan, session: Session, *, dry_run: bool, yes: bool) -> None:
     if plan.steps:
         say("Plan:", bold=True)
     for number, step in enumerate(plan.steps, 1):
@@ -197,11 +183,12 @@ async def _offer(plan: Plan, codes: list[int], *, dry_run: bool, yes: bool) -> N
         say("There is nothing to do.")
     elif plan.problems or dry_run or not (yes or click.confirm("Carry out this plan?")):
         say("Nothing was changed.")
-        codes.append(0 if dry_run and not plan.problems else FINDINGS)
+        session.codes.append(0 if dry_run and not plan.problems else FINDINGS)
     else:
-        with reported(codes):
+        with session.attempt():
             await plan.carry_out()
-        say("Run the command again to continue from this step." if codes else "Done.", error=bool(codes))
+        failed = bool(session.codes)
+        say("Run the command again to continue from this step." if failed else "Done.", error=failed)
 
 
 def _say_lines(text: str, *, error: bool = False) -> None:

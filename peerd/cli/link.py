@@ -1,27 +1,18 @@
 """`peerd multicluster link`."""
 
 from collections.abc import Iterable
-from functools import partial
 from pathlib import Path
 from typing import IO
 
 import click
 
-from peerd.cli.contexts import (
-    choose_pairs,
-    contexts_option,
-    kubeconfig_option,
-    reported,
-    run_all,
-    system_namespace_option,
-)
+from peerd.cli.contexts import Session, choose_pairs, contexts_option, with_session
 from peerd.cli.manifests import directory_option, show_file, wait_option
 from peerd.cli.parameters import InputFile, Text, choice
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
 from peerd.model.keys import IMPORTERS
 from peerd.operate.card import Card, read_card
-from peerd.operate.clusters import Cluster
 from peerd.operate.files import files
 from peerd.operate.link import Wanted, plan_links, wait, write
 from peerd.operate.links import read_side
@@ -40,8 +31,7 @@ Examples:
 
 
 @click.command(epilog=_EXAMPLES)
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
 @click.option("--from", "source", metavar="CONTEXT", help="Create the link only in this cluster. Needs --to.")
 @click.option("--to", "target", metavar="CONTEXT", help="The cluster that the --from cluster may call.")
@@ -93,9 +83,9 @@ Examples:
 )
 @directory_option
 @wait_option("until the clusters are connected")
-def link(
+async def link(
+    session: Session,
     *,
-    kubeconfig: str,
     contexts: tuple[str, ...],
     source: str | None,
     target: str | None,
@@ -128,26 +118,22 @@ def link(
             "-o values: prints links only; write trust domains and roots in trustedDomains of the chart peerd"
         )
     consent = Consent(add_trust_domains, frozenset(each.replace(":", "").lower() for each in roots))
-
-    async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
-        attempt = partial(reported, codes)
-        wanted = Wanted(tuple(pairs), _read_cards(peers), namespace, pin or one_way, consent)
-        links = await plan_links(clusters, wanted, attempt)
-        if output:
-            for file in files(links, values=output == "values"):
-                show_file(file, directory)
-            return
-        written = []
-        for planned in links:
-            with attempt():
-                if one_way:
-                    await make_one_way(planned.side, await read_side(clusters[1]), say)
-                await write(planned, say)
-                written.append(planned)
-        with attempt():
-            await wait(written, patience, say)
-
-    run_all(kubeconfig, contexts, work)
+    clusters = await session.open(contexts)
+    wanted = Wanted(tuple(pairs), _read_cards(peers), namespace, pin or one_way, consent)
+    links = await plan_links(clusters, wanted, session.attempt)
+    if output:
+        for file in files(links, values=output == "values"):
+            show_file(file, directory)
+        return
+    written = []
+    for planned in links:
+        with session.attempt():
+            if one_way:
+                await make_one_way(planned.side, await read_side(clusters[1]), say)
+            await write(planned, say)
+            written.append(planned)
+    with session.attempt():
+        await wait(written, patience, say)
 
 
 def _read_cards(files: Iterable[IO[bytes]]) -> tuple[Card, ...]:

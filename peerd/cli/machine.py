@@ -1,13 +1,12 @@
 """`peerd machine`: connect machines outside Kubernetes to the mesh."""
 
 import re
-from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any
 
 import click
 
-from peerd.cli.contexts import contexts_option, kubeconfig_option, run_each, system_namespace_option
+from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.parameters import Address, CommaList, IpAddresses, Text, UserPath
 from peerd.cli.terminal import fail, say, say_table
 from peerd.model import forms
@@ -98,10 +97,10 @@ def machine() -> None:
 @control_plane_option
 @folder_option
 @click.option("--generate", is_flag=True, help="Print manifests, and write nothing.")
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
-def add(
+async def add(
+    session: Session,
     *,
     machine: str,
     address: str,
@@ -111,7 +110,6 @@ def add(
     control_plane: str,
     folder: Path | None,
     generate: bool,
-    kubeconfig: str,
     contexts: tuple[str, ...],
 ) -> None:
     """Add a machine to the mesh, and write a folder with its setup files.
@@ -122,69 +120,56 @@ def add(
         fail(f"--address {address}: is an IPv6 address; machines need an IPv4 address")
     namespace, _, name = machine.partition("/")
     wanted = Machine(namespace, name, address, account or name, network, tuple(Port(*each) for each in ports))
-
-    async def one(cluster: Cluster) -> None:
-        if generate:
-            trees, notes = await work.generate(cluster, wanted)
-            for note in notes:
-                say(f"# {note}")
-            click.echo(write_yaml(trees), nl=False)
-        else:
-            await work.add(cluster, wanted, folder or Path(name), say, control_plane=control_plane)
-
-    _run(kubeconfig, contexts, one)
+    cluster = await _cluster(session, contexts)
+    if generate:
+        trees, notes = await work.generate(cluster, wanted)
+        for note in notes:
+            say(f"# {note}")
+        click.echo(write_yaml(trees), nl=False)
+    else:
+        await work.add(cluster, wanted, folder or Path(name), say, control_plane=control_plane)
 
 
 @machine.command(epilog="Example: peerd machine renew shop/legacy")
 @machine_argument
 @control_plane_option
 @folder_option
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
-def renew(
-    *, machine: str, control_plane: str, folder: Path | None, kubeconfig: str, contexts: tuple[str, ...]
+async def renew(
+    session: Session, *, machine: str, control_plane: str, folder: Path | None, contexts: tuple[str, ...]
 ) -> None:
     """Write a machine's folder again, with a new token.
 
     Machines renew their tokens themselves. Use this command for a machine that was off for more than a day.
     """
     namespace, _, name = machine.partition("/")
-
-    async def one(cluster: Cluster) -> None:
-        place = folder or Path(name)
-        await work.renew(cluster, namespace, name, place, say, control_plane=control_plane)
-
-    _run(kubeconfig, contexts, one)
+    cluster = await _cluster(session, contexts)
+    place = folder or Path(name)
+    await work.renew(cluster, namespace, name, place, say, control_plane=control_plane)
 
 
 @machine.command(epilog="Example: peerd machine remove shop/legacy")
 @machine_argument
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
-def remove(*, machine: str, kubeconfig: str, contexts: tuple[str, ...]) -> None:
+async def remove(session: Session, *, machine: str, contexts: tuple[str, ...]) -> None:
     """Remove a machine from the mesh. Stop its ztunnel first."""
     namespace, _, name = machine.partition("/")
-    _run(kubeconfig, contexts, lambda cluster: work.remove(cluster, namespace, name, say))
+    await work.remove(await _cluster(session, contexts), namespace, name, say)
 
 
 @machine.command("list", epilog="Example: peerd machine list --context east")
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
-def list_machines(*, kubeconfig: str, contexts: tuple[str, ...]) -> None:
+async def list_machines(session: Session, *, contexts: tuple[str, ...]) -> None:
     """List machines, and whether they are connected."""
-
-    async def one(cluster: Cluster) -> None:
-        say_table(await work.table(cluster))
-
-    run_each(kubeconfig, contexts, one)
+    for cluster in await session.open(contexts):
+        with session.attempt():
+            say_table(await work.table(cluster))
 
 
-def _run(
-    kubeconfig: str, contexts: tuple[str, ...], work: "Callable[[Cluster], Coroutine[Any, Any, None]]"
-) -> None:
+async def _cluster(session: Session, contexts: tuple[str, ...]) -> Cluster:
     if len(contexts) > 1:
         fail("--contexts: a machine belongs to one cluster; name one")
-    run_each(kubeconfig, contexts, work)
+    return (await session.open(contexts))[0]

@@ -4,18 +4,10 @@ from typing import Any
 
 import click
 
-from peerd.cli.contexts import (
-    FINDINGS,
-    contexts_option,
-    kubeconfig_option,
-    reported,
-    run_all,
-    system_namespace_option,
-)
+from peerd.cli.contexts import FINDINGS, Session, contexts_option, with_session
 from peerd.cli.parameters import choice
 from peerd.cli.terminal import say, say_json, say_table
 from peerd.operate import proxy_status as read
-from peerd.operate.clusters import Cluster
 
 _EXAMPLES = """\b
 Examples:
@@ -38,8 +30,7 @@ FSDS,SGDS,WDS   the client is the control plane of another cluster
 
 @click.command(epilog=_EXAMPLES)
 @click.argument("name", required=False, metavar="[POD.NAMESPACE]")
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
 @click.option("-v", "--verbosity", type=click.IntRange(0, 1), default=0, help="1: a column for each type.")
 @click.option("-o", "--output", type=choice("table", "json"), default="table", help="The format.")
@@ -56,10 +47,10 @@ FSDS,SGDS,WDS   the client is the control plane of another cluster
     help="With `error`, exit with code 1 if a client has failed or is not connected."
     " With `stale`, also do so if a client has not answered yet.",
 )
-def proxy_status(
+async def proxy_status(
+    session: Session,
     *,
     name: str | None,
-    kubeconfig: str,
     contexts: tuple[str, ...],
     verbosity: int,
     output: str,
@@ -71,46 +62,43 @@ def proxy_status(
 
     The ones that are not up to date are listed first.
     """
-
-    async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
-        clients: list[read.Client] = []
-        members: list[dict[str, Any]] = []
-        traffic: dict[str, Any] = {"flows": None, "clusters": []}
-        for cluster in clusters:
-            with reported(codes):
-                clients += await read.read_clients(cluster)
-        with reported(codes):
-            members = await read.read_mesh(clusters[0]) if mesh else []
-            traffic = await read.read_traffic(clusters[0]) if mesh else traffic
-        if name:
-            clients = await read.named(name, clients, clusters)
-            if not clients and not codes:
-                say(f"peerd: error: no control plane serves {name}", error=True)
-                codes.append(FINDINGS)
-                return
-        if any(client.failed or (client.late and fail_on == "stale") for client in clients) and fail_on:
-            codes.append(FINDINGS)
-        total = len(clients)
-        if stale:
-            clients = [client for client in clients if client.failed or client.late]
-        if output == "json":
-            for document in (
-                *read.documents(clients),
-                *([{"mesh": members, "traffic": traffic}] if mesh else []),
-            ):
-                say_json(document)
+    clusters = await session.open(contexts)
+    clients: list[read.Client] = []
+    members: list[dict[str, Any]] = []
+    traffic: dict[str, Any] = {"flows": None, "clusters": []}
+    for cluster in clusters:
+        with session.attempt():
+            clients += await read.read_clients(cluster)
+    with session.attempt():
+        members = await read.read_mesh(clusters[0]) if mesh else []
+        traffic = await read.read_traffic(clusters[0]) if mesh else traffic
+    if name:
+        clients = await read.named(name, clients, clusters)
+        if not clients and not session.codes:
+            say(f"peerd: error: no control plane serves {name}", error=True)
+            session.codes.append(FINDINGS)
             return
-        if name:
-            for client in clients:
-                say(f"{client.name} in cluster {client.cluster}, served by {client.replica or 'nobody'}")
-                say_table(read.details(client))
-        elif clients:
-            say_table(read.rows(clients, verbose=verbosity > 0))
-        elif not codes:
-            say(f"All {total} clients are up to date." if total else "There are no clients.")
-        _say_mesh(members, traffic)
-
-    run_all(kubeconfig, contexts, work)
+    if any(client.failed or (client.late and fail_on == "stale") for client in clients) and fail_on:
+        session.codes.append(FINDINGS)
+    total = len(clients)
+    if stale:
+        clients = [client for client in clients if client.failed or client.late]
+    if output == "json":
+        for document in (
+            *read.documents(clients),
+            *([{"mesh": members, "traffic": traffic}] if mesh else []),
+        ):
+            say_json(document)
+        return
+    if name:
+        for client in clients:
+            say(f"{client.name} in cluster {client.cluster}, served by {client.replica or 'nobody'}")
+            say_table(read.details(client))
+    elif clients:
+        say_table(read.rows(clients, verbose=verbosity > 0))
+    elif not session.codes:
+        say(f"All {total} clients are up to date." if total else "There are no clients.")
+    _say_mesh(members, traffic)
 
 
 def _say_mesh(members: list[dict[str, Any]], traffic: dict[str, Any]) -> None:

@@ -7,15 +7,7 @@ from functools import partial
 
 import click
 
-from peerd.cli.contexts import (
-    FINDINGS,
-    NOT_ASKED,
-    Names,
-    kubeconfig_option,
-    open_contexts,
-    run,
-    system_namespace_option,
-)
+from peerd.cli.contexts import FINDINGS, NOT_ASKED, Names, Session, with_session
 from peerd.cli.parameters import Duration, Text, choice
 from peerd.cli.terminal import fail, say, say_json, say_table
 from peerd.model import forms
@@ -37,8 +29,7 @@ _INTERRUPTED = 130
 
 
 @click.command(epilog=_EXAMPLES)
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @click.option(
     "--contexts",
     "--context",
@@ -70,9 +61,9 @@ _INTERRUPTED = 130
     help="How long to wait for the Pods, for the first answers, and for calls to move.",
 )
 @click.option("-o", "--output", default="table", type=choice("table", "json"), help="The format.")
-def test(
+async def test(
+    session: Session,
     *,
-    kubeconfig: str,
     contexts: tuple[str, ...],
     namespace: str | None,
     labels: tuple[str, ...],
@@ -89,33 +80,33 @@ def test(
         fail("--contexts: name two clusters or more")
     if not patience:
         fail("--wait 0: leaves the Pods no time to start; write a duration such as 1m")
-    parts = [each.partition("=") for each in labels]
-    for key, equals, value in parts:
-        if not (key and equals):
-            fail(f"--label {key}{equals}{value}: is not a label; write KEY=VALUE")
-        if key in {TEST_RUN, *NAMESPACE_LABELS}:
-            fail(f"--label {key}: the test sets this label itself; leave it out")
     name = namespace or f"peerd-test-{secrets.token_hex(3)}"
-    wanted = Wanted(name, {key: value for key, _, value in parts}, patience)
+    wanted = Wanted(name, dict(map(_label, labels)), patience)
+    clusters = await session.open(contexts)
+    stop = asyncio.Event()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    result = await Run(wanted, partial(say, error=True), stop).test(clusters)
+    if output == "json":
+        say_json(report.tree(result))
+    else:
+        if rows := report.table(result):
+            say("", error=True)
+            say_table(rows)
+            say("")
+        for line in report.text(result):
+            say(line)
+    if result.interrupted:
+        session.codes.append(_INTERRUPTED)
+    elif not result.has_passed:
+        session.codes.append(FINDINGS if result.has_failed else NOT_ASKED)
 
-    async def command() -> int:
-        async with open_contexts(kubeconfig, contexts) as clusters:
-            stop = asyncio.Event()
-            for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-                if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-                    asyncio.get_running_loop().add_signal_handler(number, stop.set)
-            result = await Run(wanted, partial(say, error=True), stop).test(clusters)
-        if output == "json":
-            say_json(report.tree(result))
-        else:
-            if rows := report.table(result):
-                say("", error=True)
-                say_table(rows)
-                say("")
-            for line in report.text(result):
-                say(line)
-        if result.interrupted:
-            return _INTERRUPTED
-        return 0 if result.has_passed else FINDINGS if result.has_failed else NOT_ASKED
 
-    run(command)
+def _label(text: str) -> tuple[str, str]:
+    key, equals, value = text.partition("=")
+    if not (key and equals):
+        fail(f"--label {text}: is not a label; write KEY=VALUE")
+    if key in {TEST_RUN, *NAMESPACE_LABELS}:
+        fail(f"--label {key}: the test sets this label itself; leave it out")
+    return key, value

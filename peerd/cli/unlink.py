@@ -1,24 +1,14 @@
 """`peerd multicluster unlink`."""
 
-from functools import partial
 from pathlib import Path
 
 import click
 
-from peerd.cli.contexts import (
-    FINDINGS,
-    choose_pairs,
-    contexts_option,
-    kubeconfig_option,
-    reported,
-    run_all,
-    system_namespace_option,
-)
+from peerd.cli.contexts import FINDINGS, Session, choose_pairs, contexts_option, with_session
 from peerd.cli.manifests import directory_option, show_file
 from peerd.cli.parameters import Duration
 from peerd.cli.terminal import fail, say
 from peerd.model.printable import some
-from peerd.operate.clusters import Cluster
 from peerd.operate.files import deletions
 from peerd.operate.links import read_sides
 from peerd.operate.unlink import delete_all, links_between, read_effect, sentences
@@ -32,8 +22,7 @@ Examples:
 
 
 @click.command(epilog=_EXAMPLES)
-@kubeconfig_option
-@system_namespace_option
+@with_session
 @contexts_option
 @click.option("--from", "source", metavar="CONTEXT", help="Delete a link only in this cluster; needs --to.")
 @click.option(
@@ -50,9 +39,9 @@ Examples:
     type=Duration(),
     help="Before deleting a link, send new connections to other clusters for this long, for example 5m.",
 )
-def unlink(
+async def unlink(
+    session: Session,
     *,
-    kubeconfig: str,
     contexts: tuple[str, ...],
     source: str | None,
     target: str | None,
@@ -69,28 +58,26 @@ def unlink(
     contexts, pairs = choose_pairs(contexts, source, target, other=gone, option="--cluster")
     if directory and not generate:
         fail("--dir: can be used only with --generate")
-
-    async def work(clusters: tuple[Cluster, ...], codes: list[int]) -> None:
-        attempt = partial(reported, codes)
-        sides = await read_sides(clusters, attempt)
-        links = links_between(sides, pairs or [(side.cluster.context, gone or "") for side in sides], attempt)
-        if generate:
-            for side, group in links:
-                show_file(deletions(side, group), directory)
-            return
+    clusters = await session.open(contexts)
+    sides = await read_sides(clusters, session.attempt)
+    links = links_between(
+        sides, pairs or [(side.cluster.context, gone or "") for side in sides], session.attempt
+    )
+    if generate:
         for side, group in links:
-            with attempt():
-                for line in sentences(side, group, await read_effect(side, group)):
-                    say(line)
-        count = sum(len(group) for _, group in links)
-        if not count:
-            if not codes:
-                say("There is nothing to unlink.")
-                if gone and (peers := sorted({link.peer for side in sides for link in side.links})):
-                    say(f'No link leads to "{gone}". There are links to {some(peers)}.')
-        elif yes or click.confirm("Delete 1 link?" if count == 1 else f"Delete {count} links?"):
-            await delete_all(links, drain_seconds, say, attempt)
-        else:
-            codes.append(FINDINGS)
-
-    run_all(kubeconfig, contexts, work)
+            show_file(deletions(side, group), directory)
+        return
+    for side, group in links:
+        with session.attempt():
+            for line in sentences(side, group, await read_effect(side, group)):
+                say(line)
+    count = sum(len(group) for _, group in links)
+    if not count:
+        if not session.codes:
+            say("There is nothing to unlink.")
+            if gone and (peers := sorted({link.peer for side in sides for link in side.links})):
+                say(f'No link leads to "{gone}". There are links to {some(peers)}.')
+    elif yes or click.confirm("Delete 1 link?" if count == 1 else f"Delete {count} links?"):
+        await delete_all(links, drain_seconds, say, session.attempt)
+    else:
+        session.codes.append(FINDINGS)

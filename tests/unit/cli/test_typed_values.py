@@ -47,7 +47,7 @@ def test_explain_follows_the_call_that_is_meant(cluster, monkeypatch, words, mea
     def show(call, *_, **__):
         raise click.UsageError(f"{call.host}:{call.port} from {call.namespace}/{call.pod}")
 
-    monkeypatch.setattr(explain, "open_contexts", lambda *_: contextlib.nullcontext([cluster]))
+    monkeypatch.setattr("peerd.cli.contexts.open_clusters", lambda *_: contextlib.nullcontext([cluster]))
     monkeypatch.setattr(explain, "default_namespace", lambda *_: "shop")
     monkeypatch.setattr(explain, "explain_call", AsyncMock(side_effect=show))
     assert f" {meant}" in CliRunner().invoke(main, f"explain {words}").output
