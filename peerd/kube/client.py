@@ -1,6 +1,6 @@
 """Read and write single objects of an API server."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -36,17 +36,21 @@ class KubeClient:
         labels: str = "",
         fields: str = "",
         page: int = 10_000,
+        empty_on: Container[int] = (),
     ) -> list[dict[str, Any]]:
         """Return all objects that match the selectors *labels* and *fields*. *page* is the page size.
 
         The default page is large, because the API server serves only the first page from memory. It reads
-        later pages from its database, and that takes seconds.
+        later pages from its database, and that takes seconds. The statuses in *empty_on* mean that there
+        are no objects, such as NOT_FOUND for a kind that is not installed.
         """
         items: list[dict[str, Any]] = []
         selectors = {"labelSelector": labels, "fieldSelector": fields}
         query = {"limit": str(page)} | {key: value for key, value in selectors.items() if value}
         while True:
             response = await self._transport.request("GET", resource.path(namespace), query=query)
+            if response.status in empty_on:
+                return []
             answer = _decode(f"list {resource.plural}", response)
             items += answer.get("items") or ()
             token = (answer.get("metadata") or {}).get("continue", "")

@@ -177,16 +177,14 @@ async def _read(cluster: Cluster, lists: _Lists, resource: Resource, namespace: 
     """Add the objects of a namespace, or the one with *name*, to *lists* if the user may read them."""
     try:
         if resource.namespaced:
-            trees = await cluster.client.list(resource, namespace, fields=name and f"metadata.name={name}")
+            fields = name and f"metadata.name={name}"
+            trees = await cluster.client.list(resource, namespace, fields=fields, empty_on={NOT_FOUND})
         else:
             trees = list(filter(None, [await cluster.client.get(resource, "", name)]))
+        lists[resource.kind, namespace] = tuple(trees)
     except ApiError as error:
-        if error.status == FORBIDDEN:
-            return
-        if error.status != NOT_FOUND:  # then the CustomResourceDefinition is not installed
+        if error.status != FORBIDDEN:
             raise
-        trees = []
-    lists[resource.kind, namespace] = tuple(trees)
 
 
 async def _components(cluster: Cluster) -> tuple[frozenset[str] | None, bool | None]:

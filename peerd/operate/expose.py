@@ -1,10 +1,10 @@
 """Create a cluster's east-west gateway, through which other clusters reach the cluster."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from peerd.kube.base import FORBIDDEN, ApiError
+from peerd.kube.base import FORBIDDEN
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, resource_of
 from peerd.model import keys
 from peerd.model.keys import TRUST_DOMAIN
@@ -46,7 +46,7 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
     present = find_present(await cluster.client.list(GATEWAY), overview, namespace)
     place = present["metadata"] if present else {"name": EAST_WEST_CLASS, "namespace": namespace}
     name, namespace = place["name"], choose_namespace(overview, place["namespace"], cluster.context)
-    region, zone = common_place(await _nodes(cluster))
+    region, zone = common_place(await cluster.client.list(NODE, empty_on={FORBIDDEN}))  # they are optional
     gateway = manifests.east_west_gateway(
         name,
         namespace,
@@ -96,16 +96,6 @@ def common_place(nodes: Iterable[Mapping[str, Any]]) -> tuple[str, str]:
     regions, zones = ({each.get(name, "") for each in marks} for name in (keys.REGION, keys.ZONE))
     region = regions.pop() if len(regions) == 1 else ""
     return region, zones.pop() if region and len(zones) == 1 else ""
-
-
-async def _nodes(cluster: Cluster) -> Sequence[Tree]:
-    """Return no Nodes if listing them is forbidden. They only provide the optional region and zone."""
-    try:
-        return await cluster.client.list(NODE)
-    except ApiError as error:
-        if error.status != FORBIDDEN:
-            raise
-        return ()
 
 
 async def expose(

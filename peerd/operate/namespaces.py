@@ -7,7 +7,7 @@ line.
 
 from collections.abc import Iterable
 
-from peerd.kube.base import FORBIDDEN, NOT_FOUND, ApiError
+from peerd.kube.base import FORBIDDEN, NOT_FOUND
 from peerd.kube.resources import Resource
 from peerd.operate.clusters import Cluster
 from peerd.operate.trees import Tree, label
@@ -35,12 +35,7 @@ async def component_namespaces(cluster: Cluster, overviews: Iterable[Tree]) -> f
 
 async def _bindings(cluster: Cluster) -> list[Tree]:
     """Return the ClusterRoleBindings, or none if the user may not list them."""
-    try:
-        return await cluster.client.list(_BINDING)
-    except ApiError as error:
-        if error.status in {FORBIDDEN, NOT_FOUND}:
-            return []
-        raise
+    return await cluster.client.list(_BINDING, empty_on={FORBIDDEN, NOT_FOUND})
 
 
 def _bound(bindings: Iterable[Tree], programs: set[str]) -> tuple[str, ...]:

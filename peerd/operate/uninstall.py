@@ -6,6 +6,7 @@ objects are found by their label. In other objects, peerd removes only its own p
 
 import asyncio
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 from peerd.gateway import manifests
@@ -59,6 +60,7 @@ class Uninstall:
 
     def __init__(self, client: KubeClient, namespace: str, report: Callable[[str], None]) -> None:
         self._client = client
+        self._list = partial(client.list, empty_on={NOT_FOUND})
         self._namespace = namespace
         self._report = report
 
@@ -119,24 +121,12 @@ class Uninstall:
         labels = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
         try:
             async with asyncio.timeout(patience):
-                while True:
-                    if not await self._list(POD, self._namespace, labels=labels):
-                        break
+                while await self._list(POD, self._namespace, labels=labels):  # noqa: ASYNC110 (a poll)
                     await asyncio.sleep(_POLL_SECONDS)
         except TimeoutError:
             raise StillRunningError(
                 f"Pods of Deployment/{self._namespace}/{name} still run after {patience:g} s: end them"
             ) from None
-
-    async def _list(
-        self, resource: Resource, namespace: str = "", *, labels: str = "", fields: str = ""
-    ) -> list[dict[str, Any]]:
-        try:
-            return await self._client.list(resource, namespace, labels=labels, fields=fields)
-        except ApiError as error:
-            if error.status == NOT_FOUND:
-                return []  # the kind is not installed
-            raise
 
     async def _delete(self, resource: Resource, tree: Mapping[str, Any]) -> None:
         meta = tree["metadata"]

@@ -75,9 +75,8 @@ async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
     """If *probes* is true, each peerd replica also dials its peers."""
     facts = ClusterFacts(cluster.context, time.time())
     try:
-        await _list(
-            cluster, QUERIES["namespaces"]
-        )  # Send one request first: if the server does not answer, the others are not sent.
+        # Send one request first: if the server does not answer, the others are not sent.
+        await _list(cluster, QUERIES["namespaces"])
         (replicas, problem), lists = await asyncio.gather(
             _replicas(cluster, probes=probes),
             asyncio.gather(*(_list(cluster, query) for query in QUERIES.values())),
@@ -124,10 +123,10 @@ def without_tenants(facts: ClusterFacts, trusted: frozenset[str]) -> ClusterFact
 async def _list(cluster: Cluster, query: Query) -> list[Tree] | str:
     """Return the objects of a query, or why they cannot be read; raises ApiUnreachableError."""
     try:
-        return await cluster.client.list(query.resource, labels=query.labels, fields=query.fields)
+        return await cluster.client.list(
+            query.resource, labels=query.labels, fields=query.fields, empty_on={NOT_FOUND}
+        )
     except ApiError as error:
-        if error.status == NOT_FOUND:  # the CustomResourceDefinition is not installed
-            return []
         if error.status == UNAUTHORIZED:
             raise ApiUnreachableError(f"the API server does not accept your credentials: {error}") from error
         return _reason(error)

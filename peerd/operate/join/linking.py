@@ -1,6 +1,6 @@
 """Links and unlinks clusters that have joined."""
 
-from peerd.kube.base import NOT_FOUND, ApiError
+from peerd.kube.base import NOT_FOUND
 from peerd.kube.resources import GATEWAY
 from peerd.operate import link
 from peerd.operate.control_plane import PageError
@@ -22,12 +22,8 @@ def _namespaces(site: Site) -> set[str]:
 
 async def read_links(site: Site) -> list[Link]:
     """Return the links that name their cluster. This needs no running peerd."""
-    try:
-        lists = [await site.cluster.client.list(GATEWAY, each) for each in sorted(_namespaces(site))]
-    except ApiError as error:
-        if error.status != NOT_FOUND:
-            raise
-        return []
+    client = site.cluster.client
+    lists = [await client.list(GATEWAY, each, empty_on={NOT_FOUND}) for each in sorted(_namespaces(site))]
     return [each for trees in lists for each in find_links(trees, {}) if each.cluster]
 
 
