@@ -216,7 +216,7 @@ class Components:
             issuer=self.identity.issuer,
             report=partial(self.problems.replace, "linking"),
         )
-        self.federation.members_changed = links.wake
+        self.federation.follow_members(links.wake)
         return links
 
     def _path_changed(self, key: ObjectKey) -> None:

@@ -119,9 +119,6 @@ class Federation:
         self._connections: _Connections | None = None
         self._automatic = config.links_itself
         self._introduction: Member | None = None
-        self.members_changed: Callable[[], None] = lambda: None
-        """Called when the list of clusters that link automatically may have changed."""
-        self._importer.members_changed = self._members_changed
         self._writing: asyncio.Task[None] | None = None
 
     # -- life --------------------------------------------------------------------------------------------
@@ -378,13 +375,14 @@ class Federation:
         reported = [member for key in asked for member in self._importer.members(key)]
         return Announced(self._connections.service.introduced(), reported)
 
-    def _members_changed(self) -> None:
-        self.members_changed()
+    def follow_members(self, changed: Callable[[], None]) -> None:
+        """Call *changed* whenever the list of clusters that link automatically may have changed."""
+        self._importer.members_changed = changed
 
     def _accepted(self, cluster: str) -> None:
         if self._connections is not None:
             self._connections.dialer.retry_now(cluster)
-        self.members_changed()
+        self._importer.members_changed()
 
     def owner_of_announced(self, address: bytes) -> str:
         """Return the local object that owns *address*; empty if a peer may announce that address.

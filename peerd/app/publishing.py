@@ -6,7 +6,7 @@ Derivation, the dialler, the probes of peers' gateways and other parts report th
 import asyncio
 import os
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
 import structlog
@@ -22,7 +22,6 @@ from peerd.kube.client import KubeClient
 from peerd.kube.istiod_webhook import find_problem
 from peerd.kube.lease import Lease, is_abandoned, lease_name
 from peerd.kube.notices import Notice, NoticeKind, Transition
-from peerd.kube.objects import Ref
 from peerd.kube.resources import resource_of
 from peerd.kube.writer import Writer
 from peerd.model.changes import ObjectChange
@@ -41,6 +40,7 @@ from peerd.publish.events import NOTICE_REASONS, WARNING, Events, InvolvedObject
 from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
 from peerd.publish.remote_secrets import RemoteSecrets
 from peerd.publish.status_publisher import PEERD_CONDITIONS, STATUS_KINDS, StatusPublisher
+from peerd.transport.tasks import is_set_within
 
 log = structlog.get_logger("peerd.publishing")
 
@@ -68,7 +68,6 @@ class Publishing:
     ) -> None:
         self._config = config
         self._clock = clock
-        self._random = source
         objects = self.objects = KubeClient(transport)
         self.lease = Lease(
             objects,
@@ -92,11 +91,8 @@ class Publishing:
         self._statuses = StatusPublisher(
             self.writer,
             clock=clock,
-            cluster=config.cluster_id,
             peer=self._peer_facts,
             path=self._path_facts,
-            with_istiod=config.mode.has_istiod,
-            peering=config.peering,
             gateway=self._gateway_facts,
             settings=derivation_settings(config),
         )
@@ -194,9 +190,9 @@ class Publishing:
             tasks.create_task(self.lease.run())
             tasks.create_task(self.events.run())
             tasks.create_task(self._flush_regularly())
-            tasks.create_task(self._check_old_secrets())
+            tasks.create_task(self._repeat_as_writer(self._leftovers.check))
             if not self._config.mode.has_istiod:
-                tasks.create_task(self._check_webhook())
+                tasks.create_task(self._repeat_as_writer(self._check_webhook))
             if self._gateways is not None:
                 tasks.create_task(self._gateways.run())
 
@@ -217,12 +213,8 @@ class Publishing:
 
     async def _flush_regularly(self) -> None:
         while True:
-            try:
-                async with asyncio.timeout(_CHECK_SECONDS):
-                    await self._changed.wait()
-                    await asyncio.sleep(_FLUSH_SECONDS)
-            except TimeoutError:
-                pass
+            if await is_set_within(self._changed, _CHECK_SECONDS):
+                await asyncio.sleep(_FLUSH_SECONDS)
             self._changed.clear()
             self._statuses.update_stale(self._stale())
             self._statuses.flush()
@@ -256,22 +248,17 @@ class Publishing:
     def _gateway_facts(self, key: ObjectKey) -> GatewayFacts | None:
         return None if self._gateways is None else self._gateways.facts(key)
 
-    async def _check_old_secrets(self) -> None:
+    async def _repeat_as_writer(self, check: Callable[[], Awaitable[float]]) -> None:
+        """*check* returns the seconds until its next call."""
         while True:
-            wait = _CHECK_SECONDS
-            if self._settled and self.lease.remaining() > 0:
-                wait = await self._leftovers.check()
-            await asyncio.sleep(wait)
+            writes = self._settled and self.lease.remaining() > 0
+            await asyncio.sleep(await check() if writes else _CHECK_SECONDS)
 
-    async def _check_webhook(self) -> None:
-        while True:
-            wait = _CHECK_SECONDS
-            if self._settled and self.lease.remaining() > 0:
-                wait = _WEBHOOK_SECONDS
-                with suppress(ApiError, ApiUnreachableError):  # missing permissions are reported elsewhere
-                    found = await find_problem(self.objects, self._config.system_namespace)
-                    self.diagnostics = () if found is None else (found,)
-            await asyncio.sleep(wait)
+    async def _check_webhook(self) -> float:
+        with suppress(ApiError, ApiUnreachableError):  # missing permissions are reported elsewhere
+            found = await find_problem(self.objects, self._config.system_namespace)
+            self.diagnostics = () if found is None else (found,)
+        return _WEBHOOK_SECONDS
 
     def _record_problems(self) -> None:
         """If this replica holds the Lease, record an Event for each new problem that no condition shows."""
@@ -304,8 +291,8 @@ class Publishing:
     def _transition(self, transition: Transition) -> None:
         event = reason_of(transition)
         if event is not None:
-            live = self.writer.live(transition.ref)
-            about = _about(transition.ref, "" if live is None else live.uid)
+            ref, live = transition.ref, self.writer.live(transition.ref)
+            about = InvolvedObject(ref.resource, ref.namespace, ref.name, "" if live is None else live.uid)
             self.events.record(about, event.type, event.reason, transition.after["message"])
 
     def _peer_facts(self, key: ObjectKey) -> PeerFacts | None:
@@ -332,7 +319,3 @@ class Publishing:
         if silent and self._table is not None:
             silent -= {row.cluster for row in self._table.snapshot() if row.connected}
         return frozenset(silent)
-
-
-def _about(ref: Ref, uid: str = "") -> InvolvedObject:
-    return InvolvedObject(ref.resource, ref.namespace, ref.name, uid)

@@ -51,14 +51,10 @@ class StatusPublisher:
 
     Args:
         clock: only its monotonic time is used.
-        cluster: the id of this cluster.
         peer: returns the connection behind an istio-remote Gateway; None if peerd does not dial it.
         path: returns the state of the path to the endpoints behind an istio-remote Gateway.
-        with_istiod: whether there is an istiod, which writes its own conditions on Gateways (decision
-            D33).
-        peering: whether peerd dials peers.
         gateway: returns the state of a Gateway that peerd runs.
-        settings: peerd's settings, which list the namespaces where Gateways have an effect.
+        settings: peerd's settings, such as the namespaces where Gateways have an effect.
     """
 
     def __init__(
@@ -66,24 +62,20 @@ class StatusPublisher:
         writer: Writer,
         *,
         clock: Clock,
-        cluster: str,
+        settings: Settings,
         peer: Callable[[ObjectKey], PeerFacts | None],
         path: Callable[[ObjectKey], PathFacts],
-        with_istiod: bool,
-        peering: bool = True,
         gateway: Callable[[ObjectKey], GatewayFacts | None] = lambda _key: None,
-        settings: Settings | None = None,
     ) -> None:
         self._writer = writer
         self._clock = clock
-        self._cluster = cluster
+        self._cluster = settings.cluster_id
         self._peer = peer
         self._path = path
-        self._with_istiod = with_istiod
-        self._peering = peering
+        self._with_istiod = settings.mode.has_istiod  # it writes its own conditions on Gateways (D33)
         self._gateway = gateway
-        self._settings = settings or Settings()
-        remote = () if with_istiod else (gateways.REMOTE_CONTROLLER,)
+        self._settings = settings
+        remote = () if self._with_istiod else (gateways.REMOTE_CONTROLLER,)
         self._controllers = frozenset({gateways.EAST_WEST_CONTROLLER, *remote})
         self._objects: dict[str, dict[ObjectKey, KubeObject]] = {kind: {} for kind in STATUS_KINDS}
         self._names = SteadyNames()
@@ -94,9 +86,8 @@ class StatusPublisher:
         self._started: float | None = None
         self._changed: dict[tuple[str, ObjectKey], None] = {}
         self._published: set[Ref] = set()
-        self._conditions: dict[
-            tuple[ObjectKey, str], tuple[Condition, float]
-        ] = {}  # the conditions of links, each with the time when it was set
+        # The conditions of links, each with the time when it was set.
+        self._conditions: dict[tuple[ObjectKey, str], tuple[Condition, float]] = {}
         self._recheck: dict[ObjectKey, float] = {}  # when the status of each Gateway must be computed again
 
     # -- what is known -----------------------------------------------------------------------------------
@@ -236,7 +227,7 @@ class StatusPublisher:
         key, peer = gateway.key, self._peer(gateway.key)
         diagnostics = tuple(self._diagnostics.get(f"Gateway/{key}", {}).values())
         conditions = gateways.remote_conditions(
-            gateway, peer, self._path(key), diagnostics, peering=self._peering
+            gateway, peer, self._path(key), diagnostics, peering=self._settings.peering
         )
         steady = (self._steady(gateway, condition, now) for condition in conditions)
         present = [condition for condition in steady if condition is not None]

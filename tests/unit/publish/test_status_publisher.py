@@ -13,6 +13,7 @@ from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
+from peerd.model.mode import RunMode
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.routing import ClusterRoute, Effect, Reason, Route
 from peerd.peering.core.session import PeerState
@@ -41,14 +42,13 @@ class Rig:
             source=random.Random(1),
             owns=PEERD_CONDITIONS.__contains__,
         )
+        mode = RunMode.BESIDE if with_istiod else RunMode.STANDALONE
         self.statuses = StatusPublisher(
             self.writer,
             clock=self.clock,
-            cluster="east",
             peer=self.peers.get,
             path=lambda _key: self.path,
-            with_istiod=with_istiod,
-            settings=Settings(trusted_gateway_namespaces=("ns",)),
+            settings=Settings(cluster_id="east", mode=mode, trusted_gateway_namespaces=("ns",)),
         )
         self.api.changed = self.seen
 
