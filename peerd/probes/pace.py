@@ -11,8 +11,9 @@ from peerd.model.retry import TokenBucket
 from peerd.probes.checks import Checks
 
 _AFTER_FAILURE = 0.2
+_STEP = 0.25  # seconds; a longer pause of our own process counts only this much against a path
 _ROUND = 0.125  # seconds; waking up for each check alone would cost more than the check (D54)
-_WHOLE_RATE = PROBES.value / 2  # handshakes a second; partial ones get the other half of the CPU time
+_WHOLE_RATE = PROBES.value / 2  # handshakes a second for failed paths, and as many for all others
 _PROVEN_SECONDS = 9.0  # the shortest time between two whole handshakes, if those between them are partial
 
 Attempt = Callable[[], Coroutine[Any, Any, str]]
@@ -23,9 +24,10 @@ async def check(attempt: Attempt, waits: Sequence[float]) -> str:
     """Return the empty string as soon as an attempt succeeds, or else why they failed.
 
     *waits* says how long each attempt may take before the next one starts beside it. So lost packets do not
-    count, and the check takes no longer than its first attempt. Each wait starts anew, so a pause of our own
-    process cannot use up the time of all attempts.
+    count, and the check takes no longer than its first attempt. The time passes in short steps. So a peerd that
+    is too busy to read the answer waits longer, instead of moving calls away from a healthy cluster.
     """
+    loop = asyncio.get_running_loop()
     running: list[asyncio.Task[str]] = []
     failure = ""
     try:
@@ -33,11 +35,13 @@ async def check(attempt: Attempt, waits: Sequence[float]) -> str:
             if failure and not running:
                 await asyncio.sleep(min(seconds, _AFTER_FAILURE))
             running.append(asyncio.ensure_future(attempt()))
-            end = asyncio.get_running_loop().time() + seconds
-            while running and (left := end - asyncio.get_running_loop().time()) > 0:
-                done, _ = await asyncio.wait(running, timeout=left, return_when=asyncio.FIRST_COMPLETED)
+            left = seconds
+            while running and left > 0:
+                step, began = min(left, _STEP), loop.time()
+                done, _ = await asyncio.wait(running, timeout=step, return_when=asyncio.FIRST_COMPLETED)
+                left -= min(step, loop.time() - began) if done else step
                 if not done:
-                    break
+                    continue
                 results = [task.result() for task in running if task in done]
                 if not all(results):
                     return ""
@@ -49,23 +53,29 @@ async def check(attempt: Attempt, waits: Sequence[float]) -> str:
 
 
 class Rate:
-    """Lets callers pass in rounds, *limit* a second. A wait longer than *seconds* counts as a hit."""
+    """Lets callers pass in rounds, *limit* a second. A wait longer than *seconds* counts as a hit.
+
+    They pass one by one, and missed rounds are not made up for. So a busy peerd starts fewer checks.
+    """
 
     def __init__(self, clock: Clock, limit: Limit, seconds: float = 1.0) -> None:
         self._clock = clock
         self._limit = limit
         self._seconds = seconds
         self._next = 0.0
+        self._queue = asyncio.Lock()
 
     async def turn(self) -> float:
         """Wait for the caller's turn, and return the time."""
-        now = self._clock.monotonic()
-        turn = max(now, self._next)
-        self._next = turn + 1 / self._limit.value
-        if turn - now > self._seconds:
+        arrived = self._clock.monotonic()
+        async with self._queue:
+            now = self._clock.monotonic()
+            turn = max(now, self._next)
+            self._next = turn + 1 / self._limit.value
+            if (wait := turn - turn % _ROUND - now) > 0:
+                await asyncio.sleep(wait)
+        if turn - arrived > self._seconds:
             hit(self._limit)
-        if (wait := turn - turn % _ROUND - now) > 0:
-            await asyncio.sleep(wait)
         return self._clock.monotonic()
 
 
@@ -82,6 +92,8 @@ class DirectChecks:
         self._clock = clock
         self._rate = Rate(clock, PROBED_ADDRESSES)
         self._handshakes = TokenBucket(_WHOLE_RATE, PROBES.value, clock.monotonic())
+        # Paths that come back have their own budget, so that their calls return soon among thousands.
+        self._after_failure = TokenBucket(_WHOLE_RATE, PROBES.value, clock.monotonic())
         self._paths: Counter[float] = Counter()  # how many are checked, by the seconds between two checks
 
     async def repeat(
@@ -106,11 +118,11 @@ class DirectChecks:
                 paths = self._paths[seconds]
                 in_part = paths > few
                 failure = await ask(in_part=in_part)
-                # Routine handshakes take half of their rate. The rest is for paths that come back.
+                # Routine handshakes take half of their rate. The rest is for new paths.
                 is_due = not checks.answers or began - proven_at > max(
                     _PROVEN_SECONDS, 2 * paths / _WHOLE_RATE
                 )
-                if in_part and not failure and is_due and self._may_shake_hands():
+                if in_part and not failure and is_due and self._may_shake_hands(checks):
                     in_part, proven_at = False, began
                     failure = await ask(in_part=False)
                 if failure or checks.answers or not in_part:
@@ -119,12 +131,12 @@ class DirectChecks:
         finally:
             self._paths[seconds] -= 1
 
-    def _may_shake_hands(self) -> bool:
-        now = self._clock.monotonic()
-        if self._handshakes.wait(now) > 0:
+    def _may_shake_hands(self, checks: Checks) -> bool:
+        now, budget = self._clock.monotonic(), self._after_failure if checks.failure else self._handshakes
+        if budget.wait(now) > 0:
             hit(PROBES)
             return False
-        self._handshakes.take(now)
+        budget.take(now)
         return True
 
 

@@ -151,6 +151,38 @@ async def test_of_two_thousand_peers_a_dead_one_is_found_within_thirty_seconds(r
 
 
 @with_rig
+async def test_a_gateway_that_comes_back_does_not_wait_behind_two_thousand_new_ones(rig):
+    others = [path(B, name=f"g{number}") for number in range(1999)]
+    rig.answers[A] = REFUSE
+    await rig.watch(*others[:1005], path(), *others[1005:])
+    await rig.seconds_until(lambda: rig.path is Path.UNREACHABLE)
+    del rig.answers[A]
+    assert await rig.seconds_until(lambda: rig.path is Path.REACHED) < 26
+
+
+@with_rig
+async def test_a_busy_peerd_probes_less_and_does_not_blame_gateways_for_its_own_delay(rig):
+    """Each turn of the event loop takes two seconds, and a handshake needs twelve turns."""
+    await rig.watch(*(path(name=f"g{number}") for number in range(80)))
+    await asyncio.sleep(20)
+
+    async def handshake(host, _port):
+        rig.asked.append(host)
+        for _ in range(12):
+            await asyncio.sleep(0)
+        return (IDENTITY,)
+
+    rig.handshake = rig.partial_handshake = handshake
+    rig.asked.clear()
+    rig.changed.clear()
+    for _ in range(100):
+        asyncio.get_running_loop()._now += 2
+        await asyncio.sleep(0)
+    assert rig.changed == []
+    assert 0 < len(rig.asked) < 400
+
+
+@with_rig
 async def test_among_many_peers_a_partial_handshake_does_not_hide_a_wrong_identity(rig):
     await rig.watch(path(), *(path(B, name=f"g{number}") for number in range(39)))
     await asyncio.sleep(10)
