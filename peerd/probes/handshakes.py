@@ -14,7 +14,7 @@ from peerd.probes.base import GatewayConnection, Probe, ProbeError, identity_pro
 from peerd.probes.tunnels import Pool
 from peerd.transport.dial import DialError, connected
 from peerd.transport.relay import Relay
-from peerd.transport.tls import TlsError, TlsSource, peer_certificate, shared_client_context
+from peerd.transport.tls import TlsError, TlsSource, peer_uris, shared_client_context
 
 _HANDSHAKE_RECORD = b"\x16"  # RFC 8446 §5.1
 
@@ -39,7 +39,7 @@ class TlsProbe:
         try:
             async with connected(ip, port, material, self._relay) as (_, writer):
                 # A Pod's certificate may have placeholders after its identity (D63).
-                return peer_certificate(writer.get_extra_info("ssl_object"), material, first_uri=True).uris
+                return peer_uris(writer.get_extra_info("ssl_object"), material, first_uri=True)
         except (DialError, TlsError) as error:
             raise ProbeError(str(error)) from error
 

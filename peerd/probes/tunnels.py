@@ -24,7 +24,7 @@ from peerd.transport.tls import (
     TlsError,
     TlsMaterial,
     handshake_failure,
-    peer_certificate,
+    peer_uris,
     shared_client_context,
 )
 
@@ -66,7 +66,7 @@ class Connection:
 
     async def start(self, identity: str) -> None:
         """Wait for the gateway's first frame. Only that shows that it accepts our certificate."""
-        uris = peer_certificate(self._writer.get_extra_info("ssl_object"), self.material).uris
+        uris = peer_uris(self._writer.get_extra_info("ssl_object"), self.material)
         if problem := identity_problem(uris, (identity,)):
             raise GatewayError(problem)
         self._http.initiate_connection()
@@ -124,7 +124,7 @@ class Connection:
                         raise ProbeError("the tunnel ended before a certificate was shown")
             self._http.send_data(self._stream, to_send.read(), end_stream=True)
             self._send()
-            return peer_certificate(tls, self.material, first_uri=True).uris
+            return peer_uris(tls, self.material, first_uri=True)
         except (ssl.SSLError, TlsError) as error:
             raise ProbeError(handshake_failure(error, self.material)) from None
 

@@ -138,21 +138,39 @@ def shared_client_context(material: TlsMaterial) -> ssl.SSLContext:
     return context
 
 
-def peer_certificate(
-    connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMaterial, *, first_uri: bool = False
-) -> PeerCertificate:
+def peer_certificate(connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMaterial) -> PeerCertificate:
     """Check and return the far end's certificate on an established connection.
 
     The issuer comes from the chain that OpenSSL *verified*. The chain that the far end sent is not used,
-    because it may contain unverified certificates. With *first_uri*, further URI SANs are ignored.
+    because it may contain unverified certificates.
 
     Raises TlsError if the leaf certificate is missing, is a CA, has several URI SANs, or was issued under a
     root that is not trusted for its trust domain.
     """
+    chain, uris = _checked(connection, material, first_uri=False)
+    return PeerCertificate(
+        uris=uris,
+        issuer_key_sha256=public_key_sha256(chain[1]),
+        not_after=min(each.not_valid_after_utc for each in chain).timestamp(),
+        authorities=tuple(public_key_sha256(each) for each in reversed(chain[1:])),
+        serials=tuple(each.serial_number for each in (chain[:-1] if _is_root(chain[-1]) else chain)),
+    )
+
+
+def peer_uris(
+    connection: ssl.SSLObject, material: TlsMaterial, *, first_uri: bool = False
+) -> tuple[str, ...]:
+    """Check like `peer_certificate`, but hash no keys. With *first_uri*, further URI SANs are ignored."""
+    return _checked(connection, material, first_uri=first_uri)[1]
+
+
+def _checked(
+    connection: ssl.SSLObject | ssl.SSLSocket, material: TlsMaterial, *, first_uri: bool
+) -> tuple[list[x509.Certificate], tuple[str, ...]]:
     chain = [x509.load_der_x509_certificate(der) for der in _chain(connection, "get_verified_chain")]
     if len(chain) < 2:
         raise TlsError("the far end showed no certificate that a trusted root signed")
-    leaf, issuer, anchor = chain[0], chain[1], chain[-1]
+    leaf, anchor = chain[0], chain[-1]
     if is_ca(leaf):
         raise TlsError("the far end's certificate is itself a CA; it must be a leaf that a CA has issued")
     names = extension(leaf, x509.SubjectAlternativeName)
@@ -164,13 +182,7 @@ def peer_certificate(
     if material.roots_by_trust_domain:
         for uri in uris:
             _check_anchor(uri, anchor, material)
-    return PeerCertificate(
-        uris=uris,
-        issuer_key_sha256=public_key_sha256(issuer),
-        not_after=min(each.not_valid_after_utc for each in chain).timestamp(),
-        authorities=tuple(public_key_sha256(each) for each in reversed(chain[1:])),
-        serials=tuple(each.serial_number for each in (chain[:-1] if _is_root(anchor) else chain)),
-    )
+    return chain, uris
 
 
 def public_key_sha256(certificate: x509.Certificate) -> str:
