@@ -51,11 +51,12 @@ class AliasOwners:
         gateways: NetworkGateways,
     ) -> None:
         self._gateways = gateways
+        with_aliases = engine.filter("imports with aliases", (imports,), lambda each: bool(each.aliases))
         claims = engine.index(
             "claims by alias",
             (
                 engine.derive_many("our claims of aliases", scoped, _own_claims),
-                engine.derive_many("peers' claims of aliases", imports, self._peer_claims),
+                engine.derive_many("peers' claims of aliases", with_aliases, self._peer_claims),
             ),
             lambda _key, claim: (claim.definition.host,),
         )
@@ -73,8 +74,6 @@ class AliasOwners:
         return tuple(f"{namespace}/{alias}" for alias in aliases if ctx.get(self._owners, alias) == service)
 
     def _peer_claims(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[_ClaimKey, Claim]:
-        if not imported.aliases:
-            return {}
         gateway = ctx.get(self._gateways.remote, key[0])
         linked = "" if gateway is None else gateway.metadata.creation_timestamp
         return _claims(oldest_first(linked), definition_of(imported), imported.aliases)

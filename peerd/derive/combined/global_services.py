@@ -104,6 +104,7 @@ class GlobalServices:
         self.taken_over = self._takeovers.definitions  # by the keys of `imports`
         self.local_host = self._takeovers.local_host
         self._aliases = AliasOwners(engine, scoped=self.scoped, imports=described, gateways=gateways)
+        # In all these sources, a key begins with the Gateway's key (ours is empty) and the service's.
         self.definitions = engine.index(
             "definitions by name",
             (
@@ -143,11 +144,14 @@ class GlobalServices:
             "global hosts that need addresses", self.names, self._wanted, joined=(hostnames.table,)
         )
         self.takeovers = self._takeovers.to_record(engine, self.names)  # by `<namespace>/<name>`
-        checked = ServiceExports(engine, given, scoped=self.scoped, names=self.names)
+        conflicting = engine.filter(
+            "names with conflicts", (self.names,), lambda name: bool(name.diagnostics)
+        )
+        checked = ServiceExports(engine, given, scoped=self.scoped, names=conflicting)
         self.diagnostics = (
             *scoped.diagnostics,
             *checked.diagnostics,
-            engine.derive_many("conflict diagnostics", self.names, _conflicts),
+            engine.derive_many("conflict diagnostics", conflicting, _conflicts),
             self._aliases.diagnostics,
             engine.derive_many("entries with shared names", hostnames.table, self._check_service_entry),
             self._takeovers.diagnostics,
@@ -168,8 +172,7 @@ class GlobalServices:
 
     def imports_of(self, key: str) -> list[tuple[str, str]]:
         """Return the keys of the imports that define a name, for `Collection.read_by`."""
-        definitions = self.definitions.values.get(key, ())
-        return [(each.peer, f"{each.namespace}/{each.name}") for each in definitions if each.peer]
+        return [each[:2] for each in self.definitions.keys_of(key) if each[0]]
 
     def own_service(self, ctx: Context, name: GlobalName) -> ServiceInfo | None:
         """Return our Service behind a global name, if we export it under that name."""

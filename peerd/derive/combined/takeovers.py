@@ -76,7 +76,12 @@ class Takeovers:
             self.definitions,
             lambda namespace: [key for key, each in imported.items() if each.service.namespace == namespace],
         )
-        self.diagnostics = engine.derive_many("takeover diagnostics", imports, self._check_domain)
+        other_domain = engine.filter(
+            "imports with another cluster domain",
+            (imports,),
+            lambda each: each.origin.same_names and not self._has_our_local_host(each),
+        )
+        self.diagnostics = engine.derive_many("takeover diagnostics", other_domain, self._check_domain)
 
     def policy(self, ctx: Context, service: str) -> TakeoverPolicy:
         """Return the policy for the local name of *service*, `<namespace>/<name>`."""
@@ -158,8 +163,6 @@ class Takeovers:
 
     def _check_domain(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Diagnostic]:
         """Report a takeover that fails because the peer has another cluster domain."""
-        if not imported.origin.same_names or self._has_our_local_host(imported):
-            return {}
         if is_narrow(key[1]) or not self.policy(ctx, key[1]).requested:
             return {}
         service, cluster = imported.service, imported.origin.cluster

@@ -96,9 +96,11 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
             self._drop(key)
         else:
             given = self._guarded(key, self._function, record, {})
-        before = self._given.pop(key, [])
+        before = self._given.get(key, [])
         if given:
             self._given[key] = list(given) if len(given) > 1 else next(iter(given))
+        else:
+            self._given.pop(key, None)
         for out in before if isinstance(before, list) else (before,):
             if out not in given:
                 self._take_back(out, key)
@@ -159,6 +161,13 @@ class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
         if new is not None:
             for group in groups:
                 self._join(group, key, new)
+
+    def keys_of(self, group: K2) -> Sequence[Any]:
+        """Return the keys that the members of *group* have in their sources."""
+        members = self._groups.get(group)
+        if members is None:
+            return ()
+        return members.keys if type(members) is _Members else (members,)
 
     def _leave(self, group: K2, key: Any) -> None:
         members = self._groups.get(group)
@@ -244,26 +253,26 @@ class PartialIndex(Index[K2, V]):
 class _Members:
     """The records of one group of an index. They stay in key order, so that no batch has to sort them."""
 
-    __slots__ = ("_keys", "records")
+    __slots__ = ("keys", "records")
 
     def __init__(self, key: Any, record: Any) -> None:
-        self._keys = [key]
+        self.keys = [key]
         self.records = [record]
 
     def put(self, key: Any, record: Any) -> None:
-        place = bisect_left(self._keys, key)
-        if self._keys[place : place + 1] == [key]:
+        place = bisect_left(self.keys, key)
+        if self.keys[place : place + 1] == [key]:
             self.records[place] = record
         else:
-            self._keys.insert(place, key)
+            self.keys.insert(place, key)
             self.records.insert(place, record)
 
     def remove(self, key: Any) -> bool:
         """Return whether *key* was a member."""
-        place = bisect_left(self._keys, key)
-        if self._keys[place : place + 1] != [key]:
+        place = bisect_left(self.keys, key)
+        if self.keys[place : place + 1] != [key]:
             return False
-        del self._keys[place], self.records[place]
+        del self.keys[place], self.records[place]
         return True
 
 

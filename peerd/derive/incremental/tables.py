@@ -203,6 +203,7 @@ class Tracked(Collection[K, V]):
     def __init__(self, engine: Engine, name: str) -> None:
         super().__init__(engine, name)
         self._lookups: dict[Any, _Lookups] = {}
+        self._last: _Lookups = ()
         self._context = Context(self)
 
     def _begin(self, key: Any) -> Context:
@@ -244,7 +245,8 @@ class Tracked(Collection[K, V]):
         for edge in pairs:
             edge.add(next(pairs), key)
         if lookups:
-            self._lookups[key] = lookups
+            # Neighbours, such as the services of one peer, often read the same records. They share one tuple.
+            self._lookups[key] = self._last = self._last if lookups == self._last else lookups
         else:
             self._lookups.pop(key, None)
         if before:

@@ -1,7 +1,5 @@
 """Checks the recorded addresses of global names, because a tenant may be able to write such a record."""
 
-from ipaddress import ip_address
-
 from peerd.derive.addresses import POOLS
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.own_addresses import OwnAddresses
@@ -9,7 +7,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation
 from peerd.model.problems.names import NameProblem
 
-_BLOCKS = [block for pool in POOLS.values() for block in (pool.ipv4, pool.ipv6)]
+_BLOCKS = [(block[0].packed, block[-1].packed) for pool in POOLS.values() for block in (pool.ipv4, pool.ipv6)]
 
 
 class Allocations:
@@ -37,5 +35,10 @@ class Allocations:
 
 
 def _is_unusual(allocation: Allocation) -> bool:
-    addresses = (ip_address(each) for each in (allocation.ipv4, allocation.ipv6) if each)
-    return not all(any(address in block for block in _BLOCKS) for address in addresses)
+    return _is_outside_pools(allocation.ipv4) or _is_outside_pools(allocation.ipv6)
+
+
+def _is_outside_pools(address: bytes) -> bool:
+    return bool(address) and not any(
+        low <= address <= high and len(address) == len(low) for low, high in _BLOCKS
+    )

@@ -67,17 +67,16 @@ class ProbeTargets:
         if imported.is_direct:
             return shared(ProbedService(is_shared))
         ports = tuple(port.number for port in service.ports if port.protocol == "TCP")
+        hosts = service.open_hosts()
         if (
             not ports
-            or not service.open_hosts()
+            or not hosts
             or not count_healthy(service.capacity)
             or imported.origin.gateway_health >= Health.FAILING
         ):
             return None
         return shared(
-            ProbedService(
-                is_shared, service.open_hosts()[0], shared(ports), service.identities, bool(service.waypoint)
-            )
+            ProbedService(is_shared, hosts[0], shared(ports), service.identities, bool(service.waypoint))
         )
 
     def _endpoint(self, ctx: Context, _key: _Key, workload: Workload) -> Workload | None:
