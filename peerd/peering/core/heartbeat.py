@@ -4,6 +4,8 @@ from peerd.model.federation import Freshness
 from peerd.model.record import Record
 from peerd.peering.core.messages import PeerProtocolError, decode_heartbeat, encode_heartbeat
 
+_ROUNDS = 120  # in each interval. Links share them, because waking up costs more than a heartbeat (D54)
+
 
 class HeartbeatRules(Record, frozen=True):
     """The heartbeat interval, and how long a peer may be silent before it is stale. Both are in seconds."""
@@ -22,7 +24,7 @@ class HeartbeatClient:
     def __init__(self, now: float, rules: HeartbeatRules | None = None) -> None:
         self._rules = rules or HeartbeatRules()
         self._last_answer = now
-        self._next = now
+        self._next = now - now % (self._rules.interval / _ROUNDS)
         self._sequence = 0
         self._sent_at: dict[int, float] = {}
         self.round_trip: float | None = None

@@ -94,3 +94,13 @@ HOUR = 3600
 )
 def test_the_age_of_the_last_heartbeat_decides(age, expire_after, expected):
     assert freshness(2e9 - age, 2e9, expire_after) is expected
+
+
+def test_the_heartbeats_of_two_thousand_links_wake_peerd_eight_times_a_second():
+    times = set()
+    for start in (number * 0.0075 for number in range(2000)):
+        client = HeartbeatClient(start)
+        assert client.due(start) is not None
+        assert 14.8 < client.wait(start) <= 15
+        times.add(round(start + client.wait(start), 3))
+    assert len(times) == 8 * 15
