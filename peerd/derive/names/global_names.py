@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable
 from heapq import nsmallest
-from itertools import chain, groupby
+from itertools import chain, filterfalse, groupby
 from operator import attrgetter
 from typing import Any
 
@@ -44,8 +44,8 @@ _CLUSTERS_IN_CONFLICT = 5
 
 # These getters must be fast: when one definition changes, they are called for thousands of definitions.
 _PORTS, _IDENTITIES = attrgetter("ports"), attrgetter("identities")
-_FAMILY = attrgetter("ip_family")
-_AGE = attrgetter("created", "cluster", "peer")
+_FAMILY, _STEERING = attrgetter("ip_family"), attrgetter("steering")
+_CREATED, _PEER = attrgetter("created"), attrgetter("peer")
 _CLUSTERSET = f".{DOMAIN}"
 
 
@@ -73,20 +73,21 @@ def with_service_policy(balancing: LoadBalancing | None, own: LoadBalancing | No
     return balancing
 
 
-class Definition(Record, frozen=True):
+class Definition(Record, frozen=True, order=True):
     """How one cluster defines a host name. Capacity is left out, because it changes too often."""
 
+    # The first three fields sort definitions by age.
+    created: str
+    cluster: str
+    peer: str  # the key of the peer's istio-remote Gateway; empty for this cluster
     key: str  # `<namespace>/<host>`, the resource name
     host: str
     name: str  # of the service
     namespace: str
-    cluster: str
-    peer: str  # the key of the peer's istio-remote Gateway; empty for this cluster
     ports: tuple[FederatedPort, ...]
     distribution: str
     scope: FederationScope
     identities: tuple[str, ...]  # of the peer's endpoints; a Service does not list our identities (§3.6)
-    created: str
     source: str = SERVICE  # the kind of our own object
     is_alias: bool = False  # the host is not the service's global name
     # Only for a Service with a ServiceExport:
@@ -110,6 +111,7 @@ class GlobalName(Record, frozen=True):
     common_ports: frozenset[int]  # the port numbers that every cluster has
     own: bool = False  # this cluster defines the name
     peers: bool = False  # a peer defines the name
+    peers_steer: bool = False  # a peer has annotations that steer its calls
     is_alias: bool = False
     headless: bool = False  # of the oldest definition
     affinity_seconds: int = 0  # of the oldest definition
@@ -132,12 +134,12 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
     # Use a dict, because it keeps the identities in their nearly sorted order. Sorting a set of 2,000
     # identities takes ten times as long.
     identities = tuple(sorted(dict.fromkeys(chain.from_iterable(map(_IDENTITIES, definitions)))))
-    own = next((each for each in definitions if not each.peer), None)
+    own = next(filterfalse(_PEER, definitions), None)
     port_lists = _without_repeats(definitions, _PORTS)
     numbers = (frozenset(port.number for port in ports) for ports in port_lists)
     ports = oldest.ports
     if len(port_lists) > 1 and oldest.host.endswith(_CLUSTERSET):
-        ports = all_ports(map(_PORTS, sorted(definitions, key=lambda each: (not each.created, *_AGE(each)))))
+        ports = all_ports(map(_PORTS, sorted(definitions, key=lambda each: (not each.created, each))))
     return GlobalName(
         host=oldest.host,
         name=oldest.name,
@@ -147,7 +149,8 @@ def merge(definitions: tuple[Definition, ...]) -> GlobalName:
         identities=oldest.identities if identities == oldest.identities else identities,  # one copy
         common_ports=shared(frozenset.intersection(*numbers)),
         own=own is not None,
-        peers=any(definition.peer for definition in definitions),
+        peers=any(map(_PEER, definitions)),
+        peers_steer=any(map(_STEERING, definitions)),
         is_alias=oldest.is_alias,
         headless=oldest.headless,
         affinity_seconds=oldest.affinity_seconds,
@@ -165,7 +168,7 @@ def conflicts_of(definitions: tuple[Definition, ...]) -> tuple[Diagnostic, ...]:
 
 
 def _oldest(definitions: tuple[Definition, ...]) -> Definition:
-    return min([each for each in definitions if each.created] or definitions, key=_AGE)
+    return min(filter(_CREATED, definitions), default=None) or min(definitions)
 
 
 def _family(own: Definition | None, definitions: tuple[Definition, ...]) -> IPFamilies:

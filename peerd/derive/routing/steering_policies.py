@@ -90,6 +90,9 @@ class SteeringPolicies:
             lambda _key, group: (group[0].namespace, f"{group[0].namespace}/{group[0].name}"),
             wanted=engine.union("objects that steer", self._of_objects, self._of_namespaces),
         )
+        by_peers = engine.filter(
+            "names that peers steer", (self._global_services.names,), attrgetter("peers_steer")
+        )
         return engine.union(
             "annotated names",
             engine.derive_many(
@@ -97,11 +100,7 @@ class SteeringPolicies:
                 names,
                 lambda _ctx, _key, groups: {each[0].key: True for each in groups},
             ),
-            engine.derive(
-                "names that peers annotate",
-                self._definitions,
-                lambda _ctx, _key, group: any(map(attrgetter("steering"), group)) or None,
-            ),
+            engine.derive("names that peers annotate", by_peers, lambda _ctx, _key, _name: True),
         )
 
     def _policy(self, ctx: Context, key: str, _annotated: object) -> SteeringPolicy | None:
