@@ -1,6 +1,6 @@
 """Encodes and decodes the resources that peers exchange (api/peering/v1)."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import msgspec
@@ -403,8 +403,10 @@ def _encode_capacity(capacity: Capacity, offered: int = 100) -> pb.Capacity:
 
 
 def _decode_capacity(
-    messages: Iterable[pb.Capacity], field: str, share: Callable[[Any], Any]
+    messages: Sequence[pb.Capacity], field: str, share: Callable[[Any], Any]
 ) -> tuple[Capacity, ...]:
+    if not messages:
+        return ()
     capacities = tuple(
         Capacity(
             share(c.network),

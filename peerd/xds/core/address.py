@@ -276,28 +276,38 @@ def _service_bytes(record: Service) -> bytes:
         ],
         subject_alt_names=record.subject_alt_names,
     )
-    between = pb.Service(
-        ip_families=enum_number(record.ip_families),
-        canonical=record.canonical,
-        ingress_use_waypoint=record.ingress_use_waypoint,
+    return b"".join(
+        (
+            before_waypoint.SerializeToString(),
+            _gateway_field(_SERVICE_WAYPOINT, record.waypoint),
+            _service_fields_8_to_12(
+                record.load_balancing,
+                record.ip_families,
+                canonical=record.canonical,
+                ingress_use_waypoint=record.ingress_use_waypoint,
+            ),
+            *(field(_SERVICE_WEIGHTED_WAYPOINTS, _weighted(entry)) for entry in record.weighted_waypoints),
+            pb.Service(visibility=enum_number(record.visibility)).SerializeToString(),
+        )
     )
-    if (balancing := record.load_balancing) is not None:
-        between.load_balancing.CopyFrom(
+
+
+@lru_cache
+def _service_fields_8_to_12(
+    balancing: LoadBalancing | None, families: IPFamilies, *, canonical: bool, ingress_use_waypoint: bool
+) -> bytes:
+    fields = pb.Service(
+        ip_families=enum_number(families), canonical=canonical, ingress_use_waypoint=ingress_use_waypoint
+    )
+    if balancing is not None:
+        fields.load_balancing.CopyFrom(
             pb.LoadBalancing(
                 routing_preference=map(enum_number, balancing.routing_preference),
                 mode=enum_number(balancing.mode),
                 health_policy=enum_number(balancing.health_policy),
             )
         )
-    return b"".join(
-        (
-            before_waypoint.SerializeToString(),
-            _gateway_field(_SERVICE_WAYPOINT, record.waypoint),
-            between.SerializeToString(),
-            *(field(_SERVICE_WEIGHTED_WAYPOINTS, _weighted(entry)) for entry in record.weighted_waypoints),
-            pb.Service(visibility=enum_number(record.visibility)).SerializeToString(),
-        )
-    )
+    return fields.SerializeToString()
 
 
 def _weighted(entry: WeightedWaypoint) -> bytes:
