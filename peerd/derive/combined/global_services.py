@@ -5,6 +5,7 @@ workloads. Capacities are not computed here, but in summaries.py and remote_endp
 """
 
 from collections.abc import Iterable
+from operator import attrgetter
 
 import msgspec
 
@@ -42,6 +43,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService
 from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
+from peerd.model.routing import WHOLE
 from peerd.model.trust_domains import Admission
 
 
@@ -96,6 +98,12 @@ class GlobalServices:
         narrowed = NarrowImports(engine, imports=accepted.table, scoped=scoped.table)
         # By the Gateway's key and the service's `<namespace>/<name>`.
         self.imports = engine.union("imports and narrow imports", accepted.table, narrowed.table)
+        # Steps for a rare feature read one of these, so that 200,000 other imports cost them nothing.
+        self.flat_imports = engine.filter("flat imports", (self.imports,), attrgetter("origin.flat"))
+        self.drained_imports = engine.filter(
+            "drained imports", (self.imports,), lambda each: each.origin.share < WHOLE
+        )
+        self.guarded_imports = engine.filter("guarded imports", (self.imports,), _is_guarded)
         self.flat_endpoints = accepted.endpoints  # by the keys of `imports`
         # This view hides the most frequent changes of an import, for example when the number of endpoints
         # changes or the peer becomes stale.
@@ -336,6 +344,11 @@ class GlobalServices:
                 for service in services
             )
         }
+
+
+def _is_guarded(imported: Import) -> bool:
+    """Return whether the peer's waypoint or policies can keep some of our callers from the import."""
+    return bool(imported.service.waypoint) or imported.service.protection.needs_single_uri
 
 
 def _own_definition(_ctx: Context, key: str, scoped: ScopedService) -> dict[tuple[str, str], Definition]:

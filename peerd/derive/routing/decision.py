@@ -74,7 +74,7 @@ class Routing:
         self._is_usable = is_usable
         self.ranks = Ranks(engine, given.global_services, lambda service: service.capacity)
         self._need_callers = engine.aggregate(
-            "peers that must see the caller", (given.global_services.imports,), _needs_caller
+            "peers that must see the caller", (given.global_services.guarded_imports,), _needs_caller
         )
         self._own = engine.memo("our own part in names", self._find_own)
         self.plans = engine.derive_many("plans of steering names", steering, self._plans)

@@ -28,7 +28,7 @@ class DrainedExports:
         self._hostnames = given.hostnames
         self._routing = routing
         self._own_draining = given.info.draining
-        drained = engine.aggregate("drained capacity", (given.global_services.imports,), _drained)
+        drained = engine.aggregate("drained capacity", (given.global_services.drained_imports,), _drained)
         self.offers = engine.derive("offers", exports.table, self._offer)
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 

@@ -61,7 +61,7 @@ class FlatEndpoints:
             lambda _c, _k, gateway: oldest_first(gateway.metadata.creation_timestamp),
         )
         imports = engine.filter(
-            "imports from our network", (given.global_services.imports,), lambda each: each.is_direct
+            "imports from our network", (given.global_services.flat_imports,), lambda each: each.is_direct
         )
         # All endpoints of a name get their new weight in one batch. Otherwise, a few of them could receive
         # nearly all requests for a moment.

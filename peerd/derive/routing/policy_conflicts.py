@@ -15,7 +15,7 @@ class PolicyConflicts:
 
     def __init__(self, engine: Engine, names: GlobalServices) -> None:
         self._names = names
-        by_service = engine.index("imports with conflicting policies", names.imports, _service_of)
+        by_service = engine.index("imports with conflicting policies", names.guarded_imports, _service_of)
         self.diagnostics = engine.derive_many("conflicts of policies", by_service, self._check)
 
     def _check(self, ctx: Context, service: str, imports: tuple[Import, ...]) -> dict[str, Diagnostic]:

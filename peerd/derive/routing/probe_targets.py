@@ -29,7 +29,9 @@ class ProbeTargets:
         self._has_sidecars = given.settings.mode.has_istiod
         self._shared = given.global_services.shared
         self._gateway_users = engine.aggregate(
-            "imports through a gateway on our network", (given.global_services.imports,), self._gateway_use
+            "imports through a gateway on our network",
+            (given.global_services.flat_imports,),
+            self._gateway_use,
         )
         self.links = engine.derive(
             "probed links", given.gateways.health, self._link, joined=(self._gateway_users,)
@@ -47,8 +49,6 @@ class ProbeTargets:
 
     def _gateway_use(self, key: _Key, imported: Import) -> list[tuple[str, int]]:
         origin, service = imported.origin, imported.service
-        if not origin.flat:
-            return []
         if not imported.is_direct and service.capacity:
             return [(key[0], origin.gateway_health is Health.NO_ADDRESS)]
         return [(key[0], 0)] if self._has_sidecars and service.sidecars and origin.sidecar_port else []

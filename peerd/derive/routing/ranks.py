@@ -66,12 +66,12 @@ class Ranks:
             names.taken_over,
             lambda ctx, key, local: _renamed(ctx.get(names.imports, key), local.key),
         )
-        imports = (names.imports, taken_over)
+        imports, drained = (names.imports, taken_over), (names.drained_imports, taken_over)
         self.capacity = engine.aggregate(f"capacity for {callers}", imports, self._capacity)
         # Most readers only ask whether a rank has any capacity, so hide all other changes from them.
         self._present = engine.view(f"ranks for {callers}", self.capacity, lambda _old, _new: True)
-        self.reduced = engine.aggregate(f"partly drained capacity for {callers}", imports, self._reduced)
-        self.taken = engine.aggregate(f"capacity that draining takes from {callers}", imports, self._taken)
+        self.reduced = engine.aggregate(f"partly drained capacity for {callers}", drained, self._reduced)
+        self.taken = engine.aggregate(f"capacity that draining takes from {callers}", drained, self._taken)
 
     def has(self, ctx: Context, key: str, ranks: Iterable[int] = _RANKS) -> bool:
         """Return whether a peer of one of the *ranks* has endpoints for a name."""
