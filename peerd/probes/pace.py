@@ -24,8 +24,8 @@ async def check(attempt: Attempt, waits: Sequence[float]) -> str:
     """Return the empty string as soon as an attempt succeeds, or else why they failed.
 
     *waits* says how long each attempt may take before the next one starts beside it. So lost packets do not
-    count, and the check takes no longer than its first attempt. The time passes in short steps. So a peerd that
-    is too busy to read the answer waits longer, instead of moving calls away from a healthy cluster.
+    count, and the check takes no longer than its first attempt. The time passes in short steps. So a peerd
+    that is too busy to read the answer waits longer, instead of moving calls away from a healthy cluster.
     """
     loop = asyncio.get_running_loop()
     running: list[asyncio.Task[str]] = []
