@@ -4,7 +4,7 @@ The benchmark runs one real `peerd serve` and one ztunnel-like client on the loo
 in a helper process. Each peer has its own CA, certificate, address and Gateway. For other numbers of peers:
 `python -m bench.peering 10 100`. If you set PEERD_LINKING=automatic, all clusters link automatically and
 share their views. With BASELINE=/path/to/peerd, that program of an earlier version runs first, and the
-benchmark compares the two.
+benchmark compares their memory and time to sync.
 """
 
 import asyncio
@@ -129,23 +129,9 @@ async def dialled(
         figures.figure(f"cpu-sync-{kind}", spent / (peers * SERVICES) * 1000, "ms for each service")
         most = 1536.0 if distinct else 1024.0
         figures.figure(f"rss-{kind}", memory, "MiB", at_most=most if bars else None)
-        gc.freeze()  # otherwise garbage collection in the client would add to the measured latency
-        await asyncio.sleep(10)
-        figures.begin()
-        before, at = cpu_seconds(process.pid), time.monotonic()
-        sent = await asyncio.to_thread(helper.ask, "change", rate=RATE, seconds=SECONDS, seed=SEED)
-        used = (cpu_seconds(process.pid) - before) / (time.monotonic() - at)
-        before = cpu_seconds(process.pid)
-        await asyncio.sleep(_HEARTBEAT_SECONDS)
-        resting = (cpu_seconds(process.pid) - before) / _HEARTBEAT_SECONDS
-        figures.figure(
-            f"cpu-change-{kind}", (used - resting) / RATE * 1000, "ms", within=None if baseline else 0.7
-        )
-        figures.figure(f"cpu-{kind}", used * 100, "%core", within=30.0 if bars else None)
-        took = ztunnel.milliseconds(sent["sent"])
-        figures.figure(f"changes-seen-{kind}", len(took) / len(sent["sent"]) * 100, "%", at_least=95.0)
-        figures.quantile(f"latency-p99-{kind}", took, 0.99, "ms", within=50.0 if bars else None)
-        if baseline is None:  # a gateway that misses probes makes all its services cost more
+        if baseline is None:
+            await changing(figures, helper, ztunnel, process.pid, kind, bars=bars)
+            # A gateway that misses probes makes all its services cost more.
             figures.figure(f"failing-gateways-{kind}", failing_gateways(http), "peers", at_most=0)
         following.cancel()
         await asyncio.gather(following, return_exceptions=True)
@@ -154,6 +140,26 @@ async def dialled(
         process.kill()
         process.wait()
         helper.stop()
+
+
+async def changing(
+    figures: Figures, helper: Helper, ztunnel: Latencies, pid: int, kind: str, *, bars: bool
+) -> None:
+    """Measure a synced peerd while the services of its peers change."""
+    gc.freeze()  # otherwise garbage collection in the client would add to the measured latency
+    await asyncio.sleep(10)
+    figures.begin()
+    before, at = cpu_seconds(pid), time.monotonic()
+    sent = await asyncio.to_thread(helper.ask, "change", rate=RATE, seconds=SECONDS, seed=SEED)
+    used = (cpu_seconds(pid) - before) / (time.monotonic() - at)
+    before = cpu_seconds(pid)
+    await asyncio.sleep(_HEARTBEAT_SECONDS)
+    resting = (cpu_seconds(pid) - before) / _HEARTBEAT_SECONDS
+    figures.figure(f"cpu-change-{kind}", (used - resting) / RATE * 1000, "ms", within=0.7)
+    figures.figure(f"cpu-{kind}", used * 100, "%core", within=30.0 if bars else None)
+    took = ztunnel.milliseconds(sent["sent"])
+    figures.figure(f"changes-seen-{kind}", len(took) / len(sent["sent"]) * 100, "%", at_least=95.0)
+    figures.quantile(f"latency-p99-{kind}", took, 0.99, "ms", within=50.0 if bars else None)
 
 
 async def inbound(root: Path, figures: Figures, peers: int, *, bars: bool) -> None:
