@@ -108,11 +108,10 @@ class Components:
         self._snapshots = self.federation.snapshots(permit, partial(self.problems.replace, "snapshot"))
         self.paths = PeerPaths(
             parts,
-            self.federation.table,
+            self.federation,
             owner=self.world.own_addresses.owner,
             probe_failover=config.follows_probes,
             emit=self.pipeline.submit,
-            learned=self.federation.learned,
             changed=self._path_changed,
         )
         if publishing is not None:

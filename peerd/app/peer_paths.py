@@ -2,15 +2,14 @@
 
 from collections.abc import Callable, Sequence
 
+from peerd.app.federation import Federation
 from peerd.app.parts import Parts
 from peerd.derive.commit import Commit
 from peerd.model.changes import Change, ProbeChange
-from peerd.model.federation import Answers
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Affected, Probed, Reason
 from peerd.model.trust_domains import Refusal
 from peerd.observe.page.findings import Paths
-from peerd.peering.peers import PeerTable
 from peerd.peering.targets import resolve_host, resolver_of_announced
 from peerd.probes.prober import Prober
 from peerd.publish.gateway_conditions import Path, PathFacts, with_affected
@@ -24,26 +23,24 @@ class PeerPaths:
         owner: returns the local object that owns a given address, or an empty text if there is none.
         probe_failover: whether the results decide where calls go. If not, no workload is probed.
         emit: gives changes to derivation.
-        learned: receives the addresses at which a peer's gateway answers.
         changed: receives the key of an istio-remote Gateway whenever `facts(key)` may have a new result.
     """
 
     def __init__(
         self,
         parts: Parts,
-        table: PeerTable,
+        federation: Federation,
         *,
         owner: Callable[[bytes], str],
         probe_failover: bool,
         emit: Callable[[Sequence[Change]], None],
-        learned: Callable[[ObjectKey, Answers], None],
         changed: Callable[[ObjectKey], None],
     ) -> None:
         self._parts = parts
-        self._table = table
+        self._table = federation.table
         self._probe_failover = probe_failover
         self._emit = emit
-        self._learned = learned
+        self._learned = federation.learned
         self._changed = changed
         self._network = ""
         self._emitted: dict[ObjectKey, Probed] = {}

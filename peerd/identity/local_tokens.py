@@ -51,7 +51,6 @@ def service_account_token(
     pod_name: str = "",
     pod_uid: str = "",
     ttl: int = TTL,
-    audience: str = "istio-ca",
 ) -> str:
     """Return a token for an account, bound to a Pod if *pod_name* is given. *now* is in Unix seconds."""
     kubernetes: dict[str, object] = {
@@ -63,7 +62,7 @@ def service_account_token(
     return sign(
         {
             "iss": ISSUER,
-            "aud": [audience],
+            "aud": ["istio-ca"],
             "sub": f"system:serviceaccount:{namespace}:{service_account}",
             "iat": int(now),
             "nbf": int(now),

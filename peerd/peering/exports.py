@@ -131,9 +131,7 @@ class PeerExports:
         ]
         if previous is not None and previous.segment != info.segment:
             changes.append(ResourceChange(SEGMENT, previous.segment or "default", None))
-        for view in self._views.values():
-            view.commit(changes)
-        self._level()
+        self._commit_to_all(changes)
 
     def commit_members(self, changes: Iterable[tuple[str, Member | None]]) -> None:
         """Publish the known clusters. Each change is a cluster id and a Member; None removes the cluster."""

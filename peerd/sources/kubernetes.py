@@ -91,8 +91,7 @@ class KubernetesSource:
             batcher.synced()
 
     def _handlers(self, kind: Kind, batcher: "Batcher", failures: "_Failures") -> "list[_Handler]":
-        objects = KindObjects(kind, batcher)
-        return [_Handler(kind, target, self._installed, objects, failures) for target in self._targets(kind)]
+        return [_Handler(kind, target, self._installed, batcher, failures) for target in self._targets(kind)]
 
     def _targets(self, kind: Kind) -> Iterable[Target]:
         versions = tuple(resource_of(kind, version) for version in kind.versions)
@@ -169,7 +168,7 @@ class Batcher:
             self._sink.report(where, diagnostics)
 
 
-class KindObjects:
+class KindObjects(Handler):
     """Decodes the objects of one kind and reports their problems.
 
     An object that cannot be decoded keeps its last good state until it is corrected or deleted. The fields of
@@ -187,7 +186,6 @@ class KindObjects:
         self._event: msgspec.json.Decoder[Any] = msgspec.json.Decoder(event)
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        """*raw* is the object's JSON, or the whole watch event if *event* is true."""
         key = head.key
         problems: tuple[Diagnostic, ...] = ()
         try:
@@ -210,18 +208,19 @@ class KindObjects:
         self._delete_generated(key)
         self._batcher.put(self._kind.name, key, value)
 
-    def put_decoded(self, key: ObjectKey, value: KubeObject) -> None:
-        if key in self._faulty:
-            self._faulty.discard(key)
-            self._report(key, ())
-        self._batcher.put(self._kind.name, key, value)
+    def put_pod(self, head: ObjectVersion, pod: KubeObject) -> None:
+        self._clear_fault(head.key)
+        self._batcher.put(self._kind.name, head.key, pod)
 
     def delete(self, key: ObjectKey) -> None:
+        self._clear_fault(key)
+        if not self._delete_generated(key):
+            self._batcher.put(self._kind.name, key, None)
+
+    def _clear_fault(self, key: ObjectKey) -> None:
         if key in self._faulty:
             self._faulty.discard(key)
             self._report(key, ())
-        if not self._delete_generated(key):
-            self._batcher.put(self._kind.name, key, None)
 
     def _put_generated(self, key: ObjectKey, tree: dict[str, Any]) -> None:
         if key not in self._generated:
@@ -267,27 +266,19 @@ def _may_be_generated(value: KubeObject) -> bool:
     return GENERATED_LABEL in meta.labels or meta.name.startswith(GENERATED_PREFIX)
 
 
-class _Handler(Handler):
+class _Handler(KindObjects):
+    """Also notes whether its *target* is complete, absent or forbidden."""
+
     def __init__(
-        self, kind: Kind, target: Target, installed: set[str], objects: KindObjects, failures: "_Failures"
+        self, kind: Kind, target: Target, installed: set[str], batcher: Batcher, failures: "_Failures"
     ) -> None:
+        super().__init__(kind, batcher)
         self.kind = kind.name
         self.target = target
         self.reflector: Reflector | None = None
         self.complete = asyncio.Event()
-        self._optional = kind.optional
         self._installed = installed
-        self._objects = objects
         self._failures = failures
-
-    def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
-        self._objects.put(head, raw, event=event)
-
-    def put_pod(self, head: ObjectVersion, pod: KubeObject) -> None:
-        self._objects.put_decoded(head.key, pod)
-
-    def delete(self, key: ObjectKey) -> None:
-        self._objects.delete(key)
 
     def listed(self) -> None:
         if self.reflector is not None and self.reflector.has_kind:
@@ -303,16 +294,14 @@ class _Handler(Handler):
             self._mark_unreadable(is_unreadable=False)
 
     def forbidden(self, _problem: str) -> None:
-        if self._optional:
+        if self._kind.optional:
             self._mark_unreadable(is_unreadable=True)
             self.complete.set()  # peerd starts without it
 
     def _mark_unreadable(self, *, is_unreadable: bool) -> None:
         """Derivation must assume that a kind which we may not read has a policy for every waypoint."""
-        if self.kind in ATTACHED_KINDS and is_unreadable:
-            self._objects.put_decoded(ALL_UNREADABLE, Attached())
-        elif self.kind in ATTACHED_KINDS:
-            self._objects.delete(ALL_UNREADABLE)
+        if self.kind in ATTACHED_KINDS:
+            self._batcher.put(self.kind, ALL_UNREADABLE, Attached() if is_unreadable else None)
 
 
 class _Failures:
@@ -328,9 +317,5 @@ class _Failures:
             self._current[target] = problem
         else:
             self._current.pop(target, None)
-        problems = sorted(set(self._current.values()))
-        self._batcher.report("API server", tuple(_diagnostic(problem) for problem in problems))
-
-
-def _diagnostic(problem: str) -> Diagnostic:
-    return SourceProblem.WatchFails("(API server)", "(list and watch)", problem)
+        place, problems = ("(API server)", "(list and watch)"), sorted(set(self._current.values()))
+        self._batcher.report("API server", tuple(SourceProblem.WatchFails(*place, each) for each in problems))

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from contextlib import closing
 
 import pytest
 
@@ -19,7 +20,7 @@ sys.stdin.read()
 
 
 def test_a_second_holder_is_refused_by_name(tmp_path):
-    with StateLock(tmp_path), pytest.raises(StateError) as error:
+    with closing(StateLock(tmp_path)), pytest.raises(StateError) as error:
         StateLock(tmp_path)
     assert f"in use by another peerd (process {os.getpid()})" in str(error.value)
     assert "--state-dir of its own" in str(error.value)
