@@ -35,7 +35,7 @@ class Kube:
     """The uid of the system Namespace (decision D18)."""
     ca: CaSecret | None
     """The CA from a Secret. It is None if `--ca-dir` is set or another CA signs."""
-    rights: Permissions
+    permissions: Permissions
     """Tracks the permissions that peerd lacks, based on the refused requests on `transport`."""
     events: dict[str, Counter[str]] = field(default_factory=dict)
     """How many objects were added, updated and deleted since the start, by kind."""
@@ -79,8 +79,8 @@ async def connect(config: ServeConfig, clock: Clock, random: Random) -> Kube:
 
 async def join(transport: ApiTransport, config: ServeConfig, clock: Clock, random: Random) -> Kube:
     """Wait until the API server behind *transport* responds."""
-    rights = Permissions(clock)
-    transport = PermissionsTransport(transport, rights)
+    permissions = Permissions(clock)
+    transport = PermissionsTransport(transport, permissions)
     server = WatchedServer(transport, config.system_namespace, random)
     backoff = Backoff(random, first=RETRY_FIRST, longest=RETRY_LONGEST)
     while True:
@@ -88,7 +88,7 @@ async def join(transport: ApiTransport, config: ServeConfig, clock: Clock, rando
             if uid := await server.cluster_uid():
                 is_in_secret = not config.ca_dir and not config.external_ca
                 ca = await open_ca(server, config.cluster_id, clock) if is_in_secret else None
-                return Kube(transport, server, uid, ca, rights)
+                return Kube(transport, server, uid, ca, permissions)
             problem, wait = f"there is no Namespace {config.system_namespace}", backoff.next()
         except BundleError as error:
             raise ConfigError(

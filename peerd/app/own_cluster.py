@@ -90,14 +90,14 @@ class OwnCluster:
                     *(() if self._flags_known else (unread,)),
                     *self.entries.problems,
                     *self.publishing.diagnostics,
-                    *self._missing_rights(),
+                    *self._missing_permissions(),
                 ),
             )
             await asyncio.sleep(_INTERVAL)
 
-    def _missing_rights(self) -> Iterator[Diagnostic]:
-        """Yield a problem for each right that the API server refused to peerd."""
-        for refusal in self._kube.rights.missing():
+    def _missing_permissions(self) -> Iterator[Diagnostic]:
+        """Yield a problem for each permission that the API server refused to peerd."""
+        for refusal in self._kube.permissions.missing():
             where = f" in namespace {refusal.namespace}, and perhaps in others" if refusal.namespace else ""
             yield ProcessProblem.PermissionMissing(
                 f"Namespace/{self._config.system_namespace}",

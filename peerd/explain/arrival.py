@@ -10,7 +10,7 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.policy.admission import Admission, Connection, admission
 from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STRICT
 from peerd.explain.caller import Caller
-from peerd.explain.facts import Door, Tree, condition, dig
+from peerd.explain.facts import PodPort, Tree, condition, dig
 from peerd.explain.hops import ASK_OPERATOR, Finding, Hop, Result, Step, failure, listed, warning
 from peerd.explain.records import Chosen, behind_ztunnel
 from peerd.explain.view import View
@@ -28,17 +28,17 @@ def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int
     if not chosen:
         return []
     # The Pods of one Deployment run the same program, so one test connection speaks for all of them.
-    doors: dict[tuple[str, int], Door] = {}
+    to_test: dict[tuple[str, int], PodPort] = {}
     for each in chosen:
         if (pod := view.pod(each)) is not None and not _is_probed(pod, port(each)):
-            door = Door(view.context, each.namespace, each.name, port(each))
-            doors.setdefault((each.workload_name, port(each)), door)
+            target = PodPort(view.context, each.namespace, each.name, port(each))
+            to_test.setdefault((each.workload_name, port(each)), target)
 
     def port_of(each: Workload) -> Finding:
-        return _port(view, caller, each, port(each), doors.get((each.workload_name, port(each))))
+        return _port(view, caller, each, port(each), to_test.get((each.workload_name, port(each))))
 
     hops = list(_grouped(view, Step.PODS, chosen, port_of))
-    hops[0] = msgspec.structs.replace(hops[0], doors=tuple(doors.values()))
+    hops[0] = msgspec.structs.replace(hops[0], to_test=tuple(to_test.values()))
     reached = {each: share for each, share in chosen.items() if port_of(each).result is not Result.FAILED}
     return [*hops, *policy_hops(view, caller, reached, port, called)]
 
@@ -63,7 +63,7 @@ def _grouped(view: View, step: Step, chosen: Chosen, judge: Callable[[Workload],
 # -- the port --------------------------------------------------------------------------------------------
 
 
-def _port(view: View, caller: Caller, workload: Workload, port: int, door: Door | None) -> Finding:
+def _port(view: View, caller: Caller, workload: Workload, port: int, target: PodPort | None) -> Finding:
     pod, place = view.pod(workload), f"port {port} of {_PODS}"
     has_ztunnel = behind_ztunnel(workload)
     if has_ztunnel and view.lacks_ztunnel(workload.node):
@@ -76,7 +76,7 @@ def _port(view: View, caller: Caller, workload: Workload, port: int, door: Door 
     if closed := _closed_by(view, pod, on_wire):
         fix = "open that port" + (", on which calls in the mesh arrive" if on_wire != port else "")
         return failure(CallProblem.NetworkPolicyCloses.of(listed(closed), on_wire, _PODS, fix), is_sure=False)
-    return _program(pod, port, listens=True if door is None else view.objects.listening.get(door))
+    return _program(pod, port, listens=True if target is None else view.objects.listening.get(target))
 
 
 def _program(pod: Tree, port: int, *, listens: bool | None) -> Finding:

@@ -75,7 +75,7 @@ class Served(Record, frozen=True, rename="camel"):
         return [with_code(problem) for problem in self.problems if problem.object in objects]
 
 
-class Door(Record, frozen=True, order=True):
+class PodPort(Record, frozen=True, order=True):
     """A port of a Pod."""
 
     context: str
@@ -91,7 +91,7 @@ class Objects(Record, frozen=True):
     system_namespace: str = "istio-system"
     ztunnel_nodes: frozenset[str] | None = None  # the nodes with a ready ztunnel; None: unknown
     dns_capture: bool | None = None
-    listening: Mapping[Door, bool] = {}  # whether a test connection was accepted
+    listening: Mapping[PodPort, bool] = {}  # whether a test connection was accepted
 
     def has(self, kind: str, namespace: str) -> bool:
         return (kind, namespace) in self.lists

@@ -5,7 +5,7 @@ from enum import StrEnum
 from fractions import Fraction
 from typing import NamedTuple
 
-from peerd.explain.facts import Door
+from peerd.explain.facts import PodPort
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.printable import some
 from peerd.model.record import Record
@@ -75,7 +75,7 @@ class Hop(Record, frozen=True):
     share: Fraction = Fraction(1)
     endpoints: tuple[str, ...] = ()  # the Pods that it is about
     destinations: tuple[Destination, ...] = ()
-    doors: tuple[Door, ...] = ()  # test connections to these ports would make the finding surer
+    to_test: tuple[PodPort, ...] = ()  # test connections to these ports would make the finding surer
     code: str = ""  # if the cause is a problem of the catalogue
 
 

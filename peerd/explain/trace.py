@@ -30,7 +30,6 @@ from peerd.explain.request import Request
 from peerd.explain.view import View
 from peerd.model.address import AppProtocol, GatewayAddress, LoadBalancing, Mode, Service, Workload
 from peerd.model.audience import EVERYBODY
-from peerd.model.mode import RunMode
 from peerd.model.problems.calls import CHECK, CallProblem
 
 _ALL = Fraction(1)
@@ -223,7 +222,7 @@ class _Trace:
 
     def _onward(self, view: View, proxy: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
         """Istiod gives a cluster-local name the endpoints of other clusters only while it has none here."""
-        is_istiods = view.served.mode == RunMode.SPLIT and name.is_ordinary(service.hostname, view)
+        is_istiods = view.served.mode.istiod_serves_only_envoys and name.is_ordinary(service.hostname, view)
         if view is not self._home or (is_istiods and any(map(view.owns, view.records.ready(service)))):
             return self._to_own(view, proxy, service, share)
         return self._choose(proxy, service, share)

@@ -59,8 +59,7 @@ class Permissions:
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        # When each right was last refused. The times are kept by namespace, because each namespace may have a
-        # Role of its own.
+        # When each permission was last refused, by namespace, because each may have a Role of its own.
         self._refused: dict[Right, dict[str, float]] = {}
 
     def missing(self) -> tuple[MissingRight, ...]:
@@ -89,30 +88,30 @@ class Permissions:
 
 
 class PermissionsTransport:
-    """Passes each request to *transport*, and reports the result to *rights*."""
+    """Passes each request to *transport*, and reports the result to *permissions*."""
 
-    def __init__(self, transport: ApiTransport, rights: Permissions) -> None:
+    def __init__(self, transport: ApiTransport, permissions: Permissions) -> None:
         self._transport = transport
-        self._rights = rights
+        self._permissions = permissions
 
     async def request(self, method: str, path: str, **options: Any) -> Response:
         response = await self._transport.request(method, path, **options)
         if response.status == FORBIDDEN:
-            self._rights.refused(ApiError(method, response))
+            self._permissions.refused(ApiError(method, response))
         elif response.status < 400 or response.status in _ALLOWED:
-            self._rights.allowed(_VERBS.get(method) or ("get" if _split(path)[3] else "list"), path)
+            self._permissions.allowed(_VERBS.get(method) or ("get" if _split(path)[3] else "list"), path)
             if method == "PATCH" and response.status == _CREATED:
-                self._rights.allowed("create", path)
+                self._permissions.allowed("create", path)
         return response
 
     async def stream(self, path: str, *, query: Mapping[str, str]) -> AsyncGenerator[list[bytes], None]:
         try:
             async with aclosing(self._transport.stream(path, query=query)) as stream:
                 async for lines in stream:
-                    self._rights.allowed("watch", path)
+                    self._permissions.allowed("watch", path)
                     yield lines
         except ApiError as error:
-            self._rights.refused(error)
+            self._permissions.refused(error)
             raise
 
     async def close(self) -> None:

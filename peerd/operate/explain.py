@@ -7,7 +7,7 @@ import msgspec
 
 from peerd.explain.attached import routes_of
 from peerd.explain.derived import derived_view
-from peerd.explain.facts import Call, Door, Objects, Served, dig
+from peerd.explain.facts import Call, Objects, PodPort, Served, dig
 from peerd.explain.hops import Explanation
 from peerd.explain.hostnames import service_of
 from peerd.explain.trace import explain
@@ -74,21 +74,24 @@ async def explain_call(
     others = [cluster for cluster in others if cluster is not home]
     views = [here, *filter(None, await asyncio.gather(*map(far_view, others)))]
     explanation = explain(call, here, views[1:])
-    doors = sorted({door for hop in explanation.hops for door in hop.doors})[:_TEST_CONNECTIONS]
-    if connect and doors:
-        listening = await _test(doors, [home, *others])
+    to_test = sorted({target for hop in explanation.hops for target in hop.to_test})[:_TEST_CONNECTIONS]
+    if connect and to_test:
+        listening = await _test(to_test, [home, *others])
         for view in views:
             view.objects = msgspec.structs.replace(view.objects, listening=listening)
         explanation = explain(call, here, views[1:])
     return msgspec.structs.replace(explanation, notes=tuple(sorted(notes))), len(views) > len(others)
 
 
-async def _test(doors: Sequence[Door], clusters: Iterable[Cluster]) -> dict[Door, bool]:
+async def _test(to_test: Sequence[PodPort], clusters: Iterable[Cluster]) -> dict[PodPort, bool]:
     credentials = {cluster.context: cluster.credentials for cluster in clusters}
     answers = await asyncio.gather(
-        *(is_listening(credentials[door.context], door.namespace, door.pod, door.port) for door in doors)
+        *(
+            is_listening(credentials[target.context], target.namespace, target.pod, target.port)
+            for target in to_test
+        )
     )
-    return {door: answer for door, answer in zip(doors, answers, strict=True) if answer is not None}
+    return {target: answer for target, answer in zip(to_test, answers, strict=True) if answer is not None}
 
 
 async def _view(cluster: Cluster, call: Call, notes: list[str]) -> View:

@@ -76,12 +76,12 @@ async def plan_links(clusters: Sequence[Cluster], wanted: Wanted, attempt: Attem
             own[target] = await describe(sides[target].cluster, sides[target].overview)
     known = [of_overview(side.overview) for side in sides.values()]
     check_consent(wanted.consent, [*known, *map(of_card, wanted.cards)])
-    wishes: list[tuple[str, Card, Side | None]] = [
+    requested: list[tuple[str, Card, Side | None]] = [
         (source, own[target], sides[target]) for source, target in wanted.pairs if target in own
     ]
-    wishes += [(source, card, None) for source in sides for card in wanted.cards]
+    requested += [(source, card, None) for source in sides for card in wanted.cards]
     planned = []
-    for source, card, far_side in wishes:
+    for source, card, far_side in requested:
         if source in sides:
             with attempt():
                 planned.append(await plan(sides[source], card, wanted, far_side))

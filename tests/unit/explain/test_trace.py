@@ -5,7 +5,7 @@ import re
 import pytest
 
 from peerd.explain import report
-from peerd.explain.facts import Call, Door, LinkStatus, Served
+from peerd.explain.facts import Call, LinkStatus, PodPort, Served
 from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.model.changes import ProbeChange
@@ -302,11 +302,11 @@ def test_a_caller_outside_the_mesh_reaches_only_ordinary_names_without_strict_mo
         ),
         ({}, "unknown pods west", "not known whether a program listens on port 8080"),
         (
-            {"listening": {Door("west", "shop", "reviews-0", 8080): False}},
+            {"listening": {PodPort("west", "shop", "reviews-0", 8080): False}},
             "failed pods west",
             "nothing listens",
         ),
-        ({"listening": {Door("west", "shop", "reviews-0", 8080): True}}, "works", "west"),
+        ({"listening": {PodPort("west", "shop", "reviews-0", 8080): True}}, "works", "west"),
     ],
 )
 @pytest.mark.provokes("NoZtunnelOnNode", "NothingListens")
