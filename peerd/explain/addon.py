@@ -16,6 +16,7 @@ _OF_ORDINARY = _OF_BOTH | {
     Addon.SelectorNeeded.code,
     Addon.SelectorsOverlap.code,
 }
+_IN_SERIES = {Addon.WaypointsInSeries.code, Addon.WaypointHidesCallers.code}
 _OF_GLOBAL = _OF_BOTH | {Addon.NamespaceNeeded.code, Addon.NoGlobalScope.code}
 
 
@@ -41,7 +42,7 @@ def given_by_istiod(service: Service, endpoints: list[Workload], home: View) -> 
 
 def passes_waypoint(caller: Caller, service: Service, home: View, far: View) -> bool:
     """Whether the gateway of *far* lets the *caller* go past the waypoint of its *service*."""
-    in_series = (each for each in _problems(service, far) if each.code == Addon.WaypointsInSeries.code)
+    in_series = (each for each in _problems(service, far) if each.code in _IN_SERIES)
     pods = (pod for address in far.records.waypoints(service) for pod in waypoint.pods(far, None, address))
     return (
         far.served.mode.services_select_entries

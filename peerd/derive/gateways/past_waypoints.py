@@ -77,7 +77,15 @@ class PastWaypoints:
         ):
             alike.clear()  # only our waypoint reaches all endpoints
         audience = Audience(self._exports.audiences.among(ctx, alike).clusters)
-        way = _Passage({}, {}, keyed(_in_series(scoped, imports, audience)))
+        way = _Passage({}, {}, {})
+        if others := tuple(sorted({each.origin.cluster for each in imports}.difference(audience.names))):
+            kind = (
+                AddonProblem.WaypointHidesCallers
+                if own and own.names_callers
+                else AddonProblem.WaypointsInSeries
+            )
+            problem = kind(scoped.info.where, ATTACHED_FIELD, some_of(others))
+            way.problems.update(keyed([replace(problem, clusters=others)]))
         for port in export.ports:
             name = f"{PAST_WAYPOINT}{export.resource_name}:{port.number}"
             pods = (
@@ -92,12 +100,6 @@ class PastWaypoints:
                     authority, name, audience, waypoints=tuple(sorted(waypoints))
                 )
         return way
-
-
-def _in_series(scoped: ScopedService, imports: list[Import], passing: Audience) -> Iterable[Diagnostic]:
-    if others := sorted({each.origin.cluster for each in imports}.difference(passing.names)):
-        problem = AddonProblem.WaypointsInSeries(scoped.info.where, ATTACHED_FIELD, some_of(others))
-        yield replace(problem, clusters=tuple(others))
 
 
 def _if_behind_waypoint(key: tuple[str, str], imported: Import) -> Iterable[str]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.routes import Backend
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.istiod_scope import IstiodScope
@@ -16,6 +17,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import PeerView
 from peerd.model.keys import DISTRIBUTION, NETWORK, TAKEOVER
 from peerd.model.problems.addon import AddonProblem
+from peerd.model.problems.base import Problem
 
 _Peer = tuple[str, str, str]  # its network, its cluster and our link
 
@@ -74,14 +76,16 @@ class AddonLimits:
             yield AddonProblem.DistributionBeforeSteering(info.where, field, host)
         for route in self._names.traffic.of(ctx, info, host):
             for backend in (each for rule in route.rules for each in rule.backends):
-                # Peers do not share the labels of their Pods, so they are in no subset.
-                if backend.subset or self._has_no_endpoint(ctx, backend.host):
-                    yield AddonProblem.RouteStaysHere(info.where, ATTACHED_FIELD, str(route), str(backend))
+                if kind := self._of_backend(ctx, backend):
+                    yield kind(info.where, ATTACHED_FIELD, str(route), str(backend))
 
-    def _has_no_endpoint(self, ctx: Context, host: str) -> bool:
+    def _of_backend(self, ctx: Context, backend: Backend) -> Problem[str, str] | None:
+        """Peers do not share the labels of their Pods, so they are in no subset."""
+        if not self._routing.is_idle(ctx, backend.host):
+            return AddonProblem.RouteStaysHere if backend.subset else None
+        has_peers = ctx.get(self._names.names, f"{backend.host.split('.')[1]}/{backend.host}") is not None
         return (
-            self._routing.is_idle(ctx, host)
-            and ctx.get(self._names.names, f"{host.split('.')[1]}/{host}") is None
+            AddonProblem.RouteHasNoEndpoint if backend.weight and (backend.subset or not has_peers) else None
         )
 
     def _takes_our_calls(self, ctx: Context, key: str) -> str:

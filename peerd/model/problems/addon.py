@@ -56,11 +56,18 @@ class AddonProblem(Area):
         "add a label to the selector of {other} that this one lacks, or steer neither of them",
     )
     WaypointsInSeries = Warn[str](
-        "requests from {clusters} pass a waypoint there and ours, so routes run twice, and our policies see"
-        " that waypoint as the caller",
-        "give both waypoints the same name and policies, keep all Pods in ambient, and pin the link's issuer",
+        "requests from {clusters} pass a waypoint there and ours, so routes run twice",
+        "give both waypoints the same name and policies, keep all Pods in ambient, and link with --pin",
+    )
+    WaypointHidesCallers = Error[str](
+        "requests from {clusters} pass a waypoint there, which our policies take for the caller",
+        WaypointsInSeries.fix,
     )
     RouteStaysHere = Warn[str, str](
         "{route} leads to {backend}, which gets no endpoints of other clusters",
         "route to Services with the label istio.io/global=true, one for each version",
+    )
+    RouteHasNoEndpoint = Error[str, str](
+        "{route} leads to {backend}, which has no ready Pod here and gets none of other clusters",
+        RouteStaysHere.fix,
     )

@@ -174,6 +174,7 @@ def test_a_peer_that_lacks_a_port_waits_until_we_have_no_pods():
     assert mesh.percent() == PEERS
 
 
+@pytest.mark.provokes("WaypointsInSeries")
 def test_our_waypoint_gets_the_waypoints_of_peers_only_while_it_has_no_pods():
     mesh = mesh_of(*behind_waypoint("east"), ours(GUARDED))
     change(mesh, "west", *behind_waypoint("west"))
@@ -249,6 +250,11 @@ TO_SUBSET = {
     "hosts": ["reviews"],
     "http": [{"route": [{"destination": {"host": "reviews", "subset": "v2"}}]}],
 }
+ROUTED = (
+    *behind_waypoint("east"),
+    ours(GUARDED),
+    put("VirtualService", kube_object("VirtualService", "v2", "shop", spec=TO_SUBSET)),
+)
 
 
 @pytest.mark.parametrize(
@@ -258,12 +264,8 @@ TO_SUBSET = {
         case("SelectorNeeded", ours(selector={})),
         case("GlobalNameStaysHere", ours(GLOBAL, annotations=WEIGHTS)),
         case("DistributionBeforeSteering", ours(annotations=WEIGHTS, trafficDistribution="PreferClose")),
-        case(
-            "RouteStaysHere",
-            *behind_waypoint("east"),
-            ours(GUARDED),
-            put("VirtualService", kube_object("VirtualService", "v2", "shop", spec=TO_SUBSET)),
-        ),
+        case("RouteStaysHere", *ROUTED),
+        case("RouteHasNoEndpoint", *ROUTED, *pods("east", ready=False)),
         case("NamespaceNeeded", gone("Namespace", "", "shop"), place="Namespace/shop"),
         case("NoGlobalScope", config_map("serviceScopeConfigs: [{scope: LOCAL}]"), place="Namespace/shop"),
     ],

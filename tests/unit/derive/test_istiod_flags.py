@@ -129,6 +129,12 @@ def test_rollout_waits_for_old_pods(rollout):
     assert not read(deployment(**rollout), before=SAFE).safe
 
 
+def test_in_mode_addon_a_start_during_a_rollout_takes_no_endpoints_away():
+    multi_network = {"name": MULTI_NETWORK, "value": "true"}
+    assert read(deployment(multi_network, updated=1), mode=RunMode.ADDON).safe
+    assert not read(deployment(multi_network, RIGHT), mode=RunMode.ADDON).safe
+
+
 @pytest.mark.provokes("IstiodFlagUnsuitable")
 def test_a_missing_flag_for_ingress_is_reported_but_takes_no_endpoints_away():
     flags = read(deployment(RIGHT, {"name": MULTI_NETWORK, "value": "true"}), mode=RunMode.SPLIT)

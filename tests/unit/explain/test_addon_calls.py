@@ -67,7 +67,7 @@ def test_of_two_equal_waypoints_only_the_callers_judges():
     assert answering(mesh.explain(ORDINARY)) == {"west"}
 
 
-@pytest.mark.provokes("WaypointsInSeries")
+@pytest.mark.provokes("WaypointHidesCallers")
 @pytest.mark.parametrize(
     ("more", "ca"),
     [
