@@ -35,10 +35,10 @@ from peerd.derive.exports.flat_exports import FlatExports
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.obstacles import Obstacles
 from peerd.derive.exports.own_peer_info import OwnPeerInfo
+from peerd.derive.exports.past_waypoints import PastWaypoints
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
-from peerd.derive.gateways.past_waypoints import PastWaypoints
 from peerd.derive.generated.generation import Generation
 from peerd.derive.generated.istiod_limits import LostFields, MisreadPolicies, SidecarCallers
 from peerd.derive.generated.placement import Placement

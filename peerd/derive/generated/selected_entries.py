@@ -109,7 +109,7 @@ class SelectedEntries:
         return [
             AddonProblem.SteeringOverlaps(info.where, "spec.selector", f"Service {other.object}")
             for other in sharing
-            if any(ctx.get(self._routing.plans, each.key) for each in (info, other))
+            if any(ctx.get(self._routing.plans, each.key) is not None for each in (info, other))
         ]
 
     def _gets_hidden(self, ctx: Context, info: ServiceInfo) -> bool:
