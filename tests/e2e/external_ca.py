@@ -10,8 +10,9 @@ import pytest
 from tests.e2e.installing import ADDRESSES, WITH_HELM, commands, files, in_west, is_well
 from tests.e2e.istiods import BEHIND_WAYPOINT, GLOBAL, ISTIO, ZTUNNEL, apply, definitions, waypoint
 from tests.support.builders.kube_objects import SYSTEM
-from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.ambient import Ambient
 from tests.support.rigs.installed.istiod import Istio
+from tests.support.waiting import eventually_equal
 
 CERTIFICATES, CONTROL_PLANE, LINKS, _ = WITH_HELM
 OTHER = {"east": "west", "west": "east"}
@@ -88,11 +89,11 @@ def call_both_ways(meshes, in_the_west):
         for name, service in (("west", "ratings"), ("east", "details"), ("east", "reviews")):
             expected = f"{service} in {OTHER[name]}"
             call = partial(fronts[name].get, f"http://{service}.shop.mesh.internal/")
-            assert wait_until(call, expected, 120) == expected
+            eventually_equal(call, expected, seconds=120)
 
     calls()
     denied = partial(fronts["east"].get, "http://reviews.shop.mesh.internal/admin")
-    assert wait_until(lambda: denied()[-3:], "403") == "403", "the waypoint's policy applies"
+    eventually_equal(lambda: denied()[-3:], "403", "the waypoint's policy applies")
     return calls
 
 

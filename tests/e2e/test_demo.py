@@ -14,7 +14,8 @@ import pytest
 from click.testing import CliRunner
 
 from peerd.cli.main import main
-from tests.support.rigs.broken_serve import PATIENCE, demo_with, until_gone
+from tests.support.rigs.broken_serve import PATIENCE, demo_with
+from tests.support.waiting import eventually, has_ended
 
 
 def check_steps(result):
@@ -117,8 +118,7 @@ def test_a_kept_demo_keeps_its_gateways_and_names_its_pages():
     finally:
         for pid in map(int, pids.split()):
             os.kill(pid, signal.SIGTERM)
-        for pid in map(int, pids.split()):
-            until_gone(pid)
+        eventually(lambda: all(map(has_ended, pids.split())))
         shutil.rmtree(home)
 
 
@@ -142,6 +142,5 @@ def test_a_demo_that_is_interrupted_leaves_nothing_behind(tmp_path, sent, code):
         demo.send_signal(sent)
         _, errors = demo.communicate(timeout=60)
     assert (demo.returncode, errors) == (code, "")
-    for pid in children:
-        until_gone(int(pid))
+    eventually(lambda: all(map(has_ended, children)), seconds=30)
     assert list(tmp_path.iterdir()) == []

@@ -7,16 +7,16 @@ from contextlib import asynccontextmanager
 import pytest
 from cryptography import x509
 
-from peerd.demo.hbone import Caller, Receiver, tunnel_through
+from peerd.demo.hbone import Caller, tunnel_through
 from peerd.demo.pipes import HboneError, SocketPipe
 from peerd.gateway.envoy_secrets import write_secrets
 from peerd.gateway.envoy_tls import IDENTITY_FILE
 from peerd.model.resource import CLUSTER, ENDPOINT
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders.identities import material
-from tests.support.rigs.envoys import StaticEnvoy, identity_of, make_ca, settings
-from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster, GatewayReplica
-from tests.support.rigs.ports import address_block
+from tests.support.rigs.envoys import identity_of, make_ca, settings
+from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster, GatewayReplica, call_through
+from tests.support.rigs.one_pod import with_pod
 from tests.support.waiting import PATIENCE, until
 
 HOST = "reviews.shop.mesh.internal"
@@ -46,24 +46,13 @@ async def calling(cluster):
         await caller.close()
 
 
-async def answered(cluster):
-    async with calling(cluster) as caller:
-        return await caller.request(NAME, (REVIEWS,), b"hello")
+def answered(cluster):
+    return call_through(cluster.replicas[0], cluster.front, NAME, (REVIEWS,))
 
 
-async def until_answered(cluster, wanted):
-    await until(lambda: answered(cluster), lambda seen: seen == wanted, retry=(HboneError, OSError))
-
-
-async def until_connected(cluster):
-    """Wait until the gateway has reconnected to its peerd, and has ACKed every response."""
-    assert cluster.peerd is not None
-    async with asyncio.timeout(3 * PATIENCE):  # Envoy waits up to 30 s between attempts
-        while True:
-            rows = {row.type_url: row for each in cluster.peerd.registry for row in each.views()}
-            if ENDPOINT in rows and all(row.sent and row.sent == row.acked for row in rows.values()):
-                return
-            await asyncio.sleep(0.05)
+def has_acked_everything(cluster):
+    rows = {row.type_url: row for each in cluster.peerd.registry for row in each.views()}
+    return ENDPOINT in rows and all(row.sent and row.sent == row.acked for row in rows.values())
 
 
 async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
@@ -78,7 +67,7 @@ async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
         assert west.replicas[0].status() == 200
         await west.deploy("ratings", 20)
         await west.start()
-        await until_connected(west)
+        await until(lambda: has_acked_everything(west), seconds=180)  # Envoy waits up to 30 s to try again
         assert await held.request(NAME, (REVIEWS,), b"hello") == first
     # only one of the seven services was sent
     assert west.peerd is not None
@@ -94,7 +83,8 @@ async def test_a_gateway_keeps_serving_while_peerd_restarts(west):
     for url, size in sent.items():
         assert 0 < size < held_by_store[url] / 2, url
     await west.deploy("reviews", 11)
-    await until_answered(west, f"west {west.block}.11 hello".encode())
+    moved = f"west {west.block}.11 hello".encode()
+    await until(lambda: answered(west), moved.__eq__, retry=(HboneError, OSError))
 
 
 async def test_a_replica_that_lost_its_directory_begins_anew(west):
@@ -124,23 +114,8 @@ async def shown(gateway, own):
         await http.close()
 
 
-@asynccontextmanager
-async def static(directory):
-    """Run a gateway without a peerd, and one Pod behind it. Yield the gateway."""
-    block = address_block()
-    gateway = StaticEnvoy(directory, {NAME: [f"{block}.10"]})
-    pod = Receiver((f"{block}.10", 15008), material(gateway.ca, REVIEWS), (NAME,), lambda request: request)
-    await pod.start()
-    await gateway.start()
-    try:
-        yield gateway
-    finally:
-        await gateway.stop()
-        await pod.stop()
-
-
 async def test_certificates_are_renewed_under_traffic_and_no_request_fails(tmp_path):
-    async with static(tmp_path) as gateway:
+    async with with_pod(tmp_path, NAME, REVIEWS) as gateway:
         own = material(gateway.ca, FRONT)
         given = settings(tmp_path, block=gateway.block)
         held = Caller(gateway.hbone, own, GATEWAY_IDENTITY, "east-net")
@@ -149,12 +124,8 @@ async def test_certificates_are_renewed_under_traffic_and_no_request_fails(tmp_p
         async def ask():
             nonlocal done
             while not ended.is_set():
-                fresh = Caller(gateway.hbone, own, GATEWAY_IDENTITY, "east-net")
-                try:
-                    for caller in (held, fresh):
-                        assert await caller.request(NAME, (REVIEWS,), b"hello") == b"hello"
-                finally:
-                    await fresh.close()
+                assert await held.request(NAME, (REVIEWS,), b"hello") == b"hello"
+                assert await call_through(gateway, own, NAME, (REVIEWS,)) == b"hello"
                 done += 1
 
         asking = asyncio.ensure_future(ask())
@@ -174,7 +145,7 @@ async def test_certificates_are_renewed_under_traffic_and_no_request_fails(tmp_p
 
 async def test_a_root_that_was_taken_away_admits_nobody_any_more(tmp_path):
     """TLS sessions are not resumed (D42), so the next handshake fails. Open connections stay."""
-    async with static(tmp_path) as gateway:
+    async with with_pod(tmp_path, NAME, REVIEWS) as gateway:
         old = gateway.ca
         before = material(old, FRONT)
         held = Caller(gateway.hbone, before, GATEWAY_IDENTITY, "east-net")

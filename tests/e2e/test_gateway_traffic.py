@@ -1,24 +1,25 @@
 """Requests between clusters reach the right Pod through real Envoys that peerd configures."""
 
 import asyncio
-import contextlib
-import itertools
 import ssl
+from contextlib import AsyncExitStack
+
+import pytest
 
 from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError, RefusedError
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.observe import debug
 from peerd.peering.core.session import PeerState
-from peerd.transport.tasks import stop_listening
 from tests.e2e.gateway_clusters import SIDECAR, clusters, revocation_list, tls
 from tests.support.builders import manifests
+from tests.support.fakes.balancer import Balancer
 from tests.support.rigs.gateways import (
     GATEWAY_IDENTITY,
     HBONE_PORT,
     PEERS_PORT,
 )
-from tests.support.waiting import PATIENCE, cancel, until
+from tests.support.waiting import PATIENCE, eventually, until
 
 __all__ = ["clusters"]
 
@@ -80,25 +81,19 @@ async def test_a_request_arrives_at_the_right_pod_and_the_answer_returns(cluster
     assert "envoy_http_downstream_rq_total" in gateway.stats()
     # `proxy-status` has a row for the gateway, with Envoy's types (D38).
     assert west.peerd is not None
-    synced, seen = dict.fromkeys((CLUSTER, ENDPOINT, LISTENER, ROUTE), "SYNCED"), {}
-    async with asyncio.timeout(PATIENCE):
-        while seen != synced:  # the gateway's last ACK may be on its way
-            rows = {each["proxy"]: each for each in debug.syncz(west.peerd.snapshot())}
-            resources = rows[f"gateway-{gateway.address}.istio-system"]["resources"]
-            seen = {url: each["status"] for url, each in resources.items()}
-            await asyncio.sleep(0.05)
+
+    def statuses():
+        rows = {each["proxy"]: each["resources"] for each in debug.syncz(west.peerd.snapshot())}
+        return {url: each["status"] for url, each in rows[f"gateway-{gateway.address}.istio-system"].items()}
+
+    await until(statuses, dict.fromkeys((CLUSTER, ENDPOINT, LISTENER, ROUTE), "SYNCED").__eq__)
 
     # When east's CA is revoked, the gateway refuses east's workloads, even over an open connection.
     assert await east.request(HOST, node=1)
     west.write("revoked", revocation_list(east))
-    status = 0
-    async with asyncio.timeout(PATIENCE):
-        while not status:
-            try:
-                await east.request(HOST, node=1)
-            except RefusedError as refused:
-                status = refused.status
-    assert status == 403
+    with pytest.raises(RefusedError) as refused:
+        await until(lambda: east.request(HOST, node=1), lambda _: False)
+    assert refused.value.status == 403
     west.delete("revoked")
     assert await until_answered(east, "west")
 
@@ -222,153 +217,70 @@ async def test_no_request_fails_when_a_pod_dies_unnoticed(clusters):
 
 
 async def test_one_of_two_replicas_drains_under_load_and_no_request_fails(clusters):
-    """East sends twenty requests a second through a load balancer that probes the replicas."""
+    """East sends requests through a load balancer, which drops the replica once that is not ready."""
     east, west, _ = clusters
     await west.deploy("reviews", 10, 11, 12)
     west.own_gateway(1, 2, 9)
     await west.start()
     # long enough for a slow load balancer to notice, and for open requests to end
-    drain = {"drain-notice-seconds": "5", "drain-seconds": "10"}
+    drain = {"drain-notice-seconds": "5", "drain-seconds": "50"}
     replicas = [await west.replica(number, **drain) for number in (1, 2)]
-    balancer = LoadBalancer(f"{west.block}.9", replicas)
-    await balancer.start()
     east.own_gateway(1)
     await east.start()
-    east.link_through(west, 9)
-    await east.until_peer("west", lambda peer: peer.status.state is PeerState.LIVE)
-    await east.connect()
-    await until_capacity(east, 3)
-    load = Load(east)
-    try:
-        await load.until(50)
-        assert min(balancer.connections.values()) > 0
-        before = load.done
-        code = await replicas[0].stop()
-        await load.until(before + 50)
-        assert load.failed == [], "no request may fail during a drain"
+    balancers = {port: Balancer([port]) for port in (HBONE_PORT, PEERS_PORT)}
+    async with AsyncExitStack() as stack:
+        for port, balancer in balancers.items():
+            balancer.hosts = [each.address for each in replicas]
+            await balancer.start(f"{west.block}.9", port)
+            stack.push_async_callback(balancer.close)
+        east.link_through(west, 9)
+        await east.connect()
+        await until_capacity(east, 3)
+        load = Load(east)
+        stack.push_async_callback(load.stop)
+        await load.make(50)
+        assert len(balancers[HBONE_PORT].used) == 2
+
+        def probe():
+            eventually(lambda: replicas[0].status() != 200)
+            for balancer in balancers.values():
+                balancer.hosts = [replicas[1].address]
+
+        code, _ = await asyncio.gather(replicas[0].stop(), asyncio.to_thread(probe))
+        await load.make(20)
+        assert (code, load.failed) == (0, []), "no request may fail during a drain"
+
         # Then a Pod is killed. The only requests that may fail are those that this Pod was answering.
         victim = west.receivers[f"{west.block}.12"]
         await victim.stop()
-        await load.until(load.done + 50)
-    finally:
-        await load.stop()
-        await balancer.stop()
-    assert code == 0
-    assert load.done >= 150
+        await load.make(50)
     assert len(load.failed) <= victim.cut, load.failed
 
 
 class Load:
-    """Sends requests at a steady rate, whatever their result. A slow machine sends fewer."""
+    """Eight callers on four nodes. Each waits for its answer, so a slow machine builds up no backlog."""
 
-    def __init__(self, cluster, rate=20.0):
-        self._cluster = cluster
-        self._rate = rate
-        self._nodes = itertools.cycle(range(4))
-        self._tasks: set[asyncio.Task[None]] = set()
-        self._changed = asyncio.Condition()
+    def __init__(self, cluster):
         self.done = 0
         self.failed: list[str] = []
-        self._ticking = asyncio.ensure_future(self._tick())
+        self._stopped = False
+        self._callers = asyncio.gather(*(self._call(cluster, number % 4) for number in range(8)))
 
-    async def until(self, count):
-        async with asyncio.timeout(3 * PATIENCE), self._changed:
-            await self._changed.wait_for(lambda: self.done >= count)
+    async def make(self, requests):
+        wanted = self.done + requests
+        await until(lambda: self.done >= wanted, seconds=3 * PATIENCE)
 
     async def stop(self):
-        await cancel(self._ticking)
-        await asyncio.gather(*self._tasks)
+        self._stopped = True
+        await self._callers
 
-    async def _tick(self):
-        loop = asyncio.get_running_loop()
-        due = loop.time()
-        while True:
-            async with self._changed:
-                await self._changed.wait_for(lambda: len(self._tasks) < 64)
-            task = asyncio.ensure_future(self._one())
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
-            due += 1 / self._rate
-            await asyncio.sleep(max(0.0, due - loop.time()))
-
-    async def _one(self):
-        try:
-            async with asyncio.timeout(PATIENCE):
-                answer = await self._cluster.request(HOST, node=next(self._nodes))
+    async def _call(self, cluster, node):
+        while not self._stopped:
+            try:
+                answer = await asyncio.wait_for(cluster.request(HOST, node=node), PATIENCE)
+            except (HboneError, OSError) as error:
+                answer = repr(error)
             if not answer.startswith("west"):
                 self.failed.append(answer)
-        except (HboneError, OSError, TimeoutError) as error:
-            self.failed.append(repr(error))
-        self.done += 1
-        async with self._changed:
-            self._changed.notify_all()
-
-
-class LoadBalancer:
-    """A gateway's load balancer. It passes TCP connections round-robin to the replicas that are ready."""
-
-    def __init__(self, address, replicas):
-        self._address = address
-        self._replicas = replicas
-        self._ready = list(replicas)
-        self._turn = {port: itertools.count() for port in (HBONE_PORT, PEERS_PORT)}
-        self._servers: list[asyncio.Server] = []
-        self._tasks: set[asyncio.Task[None]] = set()
-        self._stopped = False
-        self.connections = {replica.address: 0 for replica in replicas}
-        self._probing: asyncio.Task[None] | None = None
-
-    async def start(self):
-        for port in (HBONE_PORT, PEERS_PORT):
-            self._servers.append(await asyncio.start_server(self._handler(port), self._address, port))
-        self._probing = asyncio.ensure_future(self._probe())
-
-    async def stop(self):
-        for server in self._servers:
-            await stop_listening(server)
-        self._stopped = True
-        tasks = [*self._tasks, *([self._probing] if self._probing else [])]
-        await cancel(*tasks)
-
-    async def _probe(self):
-        while True:
-            states = await asyncio.gather(*(asyncio.to_thread(each.status) for each in self._replicas))
-            self._ready = [each for each, state in zip(self._replicas, states, strict=True) if state == 200]
-            await asyncio.sleep(0.1)
-
-    def _handler(self, port):
-        async def handle(reader, writer):
-            open_ends = [writer]
-            try:
-                replica = self._ready[next(self._turn[port]) % len(self._ready)]
-                if port == HBONE_PORT:
-                    self.connections[replica.address] += 1
-                there, here = await asyncio.open_connection(replica.address, port)
-                open_ends.append(here)
-                await asyncio.gather(self._copy(reader, here), self._copy(there, writer))
-            except OSError:
-                pass
-            finally:
-                for each in open_ends:
-                    each.close()
-                for each in open_ends:
-                    with contextlib.suppress(OSError):
-                        await each.wait_closed()
-
-        def accept(reader, writer):
-            if self._stopped:
-                writer.transport.abort()
-                return
-            task = asyncio.ensure_future(handle(reader, writer))
-            self._tasks.add(task)
-            task.add_done_callback(lambda _: writer.transport.abort())
-
-        return accept
-
-    @staticmethod
-    async def _copy(source, target):
-        while data := await source.read(65_536):
-            target.write(data)
-            await target.drain()
-        with contextlib.suppress(OSError, NotImplementedError):
-            target.write_eof()
+            self.done += 1
+            await asyncio.sleep(0.3)

@@ -5,8 +5,6 @@ The tests add nothing to the objects that the charts render (see tests/support/r
 
 import asyncio
 import re
-import time
-from contextlib import suppress
 from functools import partial
 
 import pytest
@@ -27,6 +25,7 @@ from tests.e2e.installing import (
 )
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.helm.values import with_values
+from tests.support.waiting import eventually_equal, until
 
 __all__ = ["clusters"]
 
@@ -45,11 +44,7 @@ async def answers(ends, host, expected):
     The first requests may fail, because a gateway may not yet know the Pod. Also, each replica of peerd
     notices at a different time that a gateway has moved.
     """
-    async with asyncio.timeout(60):
-        while True:
-            with suppress(RefusedError, ConnectionRefusedError):
-                assert await ends.request(host) == expected
-                return
+    assert await until(lambda: ends.request(host), retry=(RefusedError, ConnectionRefusedError)) == expected
 
 
 async def test_readme_installs_two_clusters_and_a_gateway_gets_another_address(two_api_servers, clusters):
@@ -173,10 +168,8 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
     east.until(partial(east.ready, "peerd"), "peerd is ready again")
 
     shell.run(commands(section("docs/platform/upgrade.md", "Uninstall")))
-    deadline = time.monotonic() + 30  # Kubernetes deletes the Pods of a deleted Job a little later
-    while (left := ours(api_server)) != {"configmaps/istio-ca-root-cert"} and time.monotonic() < deadline:
-        time.sleep(0.2)
-    assert left == {"configmaps/istio-ca-root-cert"}, east.trouble()
+    # Kubernetes deletes the Pods of a deleted Job a little later.
+    eventually_equal(lambda: ours(api_server), {"configmaps/istio-ca-root-cert"}, east.trouble)
 
 
 def test_the_manifests_install_and_uninstall_without_helm(api_server, clusters):

@@ -28,8 +28,9 @@ from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes import recorded_ztunnel
 from tests.support.fakes.kubelet import Kubelet
 from tests.support.rigs.documented import BLOCK, ROOT, comparable
-from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.ambient import Ambient
 from tests.support.rigs.installed.controllers import NODE
+from tests.support.waiting import eventually_equal
 
 __all__ = ["clusters"]
 
@@ -133,9 +134,7 @@ async def check_calls(mesh, machine, call, share):
         (f"http://{HOST}/", "reviews in west"),
         (f"http://{HOST}/".replace("reviews", "ratings"), "ratings in east"),
     ):
-        got = await asyncio.to_thread(wait_until, partial(machine.get, url), answer)
-        assert got == answer, machine.words()
+        await asyncio.to_thread(eventually_equal, partial(machine.get, url), answer, machine.words)
     assert await call() == "reviews in west"
-    got = await asyncio.to_thread(wait_until, partial(front.get, "http://legacy.shop/"), "legacy")
-    assert got == "legacy", mesh.words()
+    await asyncio.to_thread(eventually_equal, partial(front.get, "http://legacy.shop/"), "legacy", mesh.words)
     await share()

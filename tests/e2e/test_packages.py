@@ -13,11 +13,10 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from tests.support.rigs.broken_serve import until_gone
 from tests.support.rigs.documented import commands
 from tests.support.rigs.ports import unused_ports
 from tests.support.rigs.pythons import NEWEST, ROOT, installed, pythons
-from tests.support.waiting import eventually
+from tests.support.waiting import eventually, has_ended
 
 PYTHONS = pythons()
 NEWEST_PYTHON = max(PYTHONS, key=lambda each: int(each.partition(".")[2]))
@@ -119,7 +118,7 @@ def test_the_demo_keeps_its_clusters_on_the_newest_python(wheel, tmp_path):
     finally:
         for pid in map(int, pids):
             os.kill(pid, signal.SIGTERM)
-            until_gone(pid)
+        eventually(lambda: all(map(has_ended, pids)))
 
 
 @pytest.mark.skipif(not os.environ.get(NEWEST), reason="a part of `make test-newest`: it fetches 100 MB")

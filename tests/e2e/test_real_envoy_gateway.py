@@ -17,7 +17,8 @@ import pytest
 from tests.e2e.installing import ADDRESSES, clusters, install_with_helm, section
 from tests.support.rigs.documented import BLOCK
 from tests.support.rigs.installed import images
-from tests.support.rigs.installed.ambient import NODE, Ambient, wait_until
+from tests.support.rigs.installed.ambient import NODE, Ambient
+from tests.support.waiting import eventually_equal
 
 __all__ = ["clusters"]
 
@@ -118,7 +119,7 @@ def _call(meshes, installed):
 
     in_the_east.adopt(east.until(proxy, "Envoy Gateway starts an Envoy"))
     call = partial(outside.get, f"http://{ADDRESSES['east']}:8000/")
-    assert wait_until(call, "reviews in west", 120) == "reviews in west", in_the_east.words()
+    eventually_equal(call, "reviews in west", in_the_east.words, seconds=120)
 
     in_the_east.pod("shop", "reviews")
-    assert wait_until(call, "reviews in east", 120) == "reviews in east", in_the_east.words()
+    eventually_equal(call, "reviews in east", in_the_east.words, seconds=120)

@@ -13,7 +13,8 @@ from tests.e2e.ztunnels import ZTUNNEL, pytestmark
 from tests.support.builders import identities, kube_objects
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes import hand_made
-from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.ambient import Ambient
+from tests.support.waiting import eventually_equal
 
 __all__ = ["clusters", "pytestmark"]
 
@@ -42,7 +43,7 @@ async def test_an_inner_tunnel_reaches_only_the_pod_that_the_gateway_chose(two_a
         return "".join(each["message"] for each in conditions if each["type"] == "peering.peerd.io/Problem")
 
     async def until(look, expected):
-        assert await asyncio.to_thread(wait_until, look, expected) == str(expected), in_the_west.words()
+        await asyncio.to_thread(eventually_equal, look, expected, in_the_west.words)
 
     try:
         pay = in_the_west.serve("pay", **GLOBAL)

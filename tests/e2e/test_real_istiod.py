@@ -31,8 +31,7 @@ from tests.e2e.istiods import (
 )
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.installed import outside
-from tests.support.rigs.installed.ambient import wait_until
-from tests.support.waiting import eventually
+from tests.support.waiting import eventually, eventually_equal
 
 __all__ = ["clusters", "pytestmark"]
 
@@ -90,7 +89,7 @@ def check(caller, call, expected):
 
 def _answer(caller, call, works, name):
     if works:
-        return wait_until(partial(call, name), f"{name} in west", 90)
+        return eventually_equal(partial(call, name), f"{name} in west", caller, seconds=90)
     if caller != "ztunnel":  # an Envoy refuses calls with 503, once it knows the name
         eventually(lambda: "503" in call(name), f"{caller} refuses calls to {name}")
     return call(name)

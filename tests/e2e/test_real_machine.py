@@ -28,10 +28,9 @@ from peerd.operate.machines.folder import Access, files_of, write_folder
 from peerd.operate.machines.objects import objects_of
 from peerd.operate.overview import Certificates, GatewayPart, Overview
 from tests.e2e.ztunnels import STAY
-from tests.support.rigs.installed.ambient import wait_until
 from tests.support.rigs.installed.machine import Machine
 from tests.support.rigs.installed.network import Internet, ip
-from tests.support.waiting import eventually
+from tests.support.waiting import eventually, eventually_equal
 
 ZTUNNEL = os.environ.get("PEERD_TEST_ZTUNNEL", "")
 pytestmark = [
@@ -158,7 +157,7 @@ def test_a_renewed_token_goes_on_without_a_dropped_connection(site, tmp_path):
         assert started.returncode == 0, machine.words()
     until = time.monotonic() + 20
     host = "other.shop.svc.cluster.local"
-    assert wait_until(partial(legacy.get, f"http://{host}/"), "other") == "other", legacy.words()
+    eventually_equal(partial(legacy.get, f"http://{host}/"), "other", legacy.words)
     files = tmp_path / "files"
     files.mkdir()
     (files / "stay.py").write_text(STAY)
@@ -169,7 +168,7 @@ def test_a_renewed_token_goes_on_without_a_dropped_connection(site, tmp_path):
     site.stop()
     site.start()
     before = legacy.words().count("Stream established")
-    assert wait_until(lambda: str(legacy.words().count("Stream established") > before), "True") == "True"
+    eventually(lambda: legacy.words().count("Stream established") > before, legacy.words)
     (files / "done").touch()
     output, _ = staying.communicate(timeout=60)
     assert staying.returncode == 0
@@ -202,6 +201,6 @@ def test_an_instance_of_an_inventory_runs_a_ztunnel_as_the_page_says(site, tmp_p
         site.token(name, f"shop/{name}")
         assert machine.run("systemctl start ztunnel.service", 90).returncode == 0, machine.words()
     call = partial(legacy.get, "http://web.shop.svc.cluster.local/")
-    assert wait_until(call, "instance") == "instance", legacy.words()
+    eventually_equal(call, "instance", legacy.words)
     identity = 'dst.identity="spiffe://cluster.local/ns/shop/sa/other"'
-    assert wait_until(lambda: str(identity in legacy.words()), "True") == "True", legacy.words()
+    eventually(lambda: identity in legacy.words(), legacy.words)

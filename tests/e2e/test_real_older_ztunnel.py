@@ -12,8 +12,9 @@ from tests.e2e.installing import PodPorts, clusters, install_with_helm
 from tests.e2e.ztunnels import ZTUNNEL, pytestmark
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.kubelet import Kubelet
-from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.ambient import Ambient
 from tests.support.rigs.installed.controllers import NODE
+from tests.support.waiting import eventually_equal
 
 __all__ = ["clusters", "pytestmark"]
 
@@ -38,7 +39,7 @@ def try_fields(mesh):
 
     def answers(host, expected):
         call = partial(front.get, f"http://{host}:8080/")
-        assert wait_until(call, f"{expected} in {mesh.name}") == f"{expected} in {mesh.name}", mesh.words()
+        eventually_equal(call, f"{expected} in {mesh.name}", mesh.words)
 
     admin.apply(entry("pay", "192.0.2.1"), "lab")
     answers("192.0.2.1", "mock")

@@ -16,8 +16,8 @@ from tests.e2e.istiods import BEHIND_WAYPOINT, GLOBAL, ISTIO, ISTIOCTL, ZTUNNEL,
 from tests.e2e.trust_domains import SYSTEM, at_once, common_root, expect, install, link, two_sides
 from tests.support.builders.kube_objects import HTTP, kube_object
 from tests.support.rigs.installed import outside
-from tests.support.rigs.installed.ambient import wait_until
 from tests.support.rigs.installed.istiod import Istio
+from tests.support.waiting import eventually, eventually_equal
 
 __all__ = ["clusters"]
 
@@ -47,7 +47,7 @@ async def test_clusters_without_a_common_root_call_each_other_once_both_approve(
         expect(in_east.pod("web", "front"), "reviews", "reviews in west")
         expect(in_west.pod("web", "back"), "ratings", "ratings in east")
         seen = f'src.identity="spiffe://{domains["east"]}/ns/web/sa/front"'
-        assert wait_until(lambda: seen if seen in in_west.words() else "", seen) == seen
+        eventually(lambda: seen in in_west.words(), seen)
 
     async with two_sides(two_api_servers, clusters) as (east, west, start):
         await at_once(*(partial(install, side, domains[side.name]) for side in (east, west)))
@@ -75,13 +75,10 @@ async def test_trust_domains_that_are_listed_at_installation_work_on_one_network
         # East then knows nothing of the change and goes on calling, as a hostile cluster would.
         west.shell.run("kubectl annotate namespace istio-system peering.peerd.io/importers=none")
         url = f"http://{address_of(reviews)}:8080"
-        assert wait_until(partial(front.get, url), "reviews in west") == "reviews in west"
+        eventually_equal(partial(front.get, url), "reviews in west")
         west.shell.run(f"kubectl delete configmaps {SYSTEM} --selector peerd.io/trusted-domain")
         rule = "peerd_unlisted_trust_domains"
-        assert (
-            wait_until(lambda: front.get(url).startswith("failed") and rule in in_west.words() and rule, rule)
-            == rule
-        )
+        eventually(lambda: front.get(url).startswith("failed") and rule in in_west.words(), rule)
         assert own.get(url) == "reviews in west"
 
     def address_of(pod):
@@ -94,8 +91,7 @@ async def test_trust_domains_that_are_listed_at_installation_work_on_one_network
         admin, labels = west.cluster.api.admin, {"kubernetes.io/service-name": "alias"}
         admin.create(kube_object("Service", "alias", "web", spec={"ports": [HTTP]}))
         admin.create(kube_object("EndpointSlice", "alias", "web", labels=labels, **parts))
-        answer = wait_until(partial(caller.get, "http://alias.web.svc.cluster.local"), "reviews in west")
-        assert answer == "reviews in west"
+        eventually_equal(partial(caller.get, "http://alias.web.svc.cluster.local"), "reviews in west")
 
     async with two_sides(two_api_servers, clusters) as (east, west, start):
         options = {
@@ -167,8 +163,7 @@ async def test_a_placeholder_does_not_pass_for_a_caller_at_a_waypoint_or_sidecar
         apply(west.shell, policy("side", RULES, selector={"matchLabels": {"app": "side"}}))
         for path, answer in {"/east": "403", "/west": "side in west", "/account": "side in west"}.items():
             url = f"http://side.shop.svc.cluster.local{path}"
-            is_right = partial(lambda url, answer: str(answer in callers["west"].get(url)), url, answer)
-            assert wait_until(is_right, "True", 120) == "True", (url, callers["west"].get(url))
+            eventually(partial(callers["west"].get, url), url, holds=lambda seen, part=answer: part in seen)
 
         # West's ztunnels call east. Its Envoys cannot, so istiod does not learn of east's Pods.
         expect(callers["west"], "ratings", "ratings in east")

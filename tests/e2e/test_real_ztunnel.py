@@ -11,8 +11,8 @@ from tests.e2e.installing import clusters, install_with_helm
 from tests.e2e.ztunnels import STAY, ZTUNNEL, pytestmark
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.prometheus import Recording, check_traffic
-from tests.support.rigs.installed.ambient import Ambient, wait_until
-from tests.support.waiting import until
+from tests.support.rigs.installed.ambient import Ambient
+from tests.support.waiting import eventually_equal, until
 
 __all__ = ["clusters", "pytestmark"]
 
@@ -39,8 +39,9 @@ async def test_pods_call_each_other_through_real_ztunnels(two_api_servers, clust
             (front, in_the_east, "reviews.shop.svc.clusterset.local", "reviews in west"),
         ):
             url = f"http://{host}/"
-            got = await asyncio.to_thread(wait_until, partial(caller.get, url), answer, 40)
-            assert got == answer, mesh.words()
+            await asyncio.to_thread(
+                eventually_equal, partial(caller.get, url), answer, mesh.words, seconds=40
+            )
         traffic = Recording()
         for _ in range(3):
             traffic.add({"east": in_the_east.metrics(), "west": in_the_west.metrics()})
@@ -66,8 +67,9 @@ async def test_a_drained_cluster_keeps_its_open_connections(two_api_servers, clu
         front = in_the_east.pod("web", "front")
 
         async def answers(expected):
-            got = await asyncio.to_thread(wait_until, partial(front.get, f"http://{host}/"), expected, 60)
-            assert got == expected, in_the_east.words()
+            await asyncio.to_thread(
+                eventually_equal, partial(front.get, f"http://{host}/"), expected, in_the_east.words
+            )
 
         await answers("reviews in west")
         command = (sys.executable, "-c", STAY, host, str(tmp_path))
@@ -106,8 +108,7 @@ async def test_calls_leave_a_dead_cluster_of_a_flat_network(two_api_servers, clu
         get = partial(front.get, "http://reviews.shop.mesh.internal/", "--max-time", "4")
 
         async def until_west_answers():
-            got = await asyncio.to_thread(wait_until, get, "reviews in west", 60)
-            assert got == "reviews in west", in_the_east.words()
+            await asyncio.to_thread(eventually_equal, get, "reviews in west", in_the_east.words)
 
         await until_west_answers()
         with in_the_west.cluster.network.cut_off(), ThreadPoolExecutor(50) as threads:

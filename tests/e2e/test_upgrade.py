@@ -18,7 +18,8 @@ from tests.e2e.installing import WITH_HELM, clusters, commands, install_with_hel
 from tests.e2e.istiods import GLOBAL
 from tests.e2e.trust_domains import at_once, common_root, expect, install, link, two_sides
 from tests.support.rigs.installed import images
-from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.ambient import Ambient
+from tests.support.waiting import eventually_equal
 
 __all__ = ["clusters"]
 
@@ -107,8 +108,7 @@ async def test_an_upgrade_and_a_rollback_lose_no_request(two_api_servers, cluste
             (in_the_west.pod("web", "back"), "ratings.shop.mesh.internal", "ratings in east"),
         ]
         for pod, host, answer in calls:
-            got = await asyncio.to_thread(wait_until, partial(pod.get, f"http://{host}/"), answer)
-            assert got == answer
+            await asyncio.to_thread(eventually_equal, partial(pod.get, f"http://{host}/"), answer)
 
         def call(pod, host, answer):
             ended = pod.run(sys.executable, "-c", _CALL, host, answer, str(done), seconds=1700)

@@ -11,8 +11,9 @@ from tests.e2e.installing import ADDRESSES, PodPorts, is_well
 from tests.e2e.istiods import ZTUNNEL
 from tests.support.fakes.kubelet import Kubelet
 from tests.support.rigs.installed import InstalledCluster, Shell
-from tests.support.rigs.installed.ambient import Ambient, wait_until
+from tests.support.rigs.installed.ambient import Ambient
 from tests.support.rigs.installed.controllers import NODE
+from tests.support.waiting import eventually
 
 SYSTEM = "--namespace istio-system"
 
@@ -81,10 +82,7 @@ def common_root(side):
 
 def expect(pod, service, answer, path="/"):
     """Wait until a call gets an answer that contains *answer*."""
-    url, last = f"http://{service}.shop.mesh.internal{path}", [""]
-
-    def is_right():
-        last[0] = pod.get(url)
-        return answer if answer in last[0] else ""
-
-    assert wait_until(is_right, answer, 120) == answer, f"{pod.name} calls {url}: {last[0]}"
+    url = f"http://{service}.shop.mesh.internal{path}"
+    eventually(
+        lambda: pod.get(url), f"{pod.name} calls {url}", holds=lambda seen: answer in seen, seconds=120
+    )

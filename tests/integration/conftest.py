@@ -6,10 +6,8 @@ import time
 import pytest
 
 from peerd.identity import ca_create
-from tests.support.builders import identities
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_objects import FakeObjects
-from tests.support.fakes.gateway_stand_in import gateway_of
 from tests.support.rigs.kube_cluster import KubeCluster
 from tests.support.rigs.real_objects import RealObjects
 
@@ -35,7 +33,8 @@ class Mesh:
         self._clusters = []
 
     async def add(self, name, api, **options):
-        self._clusters.append(KubeCluster(name, api, self._directory / name, self.issuer, **options))
+        options.setdefault("issuer", self.issuer)
+        self._clusters.append(KubeCluster(name, api, self._directory / name, **options))
         await self._clusters[-1].prepare()
         return self._clusters[-1]
 
@@ -44,18 +43,11 @@ class Mesh:
             await self.add(name, api, **options) for name, api in zip(("east", "west"), apis, strict=True)
         ]
 
-    def gateway_of_west(self, identity):
-        """Run a server with this identity in place of west's gateway.
-
-        The returned context manager yields the server's port.
-        """
-        return gateway_of(identities.material(identities.cluster_bundle(self.issuer, "west"), identity))
-
     async def close(self):
         """Stop everything except the API servers."""
         async with contextlib.AsyncExitStack() as stack:
-            for cluster in self._clusters:
-                stack.push_async_callback(cluster.close)
+            while self._clusters:
+                stack.push_async_callback(self._clusters.pop(0).close)
 
 
 @pytest.fixture

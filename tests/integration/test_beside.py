@@ -5,12 +5,11 @@ role of istiod. West is east's peer.
 """
 
 import asyncio
-from typing import Any
 
 import pytest
 import yaml
 
-from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace
+from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes.istiod_stand_in import (
     BESIDE_ROLES,
     ISTIO,
@@ -21,44 +20,20 @@ from tests.support.fakes.istiod_stand_in import (
     short,
 )
 from tests.support.oracles import rbac
-from tests.support.rigs.beside_cluster import BesideCluster, linked
+from tests.support.rigs.beside_cluster import linked
 
 GLOBAL = {"solo.io/service-scope": "global"}
-
-
-class East(BesideCluster):
-    """A cluster in which peerd runs next to an istiod, unless a test says otherwise."""
-
-    async def prepare(self):
-        await super().prepare()
-        for file in sorted(BESIDE_ROLES.glob("*role.yaml")):
-            self.api.admin.apply(yaml.safe_load(file.read_text()))
-        secret = kube_object("Secret", "cacerts", SYSTEM)
-        self.api.admin.delete(secret)
-        self._flags = ("--mode=beside", *self.istiod_flags())
-
-    def written(self):
-        """Return generated objects by `<Kind>/<namespace>/<name>`."""
-        return generated(self.api)
-
-    async def until_written(self, wanted, seconds=30):
-        """Wait until exactly the objects in *wanted* are generated. *wanted* has keys made by `short`."""
-
-        def there():
-            trees = self.written()
-            names = {short(key) for key in trees}
-            assert names == wanted, f"there: {sorted(names)}"
-            return trees or {"nothing": {}}
-
-        trees: dict[str, dict[str, Any]] = await self.until(there, seconds, f"{sorted(wanted)} written")
-        return trees
 
 
 @pytest.fixture
 async def clusters(two_api_servers, tmp_path):
     """East has an istiod and is linked to west, which exports `reviews`. No peerd runs yet."""
-    async with linked(East, two_api_servers, tmp_path) as both:
-        yield both
+    async with linked(two_api_servers, tmp_path) as (east, west):
+        for file in sorted(BESIDE_ROLES.glob("*role.yaml")):
+            east.api.admin.apply(yaml.safe_load(file.read_text()))
+        east.api.admin.delete(kube_object("Secret", "cacerts", SYSTEM))
+        east.set_mode("beside")
+        yield east, west
 
 
 ENTRY = "ServiceEntry/shop/autogen.shop.reviews"
@@ -98,10 +73,10 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
     for each in (OUR_CLASS, THEIR_CLASS):
         east.api.admin.create(each)
     _, replica = await asyncio.gather(west.start("west-0"), east.start("east-0"))
-    await east.until_written({ENTRY, ENDPOINTS})
+    await east.until_written(ENTRY, ENDPOINTS)
     # The entry may be written for our own Service first, and get the peer's identity a moment later.
     await east.until(lambda: "subjectAltNames" in _tree(east, ENTRY)["spec"], 20, "the peer's identity")
-    written = await east.until_written({ENTRY, ENDPOINTS})
+    written = await east.until_written(ENTRY, ENDPOINTS)
     entry = written[ENTRY]["spec"]
     assert entry["hosts"] == ["reviews.shop.mesh.internal"]
     assert entry["workloadSelector"] == {"labels": {"app": "reviews"}}
@@ -119,13 +94,13 @@ async def test_entries_for_imports_are_written_and_deleted(clusters):
     await east.until(lambda: _weights(east) == [1], 20, "the hand edit undone")
 
     east.api.admin.delete(east.gateway(west))
-    await east.until_written({ENTRY})  # our own Service is still global
+    await east.until_written(ENTRY)  # our own Service is still global
     east.api.admin.patch(_service("reviews"), {"metadata": {"labels": {"solo.io/service-scope": None}}})
-    await east.until_written(set())
+    await east.until_written()
     assert east.api.admin.get(theirs) is not None
     assert await replica.debug("peers") is not None  # TokenReview also works beside istiod
-    await east.until(lambda: _accepted(east, OUR_CLASS) == "True", 30, "our class accepted")
-    assert _accepted(east, THEIR_CLASS) == "Unknown", "only istiod may accept its own class (D33)"
+    await east.until_condition(OUR_CLASS, "Accepted", status="True")
+    assert east.conditions(THEIR_CLASS)["Accepted"]["status"] == "Unknown", "only istiod accepts it (D33)"
     requests = east.api.audit.requests(rbac.USER, mark)
     assert rbac.refused(requests) == []
     # test_rbac.py tests the common rights, and servers that cannot stream lists.
@@ -140,88 +115,60 @@ async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
     east.istiod.rolled_out()
     east.service("reviews", "20.1", 1, labels=GLOBAL)
     _, replica = await asyncio.gather(west.start("west-0"), east.start("east-0"))
-    written = await east.until_written(AWAY)
+    written = await east.until_written(*AWAY)
     for tree in written.values():
         assert "app" not in tree["metadata"]["labels"], "no Service may select the entry (D41)"
         assert "app" not in tree["spec"].get("workloadSelector", {}).get("labels", {})
     problems = await replica.debug("diagnostics")
     assert SELECT in str(problems)
     reviews = _service("reviews")
-    await east.until(
-        lambda: SELECT in str(_conditions(east, reviews)), 20, "the flag in the Service's status"
-    )
+    await east.until(lambda: SELECT in str(east.conditions(reviews)), 20, "the flag in the Service's status")
     await east.until(lambda: SELECT in str(east.api.admin.items("v1", "Event", "shop")), 20, "an Event of it")
     wrong = f'peerd_istiod_flags_wrong{{flag="{SELECT}"}} 1.0'
-    assert wrong in await _metrics(replica)
+    assert wrong.encode() in (await replica._get("/metrics", ""))[1]
 
     east.istiod.flags(RIGHT)
     await asyncio.sleep(3)
-    assert {short(key) for key in east.written()} == AWAY, "older Pods may still run with the old flags"
+    assert {short(key) for key in generated(east.api)} == AWAY, "older Pods may still run with the old flags"
     east.istiod.rolled_out()
-    await east.until_written({ENTRY, ENDPOINTS})
-    await east.until(
-        lambda: SELECT not in str(_conditions(east, reviews)), 20, "the flag's end in the status"
-    )
+    await east.until_written(ENTRY, ENDPOINTS)
+    await east.until(lambda: SELECT not in str(east.conditions(reviews)), 20, "the flag's end in the status")
 
     east.istiod.flags({**RIGHT, "OTHER": "x"})  # a new rollout with the right flags moves nothing
     await asyncio.sleep(3)
-    await east.until_written({ENTRY, ENDPOINTS}, 1)
+    assert {short(key) for key in generated(east.api)} == {ENTRY, ENDPOINTS}
     east.istiod.flags({**RIGHT, MULTI_NETWORK: "true"})
-    await east.until_written(AWAY)
+    await east.until_written(*AWAY)
 
 
 async def test_restart_without_state_deletes_nothing(clusters, tmp_path):
     """East loses its state while west is down. All objects stay until west has synced again (D13)."""
     east, west = clusters
     replica = (await asyncio.gather(west.start("west-0"), east.start("east-0")))[1]
-    before = await east.until_written({ENTRY, ENDPOINTS} if _has_shop(east) else AWAY)
+    before = await east.until_written(*AWAY)
     await west.replicas["west-0"].stop()
     await replica.kill()
     (replica.root / "state").rename(tmp_path / "lost")
     await east.start("east-0")
     await asyncio.sleep(3)
-    after = east.written()
+    after = generated(east.api)
     assert {key: tree["metadata"]["resourceVersion"] for key, tree in after.items()} == {
         key: tree["metadata"]["resourceVersion"] for key, tree in before.items()
     }, "the restart must not write any object"
     reviews = _service("reviews")
     west.api.admin.patch(reviews, {"metadata": {"labels": {"solo.io/service-scope": None}}})
     await west.start("west-0")
-    await east.until_written(set())
-
-
-def _has_shop(east):
-    return east.api.admin.get(namespace("shop")) is not None
+    await east.until_written()
 
 
 def _weights(east):
-    return [tree["spec"]["weight"] for key, tree in east.written().items() if short(key) == ENDPOINTS]
+    return [tree["spec"]["weight"] for key, tree in generated(east.api).items() if short(key) == ENDPOINTS]
 
 
 def _tree(east, wanted):
-    (tree,) = (tree for key, tree in east.written().items() if short(key) == wanted)
+    (tree,) = (tree for key, tree in generated(east.api).items() if short(key) == wanted)
     return {"apiVersion": ISTIO, "kind": wanted.partition("/")[0], **tree}
 
 
 def _service(name):
     return kube_object("Service", name, "shop")
-
-
-def _accepted(east, manifest):
-    tree = east.api.admin.get(manifest) or {}
-    conditions = tree.get("status", {}).get("conditions", ())
-    return next((each["status"] for each in conditions if each["type"] == "Accepted"), "Unknown")
-
-
-def _conditions(east, service):
-    tree = east.api.admin.get(service)
-    assert tree is not None
-    return tree.get("status", {}).get("conditions", ())
-
-
-async def _metrics(replica):
-    reader, writer = await asyncio.open_connection("127.0.0.1", replica.ports["http"])
-    writer.write(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
-    text = await reader.read()
-    writer.close()
-    return text.decode()

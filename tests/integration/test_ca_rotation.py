@@ -5,6 +5,7 @@ import json
 import ssl
 import time
 from collections.abc import Callable
+from functools import partial
 
 import pytest
 from cryptography import x509
@@ -28,6 +29,7 @@ from tests.support.oracles.ztunnel_ca_rules import check_answer
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.peering import PeeringCluster
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 
 WEB = "spiffe://cluster.local/ns/shop/sa/web"
 SERVER_NAME = "istiod.istio-system.svc"
@@ -83,12 +85,9 @@ class Mesh(Cluster):
         """Wait until new handshakes on both ports, and new certificates, use the CA on disk."""
         bundle = load_bundle(self.ca, time.time())
         wanted = public_key_sha256(bundle.certificate)
-        async with asyncio.timeout(60):  # no sleep is needed, because each attempt is a whole handshake
-            while (await self.certificate())[-1] != bundle.roots_text:
-                pass
-            for flag in ("--xds-addr", "--peer-addr"):
-                while await self.issuer_of(flag) != wanted:
-                    pass
+        await until(self.certificate, lambda chain: chain[-1] == bundle.roots_text)
+        for flag in ("--xds-addr", "--peer-addr"):
+            await until(partial(self.issuer_of, flag), wanted.__eq__)
         leaf = x509.load_pem_x509_certificate((await self.certificate())[0].encode())
         leaf.verify_directly_issued_by(bundle.certificate)
 
@@ -129,7 +128,7 @@ async def _connect(mesh):
         await peer.start()
         mesh.peers.append((peer, peer.link(mesh.bound["--peer-addr"], network="")))
     for peer, key in mesh.peers:
-        await peer.until(lambda p=peer, k=key: p.row(k).status.state is PeerState.LIVE, "live")
+        await peer.until_state(key, PeerState.LIVE)
 
 
 async def test_a_rotation_of_intermediate_and_root_drops_nobody(mesh):

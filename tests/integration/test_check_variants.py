@@ -6,16 +6,11 @@ not know each other.
 
 import asyncio
 import json
-import time
-from contextlib import AsyncExitStack
 
 import pytest
 
-from peerd.identity import ca_create, pem
-from tests.support.builders import identities
+from peerd.identity import pem
 from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace, pod
-from tests.support.fakes.gateway_stand_in import gateway_of
-from tests.support.fakes.kubelet import Kubelet, peerd_pod
 from tests.support.rigs.checked_pair import (
     GLOBAL,
     cni_configuration,
@@ -23,7 +18,7 @@ from tests.support.rigs.checked_pair import (
     own_gateway,
     ztunnel_daemon_set,
 )
-from tests.support.rigs.kube_cluster import ZTUNNEL, KubeCluster
+from tests.support.rigs.kube_cluster import ZTUNNEL
 from tests.support.rigs.old_peerd import BEFORE_COMMANDS, unpack
 from tests.support.rigs.operated import peerd, write_kubeconfig
 
@@ -32,57 +27,33 @@ DOMAINS = {"hub": "cluster.local", "west": "west.local", "north": "cluster.local
 
 
 @pytest.fixture
-async def kubeconfig(two_api_servers, new_api_server, tmp_path):
-    issuer = ca_create.make_root("test", time.time())
+async def kubeconfig(two_api_servers, new_api_server, mesh, tmp_path):
     # The cluster `hub` uses an Istio revision. Its ztunnel and istio-cni run in a separate namespace.
     flags = {"hub": ("--revision=blue", f"--trusted-ztunnel-accounts={NODES}/ztunnel")}
     servers = dict(zip(DOMAINS, (*two_api_servers, new_api_server()), strict=True))
-    clusters = {
-        name: KubeCluster(name, api, tmp_path / name, issuer, flags=flags.get(name, ()))
-        for name, api in servers.items()
-    }
-    hbone = {}
-    async with AsyncExitStack() as stack:
-        for name, cluster in clusters.items():
-            stack.push_async_callback(cluster.close)
-            await cluster.prepare()
-            identity = f"spiffe://{DOMAINS[name]}/ns/{SYSTEM}/sa/istio-eastwest"
-            shown = identities.material(identities.cluster_bundle(issuer, name), identity)
-            hbone[name] = await stack.enter_async_context(gateway_of(shown))
-        for name, cluster in clusters.items():
-            others = ("hub",) if name != "hub" else ("west", "north")
-            for other in others:
-                cluster.api.admin.create(link(cluster, clusters[other], hbone[other]))
-            await asyncio.to_thread(
-                write_objects, cluster, hbone[name], pem.write_certificates(issuer.certificate)
-            )
-        # west is being upgraded: one replica still runs the old version.
-        old = unpack(BEFORE_COMMANDS, tmp_path / "old")
-        await asyncio.gather(
-            *(cluster.start(f"{name}-0") for name, cluster in clusters.items()),
-            clusters["west"].start("west-1", code=old),
-        )
-        for cluster in clusters.values():
-            ports = {
-                (f"{SYSTEM}/{each.name}", 15014): each.ports["http"] for each in cluster.replicas.values()
-            }
-            kubelet = await stack.enter_async_context(Kubelet(cluster.api, ports))
-            for each in cluster.replicas:
-                tree = peerd_pod(each, kubelet.node)
-                if cluster.name == "hub":
-                    tree["metadata"]["labels"]["istio.io/rev"] = "blue"
-                cluster.api.admin.create(tree)
-        yield write_kubeconfig(tmp_path / "kubeconfig", servers)
+    clusters = {name: await mesh.add(name, api, flags=flags.get(name, ())) for name, api in servers.items()}
+    for name, cluster in clusters.items():
+        await cluster.start_gateway(domain=DOMAINS[name])
+    for name, cluster in clusters.items():
+        for other in ("west", "north") if name == "hub" else ("hub",):
+            cluster.api.admin.create(link(cluster, clusters[other]))
+        await asyncio.to_thread(write_objects, cluster, pem.write_certificates(mesh.issuer.certificate))
+    # west is being upgraded: one replica still runs the old version.
+    old = clusters["west"].start("west-1", code=unpack(BEFORE_COMMANDS, tmp_path / "old"))
+    await asyncio.gather(*(cluster.start(f"{name}-0") for name, cluster in clusters.items()), old)
+    for name, cluster in clusters.items():
+        await cluster.start_kubelet(**({"istio.io/rev": "blue"} if name == "hub" else {}))
+    return write_kubeconfig(tmp_path / "kubeconfig", servers)
 
 
-def link(here, other, hbone):
-    tree = here.gateway(other, hbone=hbone)
+def link(here, other):
+    tree = here.gateway(other)
     if DOMAINS[here.name] != DOMAINS[other.name]:
         tree["metadata"]["annotations"] = {"gateway.istio.io/trust-domain": DOMAINS[other.name]}
     return tree
 
 
-def write_objects(cluster, hbone, root):
+def write_objects(cluster, root):
     """Create the objects of other programs, and list the trust domains for peerd and for its old version."""
     admin, is_hub = cluster.api.admin, cluster.name == "hub"
     mesh = {
@@ -105,7 +76,7 @@ def write_objects(cluster, hbone, root):
     admin.delete(ZTUNNEL)
     admin.create(pod("ztunnel-1", "ztunnel", "10.244.0.250", namespace=where))
     for tree in (
-        own_gateway(cluster, hbone),
+        own_gateway(cluster),
         gateway_pod(),
         cni_configuration(where=where),
         ztunnel_daemon_set(f"{cluster.name}-net", where),

@@ -7,14 +7,13 @@ from contextlib import suppress
 import pytest
 
 from peerd.model.resource import ADDRESS, DELTA_METHOD
-from peerd.peering.core.session import PeerState
 from peerd.transport.address import split_address
 from peerd.transport.base import StreamClosed
 from peerd.transport.http2 import Http2Channel
 from peerd.xds.core.messages import Node, delta_request
 from tests.support.builders.mesh_certs import Authority
 from tests.support.rigs.ads import running_ads
-from tests.support.rigs.peering import PeeringCluster, service
+from tests.support.rigs.peering import service
 from tests.support.waiting import until
 
 NODE = Node("ztunnel~10.0.0.1~z.istio-system~istio-system.svc.cluster.local", "", {})
@@ -58,32 +57,20 @@ async def test_the_stream_of_a_ztunnel_is_freed(ending):
 
 
 @pytest.mark.parametrize("ending", ["the server stops", "the link is removed"])
-async def test_both_ends_of_a_link_are_freed(ending):
-    root = Authority("root")
-    east, west = (PeeringCluster(name, Authority(name, root)) for name in ("east", "west"))
-    try:
-        await east.start()
-        await west.start(service("reviews"))
-        key = east.link(west)
-        await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
-        assert alive().keys() == LARGE
-        await (west.hang_up() if ending == "the server stops" else east.dialer.unlink(key))
-        await all_freed()
-    finally:
-        await east.stop()
-        await west.stop()
+async def test_both_ends_of_a_link_are_freed(ending, new_peer):
+    east, west = new_peer("east"), new_peer("west")
+    await east.start()
+    await west.start(service("reviews"))
+    key = await east.sync_with(west)
+    assert alive().keys() == LARGE
+    await (west.hang_up() if ending == "the server stops" else east.dialer.unlink(key))
+    await all_freed()
 
 
-async def test_a_connection_whose_handshake_fails_is_freed():
-    east, west = (
-        PeeringCluster(name, Authority(name, Authority(f"{name} root"))) for name in ("east", "west")
-    )
-    try:
-        await east.start()
-        await west.start()
-        key = east.link(west)
-        await east.until(lambda: east.row(key).attempts > 0)
-        await all_freed()
-    finally:
-        await east.stop()
-        await west.stop()
+async def test_a_connection_whose_handshake_fails_is_freed(new_peer):
+    east, west = new_peer("east"), new_peer("west", Authority("west", Authority("another root")))
+    await east.start()
+    await west.start()
+    key = east.link(west)
+    await east.until(lambda: east.row(key).attempts > 0)
+    await all_freed()

@@ -2,13 +2,12 @@
 
 import asyncio
 import contextlib
-from contextlib import asynccontextmanager
 
 import pytest
 from hyperframe.frame import DataFrame, HeadersFrame, PingFrame, PriorityFrame, RstStreamFrame
 
 from peerd import limits
-from peerd.demo.hbone import Caller, Receiver
+from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError, RefusedError
 from peerd.gateway import envoy_clusters, envoy_overload
 from peerd.limits import Limit
@@ -18,6 +17,7 @@ from tests.support.builders.identities import material
 from tests.support.rigs import plain_tunnels
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
+from tests.support.rigs.one_pod import with_pod
 from tests.support.rigs.ports import address_block
 from tests.support.waiting import cancel, until
 
@@ -32,23 +32,8 @@ def lower(monkeypatch, module, name, value):
     monkeypatch.setattr(module, name, limit._replace(value=value))
 
 
-@asynccontextmanager
-async def running(directory, pods=1):
-    block = address_block()
-    envoy = StaticEnvoy(directory, {NAME: [f"{block}.{number}" for number in range(10, 10 + pods)]})
-    receivers = [
-        Receiver((f"{block}.{number}", 15008), material(envoy.ca, REVIEWS), (NAME,), lambda request: request)
-        for number in range(10, 10 + pods)
-    ]
-    for receiver in receivers:
-        await receiver.start()
-    await envoy.start()
-    try:
-        yield envoy
-    finally:
-        await envoy.stop()
-        for receiver in receivers:
-            await receiver.stop()
+def running(directory):
+    return with_pod(directory, NAME, REVIEWS)
 
 
 def connected(gateway):
@@ -207,10 +192,8 @@ async def test_connections_above_the_limit_are_not_accepted(tmp_path, monkeypatc
     """Probes and scrapes still work at the limit."""
     lower(monkeypatch, envoy_overload, "GATEWAY_CONNECTIONS", 2)
     async with running(tmp_path) as gateway:
-        async with asyncio.timeout(60):
-            # Retry, because Envoy begins to count connections a moment after its listeners are ready.
-            while not await third_is_refused(gateway):
-                pass
+        # Envoy begins to count connections a moment after its listeners are ready.
+        await until(lambda: third_is_refused(gateway))
         await gateway.until_counted("envoy_listener_downstream_global_cx_overflow")
 
 

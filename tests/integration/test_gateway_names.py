@@ -1,15 +1,14 @@
 """A gateway routes to a service behind a waypoint, even after the service gets a new alias or port."""
 
-import asyncio
 import time
+from functools import partial
 
 import pytest
 
-from peerd.demo.hbone import Caller
 from peerd.demo.pipes import HboneError
 from tests.support.builders.neighbours import waypoint_manifests
-from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster
-from tests.support.waiting import PATIENCE
+from tests.support.rigs.gateways import GatewayCluster, call_through
+from tests.support.waiting import until
 
 HOST = "reviews.shop.mesh.acme"
 ALIAS = "reviews.shop.acme.example"
@@ -47,15 +46,8 @@ async def west(new_peerd):
 
 
 async def until_answered(west, host, port=80):
-    async with asyncio.timeout(PATIENCE):
-        while True:
-            caller = Caller(west.replicas[0].hbone, west.front, GATEWAY_IDENTITY, "east-net")
-            try:
-                return (await caller.request(f"{host}:{port}", (GATE,), b"hello")).decode()
-            except HboneError:
-                await asyncio.sleep(0.05)
-            finally:
-                await caller.close()
+    call = partial(call_through, west.replicas[0], west.front, f"{host}:{port}", (GATE,))
+    return (await until(call, retry=HboneError)).decode()
 
 
 async def test_a_waypoint_of_istiod_answers_and_a_new_alias_and_port_at_once(west):

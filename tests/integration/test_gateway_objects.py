@@ -77,7 +77,7 @@ async def test_changes_follow_and_an_edit_is_undone(cluster):
     await story.until(
         lambda: story.object("Service", "istio-eastwest")["spec"]["type"] == "ClusterIP", "its type"
     )
-    await story.until(lambda: ("Programmed", "True") in story.conditions("istio-eastwest"), "Programmed")
+    await cluster.until_condition(a_gateway("istio-eastwest"), "Programmed", status="True")
     address = story.object("Service", "istio-eastwest")["spec"]["clusterIP"]
     assert story.gateway("istio-eastwest")["status"]["addresses"] == [{"type": "IPAddress", "value": address}]
 
@@ -148,17 +148,12 @@ async def test_bad_parameters_change_nothing_and_are_reported(cluster):
     )
     await story.until(lambda: story.object("Deployment", "istio-eastwest")["spec"]["replicas"] == 3, "three")
     story.parameters("edge", {"deployment": "spec: [", "service": "spec: {type: NodePort}\n"})
-    await story.until(lambda: ("Accepted", "False") in story.conditions("istio-eastwest"), "not accepted")
-    (message,) = [
-        each["message"]
-        for each in story.gateway("istio-eastwest")["status"]["conditions"]
-        if each["type"] == "Accepted"
-    ]
-    assert "ConfigMap edge, deployment: is not valid YAML" in message
+    refused = await cluster.until_condition(a_gateway("istio-eastwest"), "Accepted", status="False")
+    assert "ConfigMap edge, deployment: is not valid YAML" in refused["message"]
     assert story.object("Deployment", "istio-eastwest")["spec"]["replicas"] == 3
     story.parameters("edge", {"deployment": "spec: {replicas: 4}\n"})
     await story.until(lambda: story.object("Deployment", "istio-eastwest")["spec"]["replicas"] == 4, "four")
-    await story.until(lambda: ("Accepted", "True") in story.conditions("istio-eastwest"), "accepted again")
+    await cluster.until_condition(a_gateway("istio-eastwest"), "Accepted", status="True")
 
 
 async def test_two_gateways_have_separate_objects_and_are_deleted_separately(cluster):
@@ -207,17 +202,9 @@ async def test_gateways_are_run_where_peerd_is_told_to(cluster):
     admin.create(lying_in("elsewhere"))
     admin.create(lying_in(EDGE))
 
-    def accepted(where):
-        gateway = admin.get(lying_in(where))
-        conditions = (gateway or {}).get("status", {}).get("conditions", ())
-        return next(
-            (each for each in conditions if each["type"] == "Accepted" and each["reason"] != "Pending"), None
-        )
-
     for kind in ("ServiceAccount", "Service", "Deployment"):
         await cluster.until(lambda kind=kind: admin.get(lying_in(EDGE, kind)), 30, f"{kind} in {EDGE}")
-    refused = await cluster.until(lambda: accepted("elsewhere"), 30, "a word on the other")
-    assert refused["status"] == "False"
+    refused = await cluster.until_condition(lying_in("elsewhere"), "Accepted", status="False")
     assert "istio-system, istio-eastwest only" in refused["message"]
     assert admin.get(lying_in("elsewhere", "Deployment")) is None
     admin.delete(lying_in(EDGE))

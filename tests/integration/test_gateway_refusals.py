@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from peerd.demo.hbone import Caller, tunnel_through
+from peerd.demo.hbone import tunnel_through
 from peerd.demo.pipes import HboneError, RefusedError, SocketPipe, TlsPipe, Tunnel
 from peerd.identity import ca_create, pem
 from peerd.identity.certificate_signer import Additions, sign_request
@@ -16,8 +16,8 @@ from peerd.model.identity import placeholder
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders import cas
 from tests.support.builders.identities import cluster_bundle, material, new_root
-from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster
-from tests.support.waiting import PATIENCE
+from tests.support.rigs.gateways import GATEWAY_IDENTITY, GatewayCluster, call_through
+from tests.support.waiting import until
 
 HOST = "reviews.shop.mesh.internal"
 REVIEWS = ("spiffe://cluster.local/ns/shop/sa/reviews",)
@@ -34,31 +34,23 @@ async def west(new_peerd):
     return cluster
 
 
-async def refused(west, authority_, material=None):
-    """Return the status with which CONNECT is refused."""
-    caller = Caller(west.replicas[0].hbone, material or west.front, GATEWAY_IDENTITY, "east-net")
+async def refused(west, name):
+    """Return the status with which CONNECT is refused, or None."""
     try:
-        with pytest.raises(RefusedError) as refusal:
-            await caller.request(authority_, REVIEWS, b"hello")
-        return refusal.value.status
-    finally:
-        await caller.close()
+        await answered(west, name)
+    except RefusedError as refusal:
+        return refusal.status
 
 
-async def answered(west, name):
-    caller = Caller(west.replicas[0].hbone, west.front, GATEWAY_IDENTITY, "east-net")
-    try:
-        return await caller.request(name, REVIEWS, b"hello")
-    finally:
-        await caller.close()
+def answered(west, name):
+    return call_through(west.replicas[0], west.front, name, REVIEWS)
 
 
 async def until_denied(replica, reason):
     """Wait until the log shows that a caller's TLS handshake was refused for *reason*."""
-    number = 1
-    async with asyncio.timeout(PATIENCE):
-        while reason not in str((await replica.until_logged(number, route="tls"))[number - 1]["reason"]):
-            number += 1
+    await until(
+        lambda: any(reason in str(each["reason"]) for each in replica.entries() if each["route"] == "tls")
+    )
 
 
 async def test_callers_of_another_root_or_trust_domain_are_refused_by_tls(west):
@@ -72,19 +64,17 @@ async def test_callers_of_another_root_or_trust_domain_are_refused_by_tls(west):
         ),
         (west.material("front", namespace="web", trust_domain="other.example"), "no_trust_bundle"),
     ):
-        caller = Caller(gateway.hbone, shown, GATEWAY_IDENTITY, "east-net")
         with pytest.raises((HboneError, OSError)):
-            await caller.request(f"{HOST}:80", REVIEWS, b"hello")
-        await caller.close()
+            await call_through(gateway, shown, f"{HOST}:80", REVIEWS)
         await until_denied(gateway, reason)
     assert west.receivers[f"{west.block}.10"].served == []
 
     west.name = "east"
     of_east = west.material("front", namespace="web")
     west.name = "west"
-    caller = Caller(gateway.hbone, of_east, GATEWAY_IDENTITY, "east-net")
-    assert await caller.request(f"{HOST}:80", REVIEWS, b"hello") == f"west {west.block}.10 hello".encode()
-    await caller.close()
+    assert (
+        await call_through(gateway, of_east, f"{HOST}:80", REVIEWS) == f"west {west.block}.10 hello".encode()
+    )
 
 
 async def test_another_trust_domain_is_admitted_where_its_roots_are_handed_over(west):
@@ -98,10 +88,8 @@ async def test_another_trust_domain_is_admitted_where_its_roots_are_handed_over(
     for identity in (theirs_, ours):
         shown = material(other, identity, roots=west.bundle().roots_pem)
         for replica in west.replicas:
-            caller = Caller(replica.hbone, shown, GATEWAY_IDENTITY, "east-net")
             with pytest.raises((HboneError, OSError)):
-                await caller.request(f"{HOST}:80", REVIEWS, b"hello")
-            await caller.close()
+                await call_through(replica, shown, f"{HOST}:80", REVIEWS)
     (passed,) = await admitting.until_logged(route="exported", **{"src.identity": theirs_})
     assert passed["code"] == 200
     await until_denied(admitting, "unable_to_get_local_issuer")
@@ -121,10 +109,8 @@ async def test_a_placeholder_does_not_let_a_caller_in(west):
             west.bundle(), cas.csr(key), identity, 0, time.time(), additions=additions
         )
         shown = TlsMaterial("".join(chain).encode(), pem.write_key(key), roots.encode())
-        caller = Caller(gateway.hbone, shown, GATEWAY_IDENTITY, "east-net")
         with contextlib.suppress(HboneError, OSError):  # the Pod makes its own check
-            await caller.request(f"{HOST}:80", REVIEWS, b"hello")
-        await caller.close()
+            await call_through(gateway, shown, f"{HOST}:80", REVIEWS)
     await until_denied(gateway, "no_trust_bundle")
     (passed,) = await gateway.until_logged(route="exported")
     assert passed["src.identity"].startswith("spiffe://listed.example/ns/web/sa/front,")
@@ -206,14 +192,7 @@ async def test_a_service_that_is_not_exported_is_unknown(west):
 async def test_a_service_is_unknown_as_soon_as_its_export_ends(west):
     await answered(west, f"{HOST}:80")
     await west.deploy("reviews", 10, everywhere=False)
-    status = 200
-    async with asyncio.timeout(60):
-        while status == 200:
-            try:
-                await answered(west, f"{HOST}:80")
-            except RefusedError as error:
-                status = error.status
-    assert status == 503
+    assert await until(lambda: refused(west, f"{HOST}:80")) == 503
     await west.replicas[0].until_logged(route="exported", code=503, reason="cluster_not_found")
 
 
@@ -261,8 +240,8 @@ async def test_an_inner_tunnel_without_a_certificate_is_refused_by_the_pod(west)
 
 
 async def test_the_caller_verifies_the_inner_identity(west):
-    caller = Caller(west.replicas[0].hbone, west.front, GATEWAY_IDENTITY, "east-net")
     with pytest.raises(HboneError, match=r"expected spiffe://cluster\.local/ns/shop/sa/other"):
-        await caller.request(f"{HOST}:80", ("spiffe://cluster.local/ns/shop/sa/other",), b"")
-    await caller.close()
+        await call_through(
+            west.replicas[0], west.front, f"{HOST}:80", ("spiffe://cluster.local/ns/shop/sa/other",)
+        )
     assert west.receivers[f"{west.block}.10"].served == []

@@ -1,7 +1,6 @@
 """Identities on a real API server: TokenReview, creating a single CA, and roots in every namespace."""
 
 import asyncio
-from contextlib import asynccontextmanager
 from random import Random
 
 import pytest
@@ -20,7 +19,7 @@ from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_apiserver.kinds import namespace, pod
 from tests.support.fakes.recorded_sink import RecordedSink
 from tests.support.rigs.kube_read import connect
-from tests.support.waiting import cancel, until
+from tests.support.waiting import background, until
 
 SYSTEM = "istio-system"
 
@@ -56,14 +55,11 @@ async def test_a_bound_token_names_its_pod_and_dies_with_it(api_server, transpor
     )
     await asyncio.to_thread(api_server.admin.delete, a_pod("ztunnel-1"))
 
-    async def until_refused():
-        async with asyncio.timeout(30):
-            while True:  # the API server remembers its answer for ten seconds
-                await TokenReviewVerifier(transport, ("istio-ca",), SystemClock()).verify(token)
-                await asyncio.sleep(0.2)
+    def review():
+        return TokenReviewVerifier(transport, ("istio-ca",), SystemClock()).verify(token)
 
     with pytest.raises(TokenRefusedError, match="the API server refuses the token"):
-        await until_refused()
+        await until(review, lambda _: False, pause=0.2)  # the API server keeps its answer for ten seconds
 
 
 async def test_a_token_for_somebody_else_is_refused(api_server, transport):
@@ -85,7 +81,7 @@ async def test_replicas_that_start_together_make_one_root(api_server, transport)
     await asyncio.to_thread(api_server.admin.delete, manifest)
     other: CaSecret = await ca_of(transport)
     changed = asyncio.Event()
-    async with following(cas[0].watch(lambda _bundle: changed.set(), lambda _problem: None)):
+    async with background(cas[0].watch(lambda _bundle: changed.set(), lambda _problem: None)):
         await asyncio.wait_for(changed.wait(), 60)
     assert cas[0].bundle == other.bundle
 
@@ -114,7 +110,7 @@ async def test_every_namespace_gets_the_roots(api_server, transport):
         await until(lambda: asyncio.to_thread(data, name), lambda seen: seen == ca.bundle.roots_text)
 
     source = KubernetesSource(transport, system_namespace=SYSTEM, random=Random(1))
-    async with following(source.run(Sink())), following(roots.run()):
+    async with background(source.run(Sink()), roots.run()):
         await until_right(SYSTEM)
         await asyncio.to_thread(api_server.admin.create, namespace("shop"))
         await until_right("shop")
@@ -122,13 +118,3 @@ async def test_every_namespace_gets_the_roots(api_server, transport):
         await asyncio.to_thread(lambda: api_server.admin.apply(edited, manager="mallory"))
         await until_right("shop")
         assert data("kube-system") == ""
-
-
-@asynccontextmanager
-async def following(doing):
-    task = asyncio.ensure_future(doing)
-    try:
-        yield
-        assert not task.done(), task
-    finally:
-        await cancel(task)

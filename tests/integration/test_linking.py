@@ -83,7 +83,7 @@ async def test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves(cluster
     assert remote(west, NAME.format("east")) is None, "west must not create a second link"
 
     await west.replicas["west-0"].stop()
-    west.replicas["west-0"]._flags = ("--linking=manual",)
+    west.flags = ("--linking=manual",)
     await west.start("west-0")
     await east.until(lambda: remote(east, NAME.format("west")) is None, 30, "the end of the link")
     assert rbac.refused(east.api.audit.requests(rbac.USER, mark)) == []

@@ -5,7 +5,6 @@ import urllib.request
 
 import pytest
 
-from tests.support.builders.kube_objects import SYSTEM
 from tests.support.oracles.prometheus import Recording, board, check_alerts, check_data, check_traffic
 
 GLOBAL = {"solo.io/service-scope": "global"}
@@ -45,11 +44,11 @@ def scrape(cluster):
 async def clusters(two_api_servers, mesh):
     """Return east and west, linked both ways. East has two replicas, and west's gateway is reachable."""
     east, west = await mesh.pair(two_api_servers)
-    async with mesh.gateway_of_west(f"spiffe://cluster.local/ns/{SYSTEM}/sa/peer-west-istio-remote") as port:
-        east.link(west, hbone=port)
-        west.link(east)
-        await asyncio.gather(east.start("east-0"), east.start("east-1"), west.start("west-0"))
-        yield east, west
+    await west.start_gateway("peer-west-istio-remote")
+    east.link(west)
+    west.link(east)
+    await asyncio.gather(east.start("east-0"), east.start("east-1"), west.start("west-0"))
+    return east, west
 
 
 async def test_dashboards_have_data_and_alerts_fire(clusters, tmp_path):

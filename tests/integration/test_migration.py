@@ -18,10 +18,9 @@ from tests.support.fakes.istiod_stand_in import (
     MULTI_NETWORK,
     RIGHT,
     generated,
-    short,
 )
 from tests.support.oracles.istiod_model import Flags, istiod
-from tests.support.rigs.beside_cluster import BesideCluster, linked
+from tests.support.rigs.beside_cluster import linked
 
 GLOBAL = {"solo.io/service-scope": "global"}
 HOST = "reviews.shop.mesh.internal"
@@ -34,49 +33,40 @@ _READ = (
 )  # fmt: skip
 
 
-class Moving(BesideCluster):
-    """A cluster whose only replica is restarted in another mode."""
+async def restart_in(east, mode):
+    for replica in east.replicas.values():
+        await replica.stop()
+    east.set_mode(mode)
+    await east.start("east-0")
 
-    flags: Flags = Flags()
 
-    async def mode(self, word):
-        replica = self.replicas.get("east-0")
-        if replica is not None and replica.pid:
-            await replica.stop()
-        self._flags = (f"--mode={word}", *self.istiod_flags())
-        if replica is not None:
-            replica._flags = self._flags
-        await self.start("east-0")
+def seen_through_istiod(east, flags=None):
+    """Return the endpoints that istiod would send now, by host, as (network, capacity) pairs."""
+    objects = [
+        msgspec.convert({**tree, "kind": kind}, KINDS_BY_NAME[kind].type)
+        for version, kind in _READ
+        for tree in east.api.admin.items(version, kind)
+    ]
+    records = istiod(objects, flags or Flags(), cluster="east").values()
+    endpoints: dict[str, list[tuple[str, int]]] = {}
+    for service in records:
+        if isinstance(service, Service):
+            endpoints[service.hostname] = sorted(
+                (each.network, each.capacity or 1)
+                for each in records
+                if isinstance(each, Workload)
+                and any(entry.service == service.resource_name for entry in each.services)
+            )
+    return endpoints
 
-    def seen_through_istiod(self):
-        """Return the endpoints that istiod would send now, by host, as (network, capacity) pairs."""
-        objects = [
-            msgspec.convert({**tree, "kind": kind}, KINDS_BY_NAME[kind].type)
-            for version, kind in _READ
-            for tree in self.api.admin.items(version, kind)
-        ]
-        records = istiod(objects, self.flags, cluster="east").values()
-        endpoints: dict[str, list[tuple[str, int]]] = {}
-        for service in records:
-            if isinstance(service, Service):
-                endpoints[service.hostname] = sorted(
-                    (each.network, each.capacity or 1)
-                    for each in records
-                    if isinstance(each, Workload)
-                    and any(entry.service == service.resource_name for entry in each.services)
-                )
-        return endpoints
 
-    async def until_written(self, *wanted):
-        await self.until(lambda: {short(key) for key in generated(self.api)} == {*wanted}, 30, f"{wanted}")
-        return generated(self.api)
+async def until_istiod_tells(east, host, *endpoints):
+    await east.until(lambda: seen_through_istiod(east).get(host) == sorted(endpoints), 30, host)
 
-    async def until_istiod_tells(self, host, *endpoints):
-        await self.until(lambda: self.seen_through_istiod().get(host) == sorted(endpoints), 30, host)
 
-    def addresses(self):
-        status = generated(self.api)[ENTRY].get("status") or {}
-        return sorted(each["value"] for each in status.get("addresses", ()) if each["host"] == HOST)
+def addresses(east):
+    status = generated(east.api)[ENTRY].get("status") or {}
+    return sorted(each["value"] for each in status.get("addresses", ()) if each["host"] == HOST)
 
 
 EAST, WEST = ("east-net", 1), ("west-net", 3)
@@ -85,7 +75,7 @@ EAST, WEST = ("east-net", 1), ("west-net", 3)
 @pytest.fixture
 async def clusters(two_api_servers, tmp_path):
     """East and west share a root. East has an istiod with the right flags. West is running."""
-    async with linked(Moving, two_api_servers, tmp_path) as (east, west):
+    async with linked(two_api_servers, tmp_path) as (east, west):
         _rights(east)
         east.service("reviews", "20.1", 1, labels=GLOBAL)
         await west.start("west-0")
@@ -104,31 +94,31 @@ def _rights(east):
 async def test_from_standalone_to_beside_and_back(clusters):
     """The mode goes from standalone through `both` to beside, and back the same way."""
     east, _ = clusters
-    await east.mode("standalone")
+    await restart_in(east, "standalone")
     client = await east.client(east.replicas["east-0"])
     name = f"shop/{HOST}"
     await east.until(lambda: name in client.services and _capacity(client, name) == 4, 30, "both clusters")
-    vips = east.addresses()
+    vips = addresses(east)
     assert len(vips) == 2
     uid = (await east.until_written(ENTRY))[ENTRY]["metadata"]["uid"]
 
-    await east.mode("both")  # 1: peerd and istiod both serve
-    await east.until_istiod_tells(HOST, EAST, WEST)
+    await restart_in(east, "both")  # 1: peerd and istiod both serve
+    await until_istiod_tells(east, HOST, EAST, WEST)
     await east.until(lambda: _capacity(client, name) == 4, 30, "ztunnels that have not moved yet")
-    assert east.seen_through_istiod()[LOCAL] == [EAST]
+    assert seen_through_istiod(east)[LOCAL] == [EAST]
 
-    await east.mode("beside")  # 2: all ztunnels have moved
-    await east.until_istiod_tells(HOST, EAST, WEST)
+    await restart_in(east, "beside")  # 2: all ztunnels have moved
+    await until_istiod_tells(east, HOST, EAST, WEST)
     written = await east.until_written(ENTRY, ENDPOINTS)
     assert written[ENTRY]["metadata"]["uid"] == uid, "the entry must not be created again"
-    assert east.addresses() == vips, "istiod reads the same addresses from the entry's status"
+    assert addresses(east) == vips, "istiod reads the same addresses from the entry's status"
 
-    await east.mode("both")
+    await restart_in(east, "both")
     again = await east.client(east.replicas["east-0"])
     await east.until(lambda: name in again.services and _capacity(again, name) == 4, 30, "both clusters")
-    await east.mode("standalone")
+    await restart_in(east, "standalone")
     await east.until_written(ENTRY)
-    assert east.addresses() == vips
+    assert addresses(east) == vips
 
 
 def _capacity(client, service):
@@ -141,24 +131,23 @@ async def test_from_remote_secrets(clusters):
     east, _ = clusters
     east.istiod.flags({MULTI_NETWORK: "true"})
     east.istiod.rolled_out()
-    east.flags = Flags(services_select_entries=True, multi_network=True)
-    before = east.seen_through_istiod()
-    await east.mode("beside")  # 1: installed and linked
+    flags = Flags(services_select_entries=True, multi_network=True)
+    before = seen_through_istiod(east, flags)
+    await restart_in(east, "beside")  # 1: installed and linked
     await east.until_written(
         "ServiceEntry/istio-system/autogen.shop.reviews",
         "WorkloadEntry/istio-system/autogen.west.shop.reviews",
     )
-    after = east.seen_through_istiod()
+    after = seen_through_istiod(east, flags)
     assert {host: after[host] for host in before} == before, "the names in use must not change"
     assert after[HOST] == [], "the global name has no endpoints yet"
 
     east.istiod.flags({**RIGHT, MULTI_NETWORK: "false"})  # 2: change the flags, and remove the secrets
     await asyncio.sleep(2)
-    assert east.seen_through_istiod()[LOCAL] == before[LOCAL]
+    assert seen_through_istiod(east, flags)[LOCAL] == before[LOCAL]
     east.istiod.rolled_out()
-    east.flags = Flags()
-    await east.until_istiod_tells(HOST, EAST, WEST)  # 3: callers move to the global name
-    assert east.seen_through_istiod()[LOCAL] == before[LOCAL]
+    await until_istiod_tells(east, HOST, EAST, WEST)  # 3: callers move to the global name
+    assert seen_through_istiod(east)[LOCAL] == before[LOCAL]
 
 
 async def test_from_istiod_as_xds_server_and_back(clusters):
@@ -166,15 +155,15 @@ async def test_from_istiod_as_xds_server_and_back(clusters):
     east, _ = clusters
     east.istiod.flags({})
     east.istiod.rolled_out()
-    east.flags = Flags(services_select_entries=True)
-    before = east.seen_through_istiod()
-    await east.mode("standalone")  # 1: peerd is installed under its own name, and has no clients
+    flags = Flags(services_select_entries=True)
+    before = seen_through_istiod(east, flags)
+    await restart_in(east, "standalone")  # 1: peerd is installed under its own name, and has no clients
     await east.until_written(ENTRY)
-    after = east.seen_through_istiod()
+    after = seen_through_istiod(east, flags)
     assert {host: after[host] for host in before} == before
     client = await east.client(east.replicas["east-0"])  # 2: ztunnels now use it
     name = f"shop/{HOST}"
     await east.until(lambda: name in client.services and _capacity(client, name) == 4, 30, "both clusters")
     assert f"shop/{LOCAL}" in client.services
     await east.replicas["east-0"].stop()  # back: ztunnels use istiod again, and peerd is uninstalled
-    assert {host: east.seen_through_istiod()[host] for host in before} == before
+    assert {host: seen_through_istiod(east, flags)[host] for host in before} == before

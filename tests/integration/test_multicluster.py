@@ -15,14 +15,13 @@ from tests.support.fakes.balancer import Balancer
 from tests.support.helm import helm
 from tests.support.oracles import rbac
 from tests.support.rigs.documented import BLOCK
-from tests.support.rigs.operated import ROOT, OperatedCluster, peerd, running, write_kubeconfig
+from tests.support.rigs.operated import ROOT, peerd, running, write_kubeconfig
 from tests.support.rigs.ports import unused_ports
 
 __all__ = ["running"]
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
-Pair = tuple[OperatedCluster, OperatedCluster]
 EAST, WEST = "admin@east/eu:1", "arn:aws:eks:us-west-1:123456789012:cluster/west"
 
 

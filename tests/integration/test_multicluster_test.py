@@ -38,7 +38,7 @@ LOGIN = {".dockerconfigjson": "e30="}
 async def linked(running, tmp_path_factory):
     """East has a link to west, but not the other way round. The operator has the documented rights."""
     east, west = running
-    east.link(west, hbone=west.gateway_port)
+    east.link(west)
     (role,) = (yaml.safe_load(text) for kind, text in blocks("docs/platform/test.md") if kind == "yaml")
     contexts = {"away": ({"server": f"https://127.0.0.1:{unused_ports(1)[0]}"}, {"token": "unused"})}
     for cluster in running:

@@ -57,9 +57,7 @@ async def test_good_certificates_of_two_clusters_are_let_in(pair):
     """Each of the other tests changes one thing in these valid certificates."""
     east, west = pair
 
-    key = east.link(west)
-
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.sync_with(west)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
@@ -120,9 +118,7 @@ async def test_two_trust_domains_peer_where_each_knows_the_others_root(pair, roo
     west.info = renamed(west.info, trust_domain="other")
     west.service.commit_info(west.info)
 
-    key = east.link(west, trust_domain="other")
-
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.sync_with(west, trust_domain="other")
 
 
 async def test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart(pair, root):

@@ -9,7 +9,6 @@ from google.protobuf import json_format
 
 from peerd.api.envoy import discovery_pb2 as discovery
 from peerd.model.resource import ADDRESS, DEBUG_SYNCZ, DELTA_METHOD, STATE_OF_THE_WORLD_METHOD
-from peerd.peering.core.session import PeerState
 from peerd.xds.core.messages import Node, delta_request
 from tests.support.rigs.ads import running_ads, stream_to
 from tests.support.rigs.peering import inbound, service
@@ -31,8 +30,7 @@ async def test_syncz_names_each_peer_that_is_served_and_what_it_has_of_each_type
         east = new_peer("east", instance="peerd-0123abcd")
         await west.start(service("reviews", 3))
         await east.start()
-        key = east.link(west)
-        await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+        await east.sync_with(west)
         await until(lambda: all_acked(west))
         async with stream_to(ads.address, STATE_OF_THE_WORLD_METHOD) as stream:
             await stream.send(discovery.DiscoveryRequest(type_url=DEBUG_SYNCZ).SerializeToString())

@@ -36,8 +36,7 @@ async def pair(new_peer):
 
 async def linked(pair, **fields):
     east, west = pair
-    key = east.link(west, **fields)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE, "live")
+    key = await east.sync_with(west, **fields)
     return east, west, key
 
 
@@ -93,7 +92,7 @@ async def test_each_single_change_needs_only_the_batch_of_its_round(new_peer, mo
     await west.start(service("reviews"))
     key = east.link(west)
     counts = range(2, 2 + 2 * IMPORT_BATCH)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.until_state(key, PeerState.LIVE)
     for healthy in (*counts, 99):
         await change(east, west, key, healthy)
     assert [healthy for healthy in batches if healthy in counts] == list(counts)
@@ -113,12 +112,11 @@ async def test_after_missed_changes_only_the_difference_is_sent(root, new_peer):
     await east.start()
     await one.start(*(service(f"s{number}") for number in range(200)))
     await two.start(*(service(f"s{number}", 2 if number == 7 else 1) for number in range(1, 200)))
-    key = east.link(one)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    key = await east.sync_with(one)
     east.changes.clear()
     east.dialer.configure([(key, east.gateway(two, key=key))])
     await east.until(lambda: east.row(key).traffic.epoch == two.epoch and east.row(key).connected)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.until_state(key, PeerState.LIVE)
     moved = [change for change in east.changes if isinstance(change, ImportChange)]
     assert {(change.name, change.service) for change in moved} == {
         ("shop/s0", None),
@@ -138,7 +136,7 @@ async def test_a_peer_whose_sources_are_not_complete_is_never_in_sync(new_peer):
     assert east.row(key).counts.freshness is Freshness.STALE
     assert key not in east.imports
     west.service.sources_synced()
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.until_state(key, PeerState.LIVE)
 
 
 async def test_invalid_resources_are_refused_one_by_one(pair):
@@ -158,12 +156,10 @@ async def test_invalid_resources_are_refused_one_by_one(pair):
     assert "trust domain" in refused["shop/thief"]
     assert set(east.imports[key]) == {"shop/reviews", "shop/ratings", "shop/good"}
     # The server learns which resource was refused, and the link stays up.
-    for _ in range(100):
-        views = {view.type_url: view for peer in inbound(west.service) for view in peer.machine.statuses()}
-        if views[FEDERATED_SERVICE].rejections:
-            break
-        await asyncio.sleep(0.01)
-    assert {name for name, _ in views[FEDERATED_SERVICE].rejections} == set(refused)
+    (rejections,) = await until(
+        lambda: [each.rejections for each in inbound(west.service)[0].machine.statuses() if each.rejections]
+    )
+    assert {name for name, _ in rejections} == set(refused)
     assert east.row(key).status.state is PeerState.LIVE
 
 
@@ -174,8 +170,7 @@ async def test_services_of_a_segment_are_shown_to_that_segment_only(new_peer):
     secret = service("secret", global_host="secret.shop.blue.internal", scope=FederationScope.SEGMENT)
     await east.start()
     await west.start(here, secret)
-    key = east.link(west, domains=frozenset({"blue.internal"}))
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    key = await east.sync_with(west, domains=frozenset({"blue.internal"}))
     assert east.imports[key] == {"shop/shared": here}
 
 
@@ -188,7 +183,7 @@ async def test_a_change_of_our_own_segment_is_told_to_peers_by_new_streams(pair)
     assert east.row(key).status.state is PeerState.LIVE, "nothing changed"
     east.dialer.update_hello("blue", east.info.network)
     await east.until(lambda: "shop/secret" not in east.imports[key], "the other segment's view")
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.until_state(key, PeerState.LIVE)
     assert "shop/reviews" in east.imports[key]
     east.dialer.update_hello("", east.info.network)
     await east.until(lambda: "shop/secret" in east.imports[key], "back again")
@@ -207,7 +202,7 @@ async def test_a_peer_cannot_see_another_segment_by_claiming_it(pair):
     west.locations.put(gateway, renamed(east.info, segment="red"))
     await east.until(lambda: "shop/secret" not in east.imports[key], "the running stream ended too")
     west.locations.put(ObjectKey("istio-system", "peer-north"), renamed(east.info, cluster="north"))
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.until_state(key, PeerState.LIVE)
     assert "shop/secret" not in east.imports[key]
     west.locations.put(gateway, None)
     await east.until(lambda: "shop/secret" in east.imports[key], "what was known is known no more")
@@ -247,7 +242,7 @@ async def test_heartbeats_of_another_issuer_keep_no_session_alive(new_peer):
 async def test_a_peer_that_is_not_who_its_gateway_says_is_refused_with_the_reason(pair, fields, words):
     east, west = pair
     key = east.link(west, **fields)
-    await east.until(lambda: east.row(key).status.state is PeerState.REFUSED)
+    await east.until_state(key, PeerState.REFUSED)
     assert words in east.row(key).status.last_error
     assert not east.imports.get(key)
 
@@ -255,9 +250,9 @@ async def test_a_peer_that_is_not_who_its_gateway_says_is_refused_with_the_reaso
 async def test_a_refusal_ends_when_the_gateway_is_corrected(pair):
     east, west = pair
     key = east.link(west, network="elsewhere")
-    await east.until(lambda: east.row(key).status.state is PeerState.REFUSED)
+    await east.until_state(key, PeerState.REFUSED)
     east.dialer.configure([(key, east.gateway(west, key=key))])
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.until_state(key, PeerState.LIVE)
 
 
 async def test_a_certificate_of_another_root_is_refused_with_the_reason(root, new_peer):
@@ -266,7 +261,7 @@ async def test_a_certificate_of_another_root_is_refused_with_the_reason(root, ne
     await east.start()
     await west.start()
     key = east.link(west)
-    await east.until(lambda: east.row(key).status.state is PeerState.REFUSED)
+    await east.until_state(key, PeerState.REFUSED)
     assert "which this cluster does not trust" in east.row(key).status.last_error
 
 
@@ -291,7 +286,7 @@ async def test_a_refusal_names_the_presented_identity(new_peer):
     refusal = "cluster west refuses cluster east: spiffe://cluster.local/ns/shop/sa/reviews is not a control"
     accepted = "accepted here: spiffe://cluster.local/ns/istio-system/sa/peerd"
     with capture_logs() as logs:
-        await east.until(lambda: east.row(key).status.state is PeerState.REFUSED)
+        await east.until_state(key, PeerState.REFUSED)
     error = east.row(key).status.last_error
     assert refusal in error
     assert "sa/peerd" not in error
@@ -303,7 +298,7 @@ async def test_a_refusal_names_the_presented_identity(new_peer):
 async def test_a_gateway_that_leads_back_to_us_is_self_and_dialled_no_more(pair):
     east, _ = pair
     key = east.link(east.address)
-    await east.until(lambda: east.row(key).status.state is PeerState.SELF)
+    await east.until_state(key, PeerState.SELF)
     assert not east.imports.get(key)
 
 
@@ -313,7 +308,7 @@ async def test_two_clusters_of_one_name_are_refused_not_merged(root, new_peer):
     await east.start()
     await twin.start(service("reviews"))
     key = east.link(twin.address)
-    await east.until(lambda: east.row(key).status.state is PeerState.REFUSED)
+    await east.until_state(key, PeerState.REFUSED)
     assert "cluster ids must be unique" in east.row(key).status.last_error
 
 
@@ -330,11 +325,7 @@ async def test_unlinking_withdraws_everything_and_disconnects(pair):
     east.dialer.configure([(key, None)])
     assert east.imports[key] == {}
     assert east.views[key] is None
-    for _ in range(2000):
-        if not inbound(west.service):
-            break
-        await asyncio.sleep(0.01)
-    assert inbound(west.service) == ()
+    await until(lambda: not inbound(west.service))
 
 
 async def test_the_second_of_two_addresses_is_tried(pair):
@@ -346,8 +337,7 @@ async def test_the_second_of_two_addresses_is_tried(pair):
         return east.connect(host, port if host == "127.0.0.1" else 1)
 
     east.dialer.parts.connect = connect
-    key = east.link(west, addresses=("127.0.0.2", "127.0.0.1"))
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.sync_with(west, addresses=("127.0.0.2", "127.0.0.1"))
     assert calls == ["127.0.0.2", "127.0.0.1"]
 
 
@@ -363,15 +353,13 @@ async def test_a_name_is_resolved_anew_for_each_dial(new_peer):
     east.dialer.parts.resolve = resolve
     await east.start()
     await west.start(service("reviews"))
-    key = east.link(west, addresses=("west.example",))
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    key = await east.sync_with(west, addresses=("west.example",))
     assert east.row(key).traffic.address.startswith("127.0.0.1:")
 
 
 async def test_the_newest_stream_of_an_instance_wins_and_other_instances_stay_connected(pair):
     east, west = pair
-    key = east.link(west)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    key = await east.sync_with(west)
     channel = east.connect(*_target(west))
     stream = await channel.open(DELTA_METHOD, Hello("east", "another").metadata())
     await stream.send(b"")  # the server admits the stream, then refuses this request, which has no type
@@ -447,8 +435,7 @@ async def test_imports_survive_a_restart_and_are_there_before_any_peer_answers(r
     journal = ImportJournal(tmp_path / "imports")
     east = new_peer("east", authority, storage=journal)
     await east.start()
-    key = east.link(west)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    key = await east.sync_with(west)
     await east.until(lambda: east.row(key).counts.freshness is Freshness.FRESH)
     await east.stop()
     journal.close()
@@ -463,7 +450,7 @@ async def test_imports_survive_a_restart_and_are_there_before_any_peer_answers(r
     assert again.imports[key] == {"shop/reviews": service("reviews", 3)}, "restored before west answers"
     assert again.importer.unsynced() == (key,)
     again.importer.withdraw_unlinked()
-    await again.until(lambda: again.row(key).status.state is PeerState.LIVE)
+    await again.until_state(key, PeerState.LIVE)
     assert again.importer.unsynced() == ()
     assert again.row(key).traffic.received_bytes <= 1024
     await again.stop()
@@ -494,8 +481,7 @@ async def test_few_imports_of_a_large_peer_wait_for_derivation_at_a_time(new_pee
     names = [f"s{number}" for number in range(1000)]
     await west.start(*(service(name) for name in names))
     await east.start()
-    key = east.link(west)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    key = await east.sync_with(west)
     assert len(east.imports[key]) == 1000
     west.service.commit([(f"shop/{name}", None) for name in names])
     await east.until(lambda: not east.imports[key])
@@ -513,7 +499,7 @@ async def test_large_messages_wait_for_each_other_but_small_ones_do_not(new_peer
         await peer.start(*(service(f"s{number}") for number in range(size)))
         keys.append(east.link(peer))
     await until(lambda: hits(PEER_SYNCS) != before)
-    await east.until(lambda: east.row(keys[2]).status.state is PeerState.LIVE)
+    await east.until_state(keys[2], PeerState.LIVE)
     derived.set()
     await east.until(lambda: [len(east.imports.get(key, ())) for key in keys] == [100, 100, 1])
     large = [each.peer for each in east.changes if isinstance(each, ImportChange) and each.peer != keys[2]]

@@ -219,8 +219,7 @@ async def test_one_dead_peer_does_not_slow_a_healthy_one(link, new_peer):
     north = new_peer("north", Authority("north", root), rules=FAST)
     await north.start(service("n"))
     link.proxy.faults.black_hole = True
-    key = link.east.link(north)
-    await link.east.until(lambda: link.east.row(key).status.state is PeerState.LIVE, "north beside it")
+    key = await link.east.sync_with(north)
     await link.until(PeerState.STALE)
-    await link.east.until(lambda: link.east.row(key).status.state is PeerState.LIVE, "north still")
+    await link.east.until_state(key, PeerState.LIVE)
     await healed(link)

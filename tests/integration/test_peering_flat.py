@@ -36,8 +36,7 @@ async def pair(flat):
     await east.start()
     west.export(*((each.uid, each) for each in (pod(1), pod(2))))
     await west.start(service("reviews", 2))
-    key = east.link(west)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE, "live")
+    key = await east.sync_with(west)
     return east, west, key
 
 
@@ -69,7 +68,7 @@ async def test_endpoints_are_removed_when_their_peer_leaves_the_network(pair):
         east.dialer.update_hello("", "flat")
         await east.until(lambda: len(east.workloads[key]) == 2, "and again")
     west.service.commit_info(renamed(west.info, network="elsewhere"))
-    await east.until(lambda: east.row(key).status.state is PeerState.REFUSED, "its Gateway's label says flat")
+    await east.until_state(key, PeerState.REFUSED)
 
 
 async def test_a_peer_cannot_see_endpoints_of_another_network_by_claiming_it(pair):
@@ -116,8 +115,7 @@ async def test_workloads_of_a_peer_that_is_not_on_our_network_are_refused(new_pe
     await west.start(service("reviews", 2))
     for view in west.service._exports._views.values():
         view.commit([ResourceChange(ADDRESS, pod(1).uid, encode_address(pod(1)))])
-    key = east.link(west)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    key = await east.sync_with(west)
     assert east.workloads == {}
     ((_, reason),) = east.row(key).counts.refused
     assert "reached through a gateway" in reason
@@ -133,7 +131,7 @@ async def test_endpoints_survive_a_restart_and_a_sync_sweeps_those_that_went_mea
     await east.start()
     key = east.link(west)
     await east.until(lambda: len(east.workloads.get(key, ())) == 2)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.until_state(key, PeerState.LIVE)
     await east.stop()
     journal.close()
     west.export((pod(2).uid, None))
@@ -166,6 +164,6 @@ async def test_the_first_peer_on_the_network_waits_until_all_is_encoded_and_miss
     assert not west.service._exports._encoding.done()
     changed = pod(2999, canonical_name="changed meanwhile")
     west.export((pod(0).uid, None), (pod(2998).uid, None), (changed.uid, changed))
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.until_state(key, PeerState.LIVE)
     assert len(east.workloads[key]) == 2998
     assert east.workloads[key][changed.uid] == changed

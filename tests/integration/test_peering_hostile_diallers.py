@@ -9,7 +9,6 @@ from peerd.limits import NAMES_PER_STREAM, PEER_METADATA_CHARACTERS, PEER_REST_S
 from peerd.model.resource import DELTA_METHOD, FEDERATED_SERVICE, PEER_INFO
 from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.messages import HEARTBEAT_METHOD, Hello, encode_heartbeat
-from peerd.peering.core.session import PeerState
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import split_address
 from peerd.xds.core.messages import delta_request
@@ -26,8 +25,7 @@ async def clusters(new_peer):
     west, east, other = (new_peer(name) for name in ("west", "east", "other"))
     await west.start(service("reviews", 3))
     await east.start()
-    key = east.link(west)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.sync_with(west)
     return west, east, other
 
 

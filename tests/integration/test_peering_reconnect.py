@@ -25,15 +25,14 @@ async def test_a_reconnect_with_nothing_changed_costs_a_kibibyte_each_way(new_pe
     await east.start()
     for replica in (one, two):
         await replica.start(*exports)
-    key = east.link(one)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE, "the first sync", 60)
+    key = await east.sync_with(one)
     assert len(east.imports[key]) == SERVICES
     east.changes.clear()
     costs: dict[str, tuple[int, int]] = {}
 
     async def reconnected(how, to):
         await east.until(lambda: east.row(key).traffic.epoch == to.epoch, how, 30)
-        await east.until(lambda: east.row(key).status.state is PeerState.LIVE, how, 30)
+        await east.until_state(key, PeerState.LIVE)
         traffic = east.row(key).traffic
         costs[how] = traffic.received_bytes, traffic.sent_bytes
 

@@ -5,19 +5,16 @@ import contextlib
 import os
 import signal
 import sys
-import time
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from peerd.demo.cluster import Cluster, last_words
+from peerd.demo.cluster import last_words
 from peerd.demo.show import DemoError
-from peerd.demo.ztunnel import Ztunnel
-from peerd.identity import ca_create
 from tests.support.builders import manifests
-from tests.support.rigs.forked_cluster import Peerd
+from tests.support.rigs.forked_cluster import ForkedCluster
 from tests.support.rigs.namespaces import ON_A_DISK_OF_ITS_OWN, can_mount
-from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import until
 
 SERVE = [sys.executable, "-m", "peerd.cli.main", "serve"]
@@ -35,46 +32,20 @@ metadata: {name: istio-system, labels: {topology.istio.io/network: %s-net}}
 class Pair:
     """East and west, each with a process, and a client of east."""
 
-    def __init__(self, root, *, small_disk=False):
-        root_ca = ca_create.make_root("test", time.time())
-        ca_create.write_new(root / "certs", ca_create.root_files(root_ca))
-        ports = iter(unused_ports(10))
-        kinds = ("xds", "peer", "http", "plaintext", "gateway")
-        self.east, self.west = (
-            self._cluster(
-                name,
-                root,
-                dict(zip(kinds, ports, strict=False)),
-                root_ca,
-                on_small_disk(root / name / "state") if small_disk and name == "east" else [],
-            )
-            for name in ("east", "west")
-        )
+    def __init__(self, root, certificates, *, small_disk=False):
+        command = on_small_disk(root / "east" / "state") if small_disk else ()
+        self.east = ForkedCluster("east", root / "east", certificates / "east", command)
+        self.west = ForkedCluster("west", root / "west", certificates / "west")
         for cluster, other in ((self.east, self.west), (self.west, self.east)):
             objects = [SYSTEM % cluster.name, manifests.service("web", 1, everywhere=True)]
             # Only west has a Pod. No gateway runs here, so a Pod in east would take west's calls.
             objects += [manifests.pod("web", 0, "10.0.0.1")] if cluster is self.west else []
             objects += [manifests.remote_gateway(other.name, ["127.0.0.1"], other.ports["peer"])]
             (cluster.manifests / "objects.yaml").write_text("---\n".join(objects))
-        self.client = Ztunnel(
-            "east",
-            f"127.0.0.1:{self.east.ports['xds']}",
-            (root / "certs" / "root-cert.pem").read_bytes(),
-            self.east.token,
-        )
-
-    @staticmethod
-    def _cluster(name, root, ports, root_ca, command):
-        ca_create.write_new(root / "certs" / name, ca_create.make_cluster_ca(root_ca, name, time.time()))
-        (root / name / "manifests").mkdir(parents=True)
-        kind = Cluster if command else Peerd
-        return kind(name, root / name, root / "certs" / name, ports, command)
+        self.client = self.east.ztunnel()
 
     async def live(self):
-        for cluster in (self.east, self.west):
-            await cluster.start()
-        for cluster in (self.east, self.west):
-            await cluster.until_ready(60)
+        await asyncio.gather(self.east.serve(), self.west.serve())
         await self.peer_is("live")
         await self.connect()
         await self.client.until(lambda: len(self.client.remote(NAME)) == 1, 60, "west's endpoints")
@@ -85,13 +56,9 @@ class Pair:
         for cluster in (self.east, self.west):
             await cluster.stop()
 
-    async def peer_is(self, *states, seconds=60.0):
-        state = ""
-        async with asyncio.timeout(seconds):
-            while state not in states:
-                peers = await self.east.debug("peers")  # the list is empty before the first dial
-                state = peers[0]["state"] if peers else ""
-                await asyncio.sleep(0.1)
+    async def peer_is(self, state, seconds=60.0):
+        peers = partial(self.east.debug, "peers")
+        await until(peers, lambda rows: rows and rows[0]["state"] == state, seconds=seconds, pause=0.1)
 
     async def connect(self):
         """Connect as ztunnel does: retry until it works, and report all resources that the client has."""
@@ -110,9 +77,9 @@ def on_small_disk(state):
 
 
 @pytest.fixture
-async def pair(tmp_path, monkeypatch):
+async def pair(tmp_path, certificates, monkeypatch):
     monkeypatch.setenv("PEERD_HEARTBEAT_SECONDS", str(HEARTBEAT))
-    pair = Pair(tmp_path)
+    pair = Pair(tmp_path, certificates)
     try:
         await pair.live()
         yield pair
@@ -120,14 +87,9 @@ async def pair(tmp_path, monkeypatch):
         await pair.close()
 
 
-async def killed(cluster):
-    os.killpg(cluster.pid, signal.SIGKILL)
-    assert await cluster.stop() == -signal.SIGKILL
-
-
 async def test_imports_stay_when_the_peer_is_killed(pair):
     """When the peer returns, nothing changes, because the peer sends the same resources as before."""
-    await killed(pair.west)
+    await pair.west.kill()
     await pair.peer_is("connecting")
     pair.nothing_was_removed()
     await pair.west.start()
@@ -139,10 +101,9 @@ async def test_clients_lose_nothing_when_peerd_is_killed_while_the_peer_is_down(
     """The client connects again and gets no removal, because imports were kept (D13, D22)."""
     kept = pair.east.root / "state" / "imports"
     await wait_for(pair.east, "imports", lambda: b"shop/web" in kept.read_bytes())
-    await killed(pair.west)
-    await killed(pair.east)
-    await pair.east.start()
-    await pair.east.until_ready(60)
+    await pair.west.kill()
+    await pair.east.kill()
+    await pair.east.serve()
     await pair.connect()
     pair.nothing_was_removed()
     await pair.west.start()
@@ -175,10 +136,10 @@ async def test_our_own_pause_longer_than_the_heartbeat_removes_nothing(pair):
 
 
 @pytest.mark.skipif(not can_mount(), reason="a disk of its own takes a mount namespace")
-async def test_a_full_disk_affects_only_the_saved_state(tmp_path, monkeypatch):
+async def test_a_full_disk_affects_only_the_saved_state(tmp_path, certificates, monkeypatch):
     """peerd keeps importing into memory. It reports the full disk once, and saves everything later."""
     monkeypatch.setenv("PEERD_HEARTBEAT_SECONDS", str(HEARTBEAT))
-    pair = Pair(tmp_path, small_disk=True)
+    pair = Pair(tmp_path, certificates, small_disk=True)
     east, west = pair.east, pair.west
     try:
         await pair.live()

@@ -5,17 +5,14 @@ extend this file with a step that uses the verb.
 """
 
 import asyncio
-import time
-from contextlib import asynccontextmanager
 
-from peerd.identity import ca_create
 from peerd.model.kube.kinds import SEGMENT
 from tests.support.apiserver import Request, crds
 from tests.support.builders.cas import revocations
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles import rbac
 from tests.support.rigs.gateway_objects import GatewayStory, a_gateway
-from tests.support.rigs.kube_cluster import KubeCluster, namespace
+from tests.support.rigs.kube_cluster import namespace
 
 GLOBAL = {"solo.io/service-scope": "global"}
 # An object that is left over after the mode `beside` was switched off.
@@ -28,13 +25,14 @@ LEFT_OVER = kube_object(
 )
 
 
-async def test_every_right_is_used_and_nothing_is_refused(new_api_server, two_api_servers, tmp_path):
+async def test_every_right_is_used_and_nothing_is_refused(new_api_server, two_api_servers, mesh):
     """The test combines the API requests of all scenarios below."""
     old = new_api_server(flags=["--feature-gates=WatchList=false"])
     east, west = two_api_servers
     marks = [(server, server.audit.mark()) for server in (old, east, west)]
-    await alone(old, tmp_path / "alone")
-    await linked(east, west, tmp_path / "linked")
+    await alone(old, mesh)
+    await linked(east, west, mesh)
+    await mesh.close()
 
     requests: list[Request] = [
         request for server, mark in marks for request in server.audit.requests(rbac.USER, mark)
@@ -43,24 +41,24 @@ async def test_every_right_is_used_and_nothing_is_refused(new_api_server, two_ap
     assert [str(grant) for grant in rbac.unused(rbac.granted(), requests)] == []
 
 
-async def alone(api, root):
+async def alone(api, mesh):
     """Start without a CA, on a server that cannot stream lists. The CRD of Segment is created only later."""
     segments = api.admin.get(kube_object("CustomResourceDefinition", f"{SEGMENT.plural}.{SEGMENT.group}"))
     api.admin.delete(segments)
     flags = ("--gateway-image=peerd:test",)
-    async with running(KubeCluster("alone", api, root, None, flags=flags)) as cluster:
-        await cluster.until(lambda: api.admin.get(segments) is None, 30, "the end of Segments")
-        replica = await cluster.start("alone-0")
-        await cluster.client(replica)
-        mark = api.audit.mark()
-        await asyncio.to_thread(crds.install, api.admin, [segments])
+    cluster = await mesh.add("alone", api, issuer=None, flags=flags)
+    await cluster.until(lambda: api.admin.get(segments) is None, 30, "the end of Segments")
+    replica = await cluster.start("alone-0")
+    await cluster.client(replica)
+    mark = api.audit.mark()
+    await asyncio.to_thread(crds.install, api.admin, [segments])
 
-        def followed():
-            seen = api.audit.requests(rbac.USER, mark)
-            return any((each.verb, each.resource) == ("watch", SEGMENT.plural) for each in seen)
+    def followed():
+        seen = api.audit.requests(rbac.USER, mark)
+        return any((each.verb, each.resource) == ("watch", SEGMENT.plural) for each in seen)
 
-        await cluster.until(followed, 30, "a watch of Segments")
-        await gateways(cluster)
+    await cluster.until(followed, 30, "a watch of Segments")
+    await gateways(cluster)
 
 
 async def gateways(cluster):
@@ -72,52 +70,46 @@ async def gateways(cluster):
     await story.until(lambda: not story.objects("istio-eastwest"), "the end of its objects")
 
 
-async def linked(east_api, west_api, root):
-    issuer = ca_create.make_root("test", time.time())
-    files = {"ca-crl.pem": revocations(issuer)}
-    async with (
-        running(KubeCluster("east", east_api, root / "east", issuer, ca_files=files)) as east,
-        running(KubeCluster("west", west_api, root / "west", issuer, ca_files=files)) as west,
-    ):
-        east.link(west)
-        west.link(east)
-        await asyncio.gather(east.start("east-0"), west.start("west-0"))
-        reviews = west.service("reviews", "10.1", 2, labels=GLOBAL)
-        await east.until(lambda: entries(east_api), 20, "an entry")
-        await east.until(lambda: entries(east_api)[0]["status"]["addresses"], 20, "addresses")
-        snapshot = kube_object("ConfigMap", "peerd-imports", "istio-system")
-        await east.until(lambda: east_api.admin.get(snapshot), 20, "the snapshot of imports")
-        await exported(east, west)
-        east_api.admin.apply(LEFT_OVER, manager="peerd")
-        west_api.admin.patch(reviews, {"metadata": {"labels": {"solo.io/service-scope": None}}})
-        await east.until(lambda: not entries(east_api), 30, "the end of the entry")
-        await east.until(lambda: east_api.admin.get(LEFT_OVER) is None, 30, "the end of another mode's entry")
-        east_api.admin.create(namespace("later"))
-        crl = kube_object("ConfigMap", "istio-ca-crl", "later")
-        await east.until(lambda: east_api.admin.get(crl), 20, "the list of revocations in a new namespace")
-        await statuses_and_events(east, east.replicas["east-0"])
+async def linked(east_api, west_api, mesh):
+    files = {"ca-crl.pem": revocations(mesh.issuer)}
+    east, west = await mesh.pair((east_api, west_api), ca_files=files)
+    east.link(west)
+    west.link(east)
+    await asyncio.gather(east.start("east-0"), west.start("west-0"))
+    reviews = west.service("reviews", "10.1", 2, labels=GLOBAL)
+    await east.until(lambda: entries(east_api), 20, "an entry")
+    await east.until(lambda: entries(east_api)[0]["status"]["addresses"], 20, "addresses")
+    snapshot = kube_object("ConfigMap", "peerd-imports", "istio-system")
+    await east.until(lambda: east_api.admin.get(snapshot), 20, "the snapshot of imports")
+    await exported(east, west)
+    east_api.admin.apply(LEFT_OVER, manager="peerd")
+    west_api.admin.patch(reviews, {"metadata": {"labels": {"solo.io/service-scope": None}}})
+    await east.until(lambda: not entries(east_api), 30, "the end of the entry")
+    await east.until(lambda: east_api.admin.get(LEFT_OVER) is None, 30, "the end of another mode's entry")
+    east_api.admin.create(namespace("later"))
+    crl = kube_object("ConfigMap", "istio-ca-crl", "later")
+    await east.until(lambda: east_api.admin.get(crl), 20, "the list of revocations in a new namespace")
+    await statuses_and_events(east, east.replicas["east-0"])
 
 
 async def exported(east, west):
-    export = kube_object("ServiceExport", "reviews", "shop")
-    both = [(cluster.api.admin, {**export, "kind": "ServiceImport"}) for cluster in (east, west)]
+    export, imported = (kube_object(kind, "reviews", "shop") for kind in ("ServiceExport", "ServiceImport"))
     east.api.admin.create(namespace("shop"))
     west.api.admin.create(export)
-    for admin, manifest in both:
-        service_import = await east.until(lambda: admin.get(manifest), 30, "a ServiceImport")  # noqa: B023
-        assert service_import["spec"]["type"] == "ClusterSetIP"
-        assert service_import["spec"]["ips"][0].startswith("240.")
-        assert service_import["spec"]["ports"] == [
+    for cluster in (east, west):
+        await cluster.until_condition(imported, "Ready", status="True")
+        tree = cluster.api.admin.get(imported)
+        assert tree["spec"]["type"] == "ClusterSetIP"
+        assert tree["spec"]["ips"][0].startswith("240.")
+        assert tree["spec"]["ports"] == [
             {"name": "http", "port": 80, "protocol": "TCP", "appProtocol": "http"}
         ]
-        ready = ("Ready", "True")
-        await east.until(lambda: ready in conditions(admin.get(manifest)), 20, "its status")  # noqa: B023
-        assert admin.get(manifest)["status"]["clusters"] == [{"cluster": "west"}]
-    good = {("Valid", "True"), ("Ready", "True"), ("Conflict", "False")}
-    await west.until(lambda: conditions(west.api.admin.get(export)) == good, 20, "what west says of it")
+        assert tree["status"]["clusters"] == [{"cluster": "west"}]
+    for kind, status in (("Valid", "True"), ("Ready", "True"), ("Conflict", "False")):
+        await west.until_condition(export, kind, status=status)
+    assert len(west.conditions(export)) == 3
     west.api.admin.delete(export)
-    for admin, manifest in both:
-        await east.until(lambda: admin.get(manifest) is None, 30, "the end of a ServiceImport")  # noqa: B023
+    await east.until(lambda: not any(each.api.admin.get(imported) for each in (east, west)), 30, "no import")
 
 
 async def statuses_and_events(east, replica):
@@ -127,8 +119,7 @@ async def statuses_and_events(east, replica):
         "GatewayClass", "istio-remote", spec={"controllerName": "istio.io/unmanaged-gateway"}
     )
     admin.create(remote)
-    accepted = ("Accepted", "True")
-    await east.until(lambda: accepted in conditions(admin.get(remote)), 20, "an accepted class")
+    await east.until_condition(remote, "Accepted", status="True")
     spec = {"action": "DENY", "rules": [{"to": [{"operation": {"methods": ["GET"]}}]}]}
     admin.create(kube_object("AuthorizationPolicy", "odd", "later", spec=spec))
 
@@ -142,20 +133,6 @@ async def statuses_and_events(east, replica):
     await east.until(lambda: count() == 2, 30, "the same Event, counted")
 
 
-def conditions(tree):
-    assert tree is not None
-    return {(each["type"], each["status"]) for each in tree.get("status", {}).get("conditions", ())}
-
-
 def entries(api):
     """Return all ServiceEntries. In these tests, all of them are generated."""
     return api.admin.items("networking.istio.io/v1", "ServiceEntry")
-
-
-@asynccontextmanager
-async def running(cluster):
-    try:
-        await cluster.prepare()
-        yield cluster
-    finally:
-        await cluster.close()

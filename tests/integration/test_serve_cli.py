@@ -17,11 +17,10 @@ import pytest
 from click.testing import CliRunner
 
 from peerd.cli.main import main
-from peerd.demo.ztunnel import Ztunnel
 from tests.support.builders import manifests
 from tests.support.oracles.html_page import read_page
-from tests.support.rigs.forked_cluster import Peerd
-from tests.support.rigs.ports import unused_ports
+from tests.support.rigs.forked_cluster import ForkedCluster
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.usefixtures("log_restored")
 
@@ -47,19 +46,16 @@ def peer(number, port):
 @pytest.fixture
 async def cluster(tmp_path, certificates):
     """A cluster with one Pod, not started. Its process is forked; test_first_start.py starts a new Python."""
-    (tmp_path / "manifests").mkdir()
+    cluster = ForkedCluster("east", tmp_path, certificates / "east")
     (tmp_path / "manifests" / "system.yaml").write_text(SYSTEM)
     (tmp_path / "manifests" / "pod.yaml").write_text(POD % "10.0.0.1")
-    ports = dict(zip(("xds", "peer", "http", "gateway", "plaintext"), unused_ports(5), strict=True))
-    cluster = Peerd("east", tmp_path, certificates / "east", ports, ())
     yield cluster
     await cluster.stop()
 
 
 @pytest.fixture
-async def ztunnel(cluster, certificates):
-    roots = (certificates / "root-cert.pem").read_bytes()
-    client = Ztunnel("east", f"127.0.0.1:{cluster.ports['xds']}", roots, cluster.token)
+async def ztunnel(cluster):
+    client = cluster.ztunnel()
     yield client
     await client.close()
 
@@ -124,8 +120,7 @@ def test_a_bad_key_set_is_named(cluster, tmp_path, name):
 
 @pytest.fixture
 async def started(cluster):
-    await cluster.start()
-    await cluster.until_ready(60)
+    await cluster.serve()
     return cluster
 
 
@@ -142,8 +137,7 @@ def test_a_corrupt_state_directory_stops_the_start(cluster):
 
 
 async def test_sigterm_drains_within_ten_seconds_with_streams_open(cluster, ztunnel):
-    await cluster.start()
-    await cluster.until_ready(60)
+    await cluster.serve()
     await ztunnel.connect(60)
     started = time.monotonic()
     assert await cluster.stop() == 0
@@ -158,15 +152,11 @@ async def test_unreachable_peers_block_nothing(cluster, ztunnel):
         dead.bind(("127.0.0.1", 0))
         port = dead.getsockname()[1]
         (cluster.manifests / "peers.yaml").write_text("---\n".join(peer(n, port) for n in range(20)))
-        await cluster.start()
-        await cluster.until_ready(60)
+        await cluster.serve()
         await ztunnel.connect(60)
         assert address(ztunnel) == 1
-        states = []
-        async with asyncio.timeout(60):
-            while len(states) < 20:  # dialling begins once the cluster is ready
-                states = [row["state"] for row in await cluster.debug("peers")]
-    assert states == ["connecting"] * 20
+        rows = await until(lambda: cluster.debug("peers"), lambda rows: len(rows) >= 20)
+    assert [row["state"] for row in rows] == ["connecting"] * 20
 
 
 async def test_peering_off_dials_nobody(cluster, monkeypatch):
@@ -177,28 +167,22 @@ async def test_peering_off_dials_nobody(cluster, monkeypatch):
         listener.setblocking(False)
         (cluster.manifests / "peers.yaml").write_text(peer(1, listener.getsockname()[1]))
         monkeypatch.setenv("PEERD_PEERING", "off")
-        await cluster.start()
-        await cluster.until_ready(60)
+        await cluster.serve()
         await asyncio.sleep(0.5)
         with pytest.raises(BlockingIOError):
             listener.accept()
 
 
 async def test_edits_arrive_and_broken_ones_keep_the_last_good_state(cluster, ztunnel):
-    await cluster.start()
-    await cluster.until_ready(60)
+    await cluster.serve()
     await ztunnel.connect(60)
     assert address(ztunnel) == 1
     pod = cluster.manifests / "pod.yaml"
     pod.write_text(POD % "10.0.0.2")
     await ztunnel.until(lambda: address(ztunnel) == 2, 60, "the edit")
     pod.write_text("apiVersion: v1\nkind: Pod\nmetadata: {name: web\nspec: [\n")
-    problems = []
-    async with asyncio.timeout(60):
-        while not problems:
-            problems = [each for each in await cluster.debug("diagnostics") if each["where"] == str(pod)]
-            await asyncio.sleep(0.05)
-    assert "is not valid YAML" in problems[0]["message"]
+    problems = await until(lambda: cluster.debug("diagnostics"), lambda found: str(pod) in str(found))
+    assert [each["code"] for each in problems if each["where"] == str(pod)] == ["FileUnreadable"]
     assert address(ztunnel) == 2
     pod.write_text(POD % "10.0.0.3")
     await ztunnel.until(lambda: address(ztunnel) == 3, 60, "the mended file")
@@ -209,8 +193,7 @@ async def test_bad_objects_are_named_and_the_rest_is_served(cluster, ztunnel):
     (cluster.manifests / "unknown.yaml").write_text("apiVersion: v2\nkind: Thing\nmetadata: {name: t}\n")
     gateway = peer(1, 15012).replace("  addresses: [{type: IPAddress, value: 127.0.0.1}]\n", "")
     (cluster.manifests / "gateway.yaml").write_text(gateway)
-    await cluster.start()
-    await cluster.until_ready(60)
+    await cluster.serve()
     await ztunnel.connect(60)
     assert address(ztunnel) == 1
     problems = {(each["object"], each["field"]) for each in await cluster.debug("diagnostics")}
@@ -221,8 +204,7 @@ async def test_bad_objects_are_named_and_the_rest_is_served(cluster, ztunnel):
 
 async def test_debug_needs_no_token_over_loopback(cluster):
     """A port-forward arrives over loopback. A browser's cross-site requests are refused (D42)."""
-    await cluster.start()
-    await cluster.until_ready(60)
+    await cluster.serve()
     url = f"http://127.0.0.1:{cluster.ports['http']}/debug/peers"
     asked = [({}, 200), ({"Host": "evil.example"}, 403), ({"Sec-Fetch-Site": "cross-site"}, 403)]
     async with aiohttp.ClientSession() as session:
@@ -237,8 +219,7 @@ async def test_debug_needs_no_token_over_loopback(cluster):
 async def test_debug_is_refused_without_a_token(cluster, monkeypatch):
     """Only `/ready` and `/metrics` are open (decision D42)."""
     monkeypatch.setenv("PEERD_DEBUG_LOOPBACK", "token")
-    await cluster.start()
-    await cluster.until_ready(60)
+    await cluster.serve()
     status, metrics = await cluster._get("/metrics", "")
     assert status == 200
     assert b"pilot_xds" in metrics
@@ -251,8 +232,7 @@ async def test_debug_is_refused_without_a_token(cluster, monkeypatch):
 
 
 async def test_every_debug_view_answers_an_operator(cluster, ztunnel, certificates):
-    await cluster.start()
-    await cluster.until_ready(60)
+    await cluster.serve()
     await ztunnel.connect(60)
     assert await cluster.debug("") == sorted(
         [
@@ -269,10 +249,10 @@ async def test_every_debug_view_answers_an_operator(cluster, ztunnel, certificat
     assert (await cluster.debug("names"))["names"] == []
     (workload,) = (await cluster.debug("config_dump"))["workloads"]
     assert workload["addresses"] == ["10.0.0.1"]
-    statuses = set()
-    async with asyncio.timeout(60):
-        while statuses != {"SYNCED"}:  # the ztunnel's last ACK may not have arrived yet
-            (stream,) = await cluster.debug("syncz")
-            statuses = {each["status"] for each in stream["resources"].values()}
+
+    def is_synced(streams):
+        return {each["status"] for each in streams[0]["resources"].values()} == {"SYNCED"}
+
+    (stream,) = await until(lambda: cluster.debug("syncz"), is_synced)
     assert stream["proxy"] == "ztunnel-1.istio-system"
     assert (await cluster.debug("connections"))["totalClients"] == 1

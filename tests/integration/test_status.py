@@ -4,41 +4,25 @@ test_two_kubernetes_clusters.py tests the status of a linked peer.
 """
 
 import asyncio
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
 
 from tests.support.builders.cas import revocations
-from tests.support.builders.kube_objects import kube_object, pod, service
+from tests.support.builders.kube_objects import condition, kube_object, pod, service
 from tests.support.oracles import rbac
 from tests.support.rigs.gateway_objects import a_gateway
 
 GLOBAL = {"solo.io/service-scope": "global"}
 PROBLEM = "peering.peerd.io/Problem"
 REACHABLE = "peering.peerd.io/Reachable"
-NOBODY = SimpleNamespace(name="west", peer_port=1)
+NOBODY = SimpleNamespace(name="west", peer_port=1, gateway_port=0)
 
 
 @pytest.fixture
 async def east(api_server, mesh):
     return await mesh.add("east", api_server)
-
-
-def conditions(cluster, manifest):
-    tree = cluster.api.admin.get(manifest)
-    assert tree is not None
-    return {each["type"]: (each["status"], each["reason"]) for each in tree["status"].get("conditions", ())}
-
-
-def events(cluster, manifest):
-    """Return the reasons of the Events that `kubectl describe` shows."""
-    tree = cluster.api.admin.get(manifest)
-    assert tree is not None
-    return {
-        each["reason"]
-        for each in cluster.api.admin.items("v1", "Event")
-        if each["involvedObject"].get("uid") == tree["metadata"]["uid"]
-    }
 
 
 async def test_conditions_of_others_stay_and_edits_of_ours_are_undone(east):
@@ -52,34 +36,21 @@ async def test_conditions_of_others_stay_and_edits_of_ours_are_undone(east):
     east.api.admin.create(secret)
     rbac.allow_listing_secrets(east.api)
     await east.start("east-0")
-    await east.until(lambda: "RemoteSecretLeftover" in events(east, secret), 20, "a warning of leftovers")
-    await east.until(
-        lambda: conditions(east, broken).get("Accepted") == ("False", "Invalid"), 30, "what is wrong with it"
-    )
-    listed = east.api.admin.get(broken)["status"]["conditions"]
-    assert "spec.addresses" in next(each["message"] for each in listed if each["type"] == "Accepted")
-    assert conditions(east, broken).get(PROBLEM) == ("True", "NotServed")
+    await east.until(lambda: "RemoteSecretLeftover" in east.events(secret), 20, "a warning of leftovers")
+    accepted = partial(east.until_condition, broken, "Accepted", 45)
+    assert "spec.addresses" in (await accepted(status="False", reason="Invalid"))["message"]
+    await east.until_condition(broken, PROBLEM, status="True", reason="NotServed")
 
-    other = {
-        "type": "example.org/Approved",
-        "status": "True",
-        "reason": "ByHand",
-        "message": "",
-        "lastTransitionTime": "2026-01-01T00:00:00Z",
-    }
+    other = condition("example.org/Approved", reason="ByHand")
     east.api.admin.set_status(broken, {"conditions": [other]})
-    await east.until(
-        lambda: conditions(east, broken).get("Accepted") == ("False", "Invalid"), 45, "the edit is undone"
-    )
-    assert conditions(east, broken)["example.org/Approved"] == ("True", "ByHand")
-    await east.until(lambda: "GeneratedObjectReverted" in events(east, broken), 10, "an Event of it")
+    await accepted(status="False", reason="Invalid")
+    assert east.conditions(broken)["example.org/Approved"] == other
+    await east.until(lambda: "GeneratedObjectReverted" in east.events(broken), 10, "an Event of it")
 
     east.api.admin.patch(broken, {"spec": {"addresses": [{"type": "IPAddress", "value": "127.0.0.1"}]}})
-    await east.until(
-        lambda: conditions(east, broken).get("Accepted") == ("True", "Accepted"), 45, "it is mended"
-    )
-    assert PROBLEM not in conditions(east, broken)
-    assert conditions(east, broken)["example.org/Approved"] == ("True", "ByHand")
+    await accepted(status="True", reason="Accepted")
+    assert PROBLEM not in east.conditions(broken)
+    assert east.conditions(broken)["example.org/Approved"] == other
 
 
 async def test_a_developers_mistakes_are_told_by_a_condition_and_an_event(east):
@@ -94,8 +65,8 @@ async def test_a_developers_mistakes_are_told_by_a_condition_and_an_event(east):
         east.api.admin.create(manifest)
     await east.start("east-0")
     for reason, (type_, manifest) in mistakes.items():
-        await east.until(lambda r=reason, m=manifest: r in events(east, m), 45, f"the Event {reason}")
-        assert conditions(east, manifest)[type_][1] == reason
+        await east.until(lambda r=reason, m=manifest: r in east.events(m), 45, f"the Event {reason}")
+        assert east.conditions(manifest)[type_]["reason"] == reason
 
 
 async def test_a_bridge_says_that_a_revocation_shuts_out_sidecars_with_an_old_envoy(api_server, mesh):
@@ -109,8 +80,8 @@ async def test_a_bridge_says_that_a_revocation_shuts_out_sidecars_with_an_old_en
     reviews = east.service("reviews", "20.1", 1, labels=GLOBAL)
     east.api.admin.patch(reviews, {"metadata": {"annotations": {"peering.peerd.io/bridge": "*"}}})
     await east.start("east-0")
-    await east.until(lambda: "CallersRefused" in events(east, reviews), 45, "the Event")
-    assert conditions(east, reviews)[REACHABLE] == ("False", "BridgeEnvoy")
+    await east.until(lambda: "CallersRefused" in east.events(reviews), 45, "the Event")
+    await east.until_condition(reviews, REACHABLE, status="False", reason="BridgeEnvoy")
 
 
 async def test_pods_come_and_go_without_a_write(east):

@@ -8,6 +8,7 @@ import pytest
 
 from peerd.demo.ztunnel import Ztunnel
 from tests.support.builders.kube_objects import kube_object
+from tests.support.fakes.istiod_stand_in import generated
 from tests.support.oracles import rbac
 from tests.support.rigs.kube_cluster import SYSTEM, Tree
 
@@ -16,7 +17,8 @@ UNLABEL = {"metadata": {"labels": {"solo.io/service-scope": None}}}
 LABEL = {"metadata": {"labels": GLOBAL}}
 REVIEWS = "shop/reviews.shop.mesh.internal"
 RATINGS = "shop/ratings.shop.mesh.internal"
-GATEWAY_IDENTITY = f"spiffe://cluster.local/ns/{SYSTEM}/sa/peer-west-istio-remote"
+ENTRY = "ServiceEntry/shop/autogen.shop.ratings"
+FEDERATED = "peering.peerd.io/Federated"
 TAKEOVER_SECONDS = 20.0
 HEARTBEAT_SECONDS = 4  # instead of 15
 
@@ -30,9 +32,9 @@ class Pair:
         self.gateway: Tree = {}
         self.watchers: dict[str, Ztunnel] = {}
 
-    async def begin(self, hbone):
-        """Link and start both clusters. West's gateway answers on port *hbone*."""
-        self.gateway = self.east.link(self.west, hbone=hbone)
+    async def begin(self):
+        await self.west.start_gateway("peer-west-istio-remote")
+        self.gateway = self.east.link(self.west)
         self.west.link(self.east)
         # Both replicas of east dial west's only replica, which must see two peers.
         await asyncio.gather(self.east.start("east-0"), self.east.start("east-1"), self.west.start("west-0"))
@@ -54,40 +56,6 @@ class Pair:
         for client in self.watchers.values():
             await client.until(partial(happened, client), 30.0, what)
 
-    def conditions(self, tree):
-        stored = self.east.api.admin.get(tree) or {}
-        return {each["type"]: each for each in stored.get("status", {}).get("conditions", ())}
-
-    async def says(self, tree, kind, *, status="", text="", seconds=30.0):
-        """Wait until condition *kind* of east's object *tree* has *status* and *text*, then return it."""
-
-        def right():
-            condition = self.conditions(tree).get(kind, {})
-            summary = f"{condition.get('status')} {condition.get('reason')}: {condition.get('message')}"
-            assert condition.get("status") == (status or condition.get("status")), summary
-            assert text in f"{condition.get('reason')} {condition.get('message')}", summary
-            return condition or None
-
-        condition: Tree = await self.east.until(
-            right, seconds, f"{tree['metadata']['name']}: {kind} {status} {text}"
-        )
-        return condition
-
-    def events(self, tree):
-        items = self.east.api.admin.items("v1", "Event", tree["metadata"]["namespace"])
-        about = tree["kind"], tree["metadata"]["name"]
-        return [
-            (each["type"], each["reason"])
-            for each in items
-            if (each["involvedObject"]["kind"], each["involvedObject"]["name"]) == about
-        ]
-
-    def entry(self, service):
-        for tree in self.east.api.admin.items("networking.istio.io/v1", "ServiceEntry"):
-            if tree["metadata"]["name"] == f"autogen.shop.{service}":
-                return tree
-        return None
-
     def writer(self):
         (lease,) = self.east.api.admin.items("coordination.k8s.io/v1", "Lease", SYSTEM)
         holder = lease["spec"]["holderIdentity"]
@@ -99,9 +67,8 @@ class Pair:
 async def pair(two_api_servers, mesh):
     flags = f"--heartbeat-seconds={HEARTBEAT_SECONDS}", "--steering=on"  # west has a gateway here
     pair = Pair(*await mesh.pair(two_api_servers, flags=flags))
-    async with mesh.gateway_of_west(GATEWAY_IDENTITY) as port:
-        await pair.begin(port)
-        yield pair
+    await pair.begin()
+    return pair
 
 
 QUIET_SECONDS = 6.0
@@ -139,10 +106,11 @@ async def test_a_shared_service_and_its_status_survive_a_killed_writer_or_peer(p
         "gloo.solo.io/PeeringSucceeded",
         "gloo.solo.io/PeerDataPlaneProgrammed",
     ):
-        reported = await pair.says(pair.gateway, condition, status="True")
+        reported = await east.until_condition(pair.gateway, condition, status="True")
         assert reported["observedGeneration"] == pair.gateway["metadata"]["generation"]
-    wanted = {("Normal", f"Peer{each}") for each in ("Connected", "Synced", "GatewayReached")}
-    await east.until(lambda: wanted <= set(pair.events(pair.gateway)), 10, "Events about the Gateway")
+    wanted = {"PeerConnected", "PeerSynced", "PeerGatewayReached"}
+    await east.until(lambda: wanted <= east.events(pair.gateway).keys(), 10, "Events about the Gateway")
+    assert {east.events(pair.gateway)[each]["type"] for each in wanted} == {"Normal"}
 
     # Both clusters have `reviews`, which is global only in east so far. Only west has `ratings`.
     ours = east.service("reviews", "10.1", 1, labels=GLOBAL)
@@ -158,24 +126,24 @@ async def test_a_shared_service_and_its_status_survive_a_killed_writer_or_peer(p
         for client in pair.watchers.values()
     }
     assert len(addresses) == 1, "both replicas serve one address"
-    recorded = await east.until(lambda: pair.entry("ratings"), 10, "the entry that records the address")
+    recorded = await east.until(
+        lambda: generated(east.api).get(ENTRY), 10, "the entry that records the address"
+    )
     assert recorded["status"]["addresses"]
     assert recorded["metadata"]["annotations"]["peering.peerd.io/clusters"] == "west"
-    await pair.says(ours, "peering.peerd.io/Federated", status="True", text="west")
+    await east.until(lambda: "west" in east.conditions(ours)[FEDERATED]["message"], 30, "west in the status")
+    assert east.conditions(ours)[FEDERATED]["status"] == "True"
 
-    def written():
-        return west.api.admin.get(ratings).get("status", {}).get("conditions")
-
-    await west.until(written, 30, "conditions of a global Service")
+    await west.until(lambda: west.conditions(ratings), 30, "conditions of a global Service")
 
     # Without the labels, `ratings` disappears, and `reviews` loses west's endpoints.
     west.api.admin.patch(theirs, UNLABEL)
     west.api.admin.patch(ratings, UNLABEL)
     await pair.until_unknown(RATINGS)
     await pair.until_known(REVIEWS, remote=0)
-    await east.until(lambda: pair.entry("ratings") is None, 30, "the end of the entry")
-    await pair.says(ours, "peering.peerd.io/Federated", text="OnlyHere")
-    await west.until(lambda: not written(), 30, "an ordinary Service without conditions")
+    await east.until(lambda: generated(east.api).get(ENTRY) is None, 30, "the end of the entry")
+    await east.until_condition(ours, FEDERATED, reason="OnlyHere")
+    await west.until(lambda: not west.conditions(ratings), 30, "an ordinary Service without conditions")
     west.api.admin.patch(theirs, LABEL)
     west.api.admin.patch(ratings, LABEL)
     await pair.until_known(REVIEWS)
@@ -229,16 +197,19 @@ async def a_writer_is_replaced(pair):
 
 
 async def a_dead_peer_is_kept_and_named(pair, ours):
+    east = pair.east
     before = [removed(client) for client in pair.watchers.values()]
     for replica in pair.west.replicas.values():
         await replica.kill()
     connected = "gloo.solo.io/PeerConnected"
-    await pair.says(pair.gateway, connected, status="False", seconds=20)
-    await pair.says(pair.gateway, connected, status="False", text="Stale", seconds=3 * HEARTBEAT_SECONDS + 30)
-    await pair.says(pair.gateway, "gloo.solo.io/PeeringSucceeded", status="True")
-    await pair.says(pair.gateway, "gloo.solo.io/PeerDataPlaneProgrammed", status="True")
-    await pair.says(ours, "peering.peerd.io/Federated", text="west (stale)")
-    await pair.east.until(lambda: ("Warning", "PeerStale") in pair.events(pair.gateway), 10, "a warning")
+    await east.until_condition(pair.gateway, connected, status="False", seconds=20)
+    await east.until_condition(
+        pair.gateway, connected, status="False", reason="Stale", seconds=3 * HEARTBEAT_SECONDS + 30
+    )
+    await east.until_condition(pair.gateway, "gloo.solo.io/PeeringSucceeded", status="True")
+    await east.until_condition(pair.gateway, "gloo.solo.io/PeerDataPlaneProgrammed", status="True")
+    await east.until(lambda: "west (stale)" in east.conditions(ours)[FEDERATED]["message"], 30, "the status")
+    await east.until(lambda: east.events(pair.gateway)["PeerStale"]["type"] == "Warning", 10, "a warning")
     assert [removed(client) for client in pair.watchers.values()] == before
     await pair.until_known(REVIEWS)
     await pair.until_known(RATINGS)

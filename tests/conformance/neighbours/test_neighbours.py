@@ -35,7 +35,7 @@ from tests.support.oracles.ztunnel_choice import Client
 from tests.support.rigs.clusters import Cluster, put
 from tests.support.rigs.gateways import envoy
 from tests.support.rigs.ports import address_block
-from tests.support.waiting import PATIENCE
+from tests.support.waiting import until
 
 HERE = Path(__file__).parent
 HOST = "plain.shop.mesh.internal"
@@ -208,14 +208,7 @@ async def waypoint(tmp_path, certificates):
     arguments = ("-c", config, "--concurrency", "1", "--disable-hot-restart", "--log-level", "error")
     process = await asyncio.create_subprocess_exec(envoy(), *map(str, arguments))
     try:
-        async with asyncio.timeout(PATIENCE):
-            while True:
-                try:
-                    await call("/")
-                    break
-                except OSError:
-                    assert process.returncode is None
-                    await asyncio.sleep(0.05)
+        await until(lambda: call("/"), lambda _: True, retry=OSError)
         yield call
     finally:
         process.kill()

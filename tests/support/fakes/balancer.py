@@ -11,11 +11,12 @@ from tests.support.waiting import cancel
 class Balancer:
     """Listens on a port of its own. Each connection goes to the next of *ports* that accepts it.
 
-    *ports* can change at any time; open connections stay where they are.
+    *ports* and *hosts* can change at any time; open connections stay where they are.
     """
 
     def __init__(self, ports: Sequence[int] = (), target: str = "127.0.0.1") -> None:
-        self._target = target
+        self.hosts = [target]
+        self.used: set[str] = set()  # the hosts that got a connection
         self.ports = list(ports)
         self.port = 0
         self._server: asyncio.Server | None = None
@@ -60,10 +61,12 @@ class Balancer:
             far[1].transport.abort()
 
     async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
+        self.hosts.append(host := self.hosts.pop(0))
+        self.used.add(host)
         for _ in list(self.ports):
             self.ports.append(self.ports.pop(0))
             with contextlib.suppress(OSError):
-                return await asyncio.open_connection(self._target, self.ports[-1])
+                return await asyncio.open_connection(host, self.ports[-1])
         return None
 
 

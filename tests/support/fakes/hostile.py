@@ -164,8 +164,7 @@ async def east_with_healthy_peer(
         east.info, west.info = (renamed(each.info, network=network) for each in (east, west))
     await east.start()
     await west.start(service("reviews", 3))
-    key = east.link(west)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    await east.sync_with(west)
     try:
         yield root, east, west
     finally:

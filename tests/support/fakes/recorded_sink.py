@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from peerd.model.changes import ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.meta import KubeObject, ObjectKey
-from tests.support.waiting import cancel
+from tests.support.waiting import background, until
 
 Told = dict[tuple[str, ObjectKey], KubeObject]
 
@@ -70,10 +70,7 @@ class RecordedSink:
 
     async def until(self, holds, seconds=30.0):
         """Wait until *holds* returns true. The timeout uses the event loop's clock."""
-        async with asyncio.timeout(seconds):
-            while not holds():
-                await self._more.wait()
-                self._more.clear()
+        await until(holds, seconds=seconds, changed=self._more)
 
     async def until_synced(self, seconds=30.0):
         await self.until(lambda: self.at_sync is not None, seconds)
@@ -83,11 +80,7 @@ class RecordedSink:
 async def running(source, seconds=30.0):
     """Yield the sink after the source has synced. If *seconds* is 0, do not wait."""
     sink = RecordedSink()
-    task = asyncio.ensure_future(source.run(sink))
-    try:
+    async with background(source.run(sink)):
         if seconds:
             await sink.until_synced(seconds)
         yield sink
-        assert not task.done(), task
-    finally:
-        await cancel(task)

@@ -1,7 +1,6 @@
 """Compares the rights in manifests/base with the rights that peerd used, according to an audit log."""
 
 import http
-import time
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,11 +10,11 @@ import yaml
 
 from tests.support.apiserver import ApiServer, Request
 from tests.support.builders.kube_objects import kube_object
+from tests.support.waiting import eventually
 
 BASE = Path(__file__).parents[3] / "manifests" / "base"
 NAMESPACE, ACCOUNT = "istio-system", "peerd"
 USER = f"system:serviceaccount:{NAMESPACE}:{ACCOUNT}"
-_PATIENCE = 30.0
 _ROLES = (
     "serviceaccount",
     "clusterrole",
@@ -78,10 +77,7 @@ def install(server: ApiServer) -> Path:
         server.admin.apply(tree)
     # A role takes effect as a whole, so it is enough to check one of its rights.
     roles = [grants_of([tree])[0] for tree in manifests() if tree.get("rules")]
-    end = time.monotonic() + _PATIENCE
-    while late := [grant for grant in roles if not _allowed(server, grant)]:
-        if time.monotonic() > end:
-            raise TimeoutError(f"the API server still denies these granted rights: {late}")
+    eventually(lambda: all(_allowed(server, grant) for grant in roles), "the granted rights", pause=0.01)
     return server.kubeconfig(server.token(NAMESPACE, ACCOUNT), name=ACCOUNT)
 
 

@@ -5,38 +5,46 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TypeVar
 
 from peerd.identity import ca_create
 from tests.support.apiserver import ApiServer
-from tests.support.fakes.istiod_stand_in import Istiod
+from tests.support.fakes.istiod_stand_in import Istiod, generated, short
 from tests.support.rigs.kube_cluster import SYSTEM, KubeCluster, namespace
+from tests.support.waiting import until
 
 
 class BesideCluster(KubeCluster):
     istiod: Istiod
 
-    def istiod_flags(self) -> tuple[str, ...]:
+    async def until_written(self, *wanted: str):
+        """Wait until exactly these objects are generated, and return them. `short` makes their keys."""
+        return await until(
+            lambda: generated(self.api),
+            lambda trees: {*map(short, trees)} == {*wanted},
+            seconds=90,
+            pause=0.1,
+        )
+
+    def set_mode(self, mode: str) -> None:
+        """Choose the mode for the next start."""
         token = self.root / "istio-token"
         token.write_text(self.api.token(SYSTEM, "peerd", audiences=["istio-ca"]))
-        return (
+        self.flags = (
+            f"--mode={mode}",
             f"--istiod-addr={self.istiod.address}",
             f"--istiod-token-file={token}",
             f"--istiod-root-file={self.istiod.root_file}",
         )
 
 
-_Made = TypeVar("_Made", bound=BesideCluster)
-
-
 @asynccontextmanager
 async def linked(
-    kind: type[_Made], apis: tuple[ApiServer, ApiServer], root: Path
-) -> AsyncIterator[tuple[_Made, KubeCluster]]:
+    apis: tuple[ApiServer, ApiServer], root: Path
+) -> AsyncIterator[tuple[BesideCluster, KubeCluster]]:
     """Yield east, which has an istiod, and west, which exports `reviews`. No peerd runs yet."""
     issuer = ca_create.make_root("test", time.time())
     apis[0].admin.create(namespace(SYSTEM))
-    east = kind("east", apis[0], root / "east", issuer)
+    east = BesideCluster("east", apis[0], root / "east", issuer)
     east.istiod = Istiod(apis[0], root / "istiod", issuer, "east")
     west = KubeCluster("west", apis[1], root / "west", issuer)
     await east.istiod.start()

@@ -98,19 +98,5 @@ def demo_with(fault: str, *options: str, **environment: str) -> subprocess.Compl
     return subprocess.run(command, capture_output=True, text=True, timeout=300, check=False, env=environment)
 
 
-def until_gone(pid: int) -> None:
-    """Wait until process *pid* has ended. Poll it, because it is not a child of this process."""
-    deadline = time.monotonic() + 30
-    while time.monotonic() < deadline:
-        try:
-            state = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
-        except (FileNotFoundError, ProcessLookupError):
-            return
-        if state == "Z":
-            return
-        time.sleep(0.05)
-    raise AssertionError(f"process {pid} outlived SIGTERM by 30 s")
-
-
 if __name__ == "__main__":
     main()

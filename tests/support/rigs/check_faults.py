@@ -60,8 +60,8 @@ def _labelled(name: str, value: str | None) -> Tree:
 
 def _link(pair: CheckedPair, change: Callable[[Tree], Any]) -> AbstractAsyncContextManager[None]:
     """Change east's link to west for the duration of the `with` block."""
-    before = pair.east.gateway(pair.west, hbone=pair.hbone["west"])
-    after = pair.east.gateway(pair.west, hbone=pair.hbone["west"])
+    before = pair.east.gateway(pair.west)
+    after = pair.east.gateway(pair.west)
     change(after)
     patch = {part: after[part] for part in ("metadata", "spec")}
     undo = {part: before[part] for part in ("metadata", "spec")}
@@ -80,9 +80,9 @@ async def no_control_port(pair: CheckedPair) -> AsyncIterator[None]:
 @asynccontextmanager
 async def no_data_port(pair: CheckedPair) -> AsyncIterator[None]:
     """Nobody answers on west's HBONE port."""
-    await pair.stop_gateway(pair.west)
+    await pair.west.stop_gateway()
     yield
-    await pair.start_gateway(pair.west)
+    await pair.west.start_gateway()
 
 
 def unknown_host(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
@@ -110,7 +110,7 @@ def no_network(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
 
 
 def wrong_network_of_gateway(pair: CheckedPair) -> AbstractAsyncContextManager[None]:
-    tree = own_gateway(pair.east, pair.hbone["east"])
+    tree = own_gateway(pair.east)
     return patched(pair.east, tree, _labelled(NETWORK, "other"), _labelled(NETWORK, "east-net"))
 
 
@@ -193,7 +193,7 @@ async def no_lease(pair: CheckedPair) -> AsyncIterator[None]:
 @asynccontextmanager
 async def one_way(pair: CheckedPair) -> AsyncIterator[None]:
     """West has no link to east, although east links to west and shares a service."""
-    tree = pair.west.gateway(pair.east, hbone=pair.hbone["east"])
+    tree = pair.west.gateway(pair.east)
     await asyncio.to_thread(pair.west.api.admin.delete, tree)
     yield
     await asyncio.to_thread(pair.west.api.admin.create, tree)
@@ -217,7 +217,7 @@ async def flat_network(pair: CheckedPair) -> AsyncIterator[None]:
             space = kube_object("Namespace", SYSTEM)
             for tree, name in (
                 (space, own),
-                (own_gateway(here, pair.hbone[here.name]), own),
+                (own_gateway(here), own),
                 (here.gateway(other), f"{other.name}-net"),
             ):
                 patches = _labelled(NETWORK, "flat"), _labelled(NETWORK, name)
@@ -248,7 +248,7 @@ async def restarted(pair: CheckedPair) -> AsyncIterator[None]:
     for cluster, flag in ((pair.east, "--mode=split"), (pair.west, "--cluster-id=east")):
         (replica,) = cluster.replicas.values()
         await replica.stop()
-        replica._flags = (flag,)
+        cluster.flags = (flag,)
     await asyncio.gather(pair.east.start("east-0"), pair.west.start("west-0"))
     yield
 

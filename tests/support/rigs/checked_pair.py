@@ -7,7 +7,6 @@ istio-cni's DaemonSet and ConfigMap, and the status of the east-west gateways.
 import asyncio
 import time
 from collections.abc import Callable, Collection
-from contextlib import AsyncExitStack
 from pathlib import Path
 
 from peerd.identity import ca_create
@@ -18,15 +17,12 @@ from peerd.operate.check.catalogue import IDS
 from peerd.operate.check.gather import gather_all
 from peerd.operate.clusters import open_clusters
 from tests.support.apiserver import ApiServer, kubeconfig
-from tests.support.builders import identities
 from tests.support.builders.kube_objects import SYSTEM, condition, deployment, kube_object, pod
-from tests.support.fakes.gateway_stand_in import gateway_of
-from tests.support.fakes.kubelet import Kubelet, peerd_pod
 from tests.support.oracles import rbac
 from tests.support.rigs.kube_cluster import KubeCluster, Tree
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 
-GATEWAY_IDENTITY = f"spiffe://cluster.local/ns/{SYSTEM}/sa/istio-eastwest"
 GLOBAL = {"solo.io/service-scope": "global"}
 
 
@@ -40,42 +36,27 @@ class CheckedPair:
             for name, api in zip(("east", "west"), servers, strict=True)
         )
         self.kubeconfig = root / "kubeconfig"
-        self.hbone = dict(zip(("east", "west"), unused_ports(2), strict=True))
-        self.stand_ins: dict[str, AsyncExitStack] = {}
-        self._kubelets = AsyncExitStack()
 
     async def begin(self) -> None:
         for cluster in (self.east, self.west):
             await cluster.prepare()
-            await self.start_gateway(cluster)
-        self.east.link(self.west, hbone=self.hbone["west"])
-        self.west.link(self.east, hbone=self.hbone["east"])
+            await cluster.start_gateway()
+        self.east.link(self.west)
+        self.west.link(self.east)
         await asyncio.gather(self.east.start("east-0"), self.west.start("west-0"))
         for cluster in (self.east, self.west):
-            (replica,) = cluster.replicas.values()
-            ports = {(f"{SYSTEM}/{replica.name}", 15014): replica.ports["http"]}
-            kubelet = await self._kubelets.enter_async_context(Kubelet(cluster.api, ports))
-            kubelet.logs[f"{SYSTEM}/{replica.name}"] = replica.log
-            await asyncio.to_thread(self._write, cluster, kubelet.node)
+            await cluster.start_kubelet()
+            await asyncio.to_thread(self._write, cluster)
         self._write_kubeconfig()
 
-    def _write(self, cluster: KubeCluster, node: str) -> None:
+    def _write(self, cluster: KubeCluster) -> None:
         admin = cluster.api.admin
-        admin.create(peerd_pod(f"{cluster.name}-0", node))
-        admin.create(own_gateway(cluster, self.hbone[cluster.name]))
+        admin.create(own_gateway(cluster))
         admin.create(gateway_pod())
         admin.create(cni_configuration())
         admin.create(ztunnel_daemon_set(f"{cluster.name}-net"))
         cluster.service(f"{cluster.name}-only", "0.10", 1, labels=GLOBAL)
         cluster.service("both", "0.11", 1, labels=GLOBAL)
-
-    async def start_gateway(self, cluster: KubeCluster) -> None:
-        shown = identities.material(identities.cluster_bundle(self.issuer, cluster.name), GATEWAY_IDENTITY)
-        self.stand_ins[cluster.name] = AsyncExitStack()
-        await self.stand_ins[cluster.name].enter_async_context(gateway_of(shown, self.hbone[cluster.name]))
-
-    async def stop_gateway(self, cluster: KubeCluster) -> None:
-        await self.stand_ins[cluster.name].aclose()
 
     def _write_kubeconfig(self) -> None:
         east = self.east.api.access()
@@ -108,32 +89,27 @@ class CheckedPair:
     async def until(
         self, done: Callable[[report.Report], object], seconds: float = 90.0, *, dial: bool = True
     ) -> report.Report:
-        end = time.monotonic() + seconds
-        while True:
+        async def look():
             result = await self.check(dial=dial)
-            if done(result):
-                return result
-            if time.monotonic() > end:
-                raise AssertionError("\n".join(report.text(result, symbols=False, short=True)))
-            await asyncio.sleep(1.0)  # a check takes much processor time
+            assert done(result), "\n".join(report.text(result, symbols=False, short=True))
+            return result
+
+        return await until(look, seconds=seconds, pause=1.0, retry=AssertionError)  # a check is costly
 
     async def until_fine(self) -> report.Report:
         return await self.until(lambda result: not result.count(Level.ERROR) + result.count(Level.WARNING))
 
     async def close(self) -> None:
-        for stand_in in self.stand_ins.values():
-            await stand_in.aclose()
-        await self._kubelets.aclose()
         for cluster in (self.east, self.west):
             await cluster.close()
 
 
-def own_gateway(cluster: KubeCluster, hbone: int) -> Tree:
+def own_gateway(cluster: KubeCluster) -> Tree:
     """Return the cluster's east-west gateway, with the status that peerd would write."""
     listeners = [
         {"name": name, "port": port, "protocol": protocol, "tls": {"mode": "Passthrough"}}
         for name, port, protocol in (
-            ("cross-network", hbone, "HBONE"),
+            ("cross-network", cluster.gateway_port, "HBONE"),
             ("xds-tls", cluster.peer_port, "TLS"),
         )
     ]

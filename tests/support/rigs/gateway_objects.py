@@ -73,12 +73,6 @@ class GatewayStory:
     def uid(self, name: str) -> str:
         return str(self.gateway(name)["metadata"]["uid"])
 
-    def conditions(self, name: str) -> set[tuple[str, str]]:
-        return {
-            (each["type"], each["status"])
-            for each in self.gateway(name).get("status", {}).get("conditions", ())
-        }
-
     def change(self, name: str, patch: Tree) -> None:
         self._admin.patch(a_gateway(name), patch)
 

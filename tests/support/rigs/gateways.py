@@ -46,6 +46,15 @@ def envoy() -> str:
     return binary
 
 
+async def call_through(gateway, shown: TlsMaterial, name: str, identities: Iterable[str]) -> bytes:
+    """Send "hello" to *name* over a new connection to *gateway*, with the certificate *shown*."""
+    caller = Caller(gateway.hbone, shown, GATEWAY_IDENTITY, "east-net")
+    try:
+        return await caller.request(name, identities, b"hello")
+    finally:
+        await caller.close()
+
+
 class GatewayCluster(Cluster):
     """A cluster with Pods that answer requests, and an east-west gateway. *block* is `127.a.b`."""
 

@@ -14,20 +14,19 @@ all replicas through one port, as through a Service.
 
 import asyncio
 import base64
-import os
-import signal
 import sys
 import time
 from collections.abc import Callable, Mapping
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any
 
-from peerd.demo.cluster import Cluster
 from peerd.demo.show import DemoError
 from peerd.demo.ztunnel import Ztunnel
 from peerd.identity import ca_create
 from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiServer
+from tests.support.builders import identities
 from tests.support.builders.kube_objects import (
     HTTP,
     NODE,
@@ -39,8 +38,10 @@ from tests.support.builders.kube_objects import (
     service,
 )
 from tests.support.fakes.balancer import Balancer
+from tests.support.fakes.gateway_stand_in import gateway_of
+from tests.support.fakes.kubelet import Kubelet, peerd_pod
 from tests.support.oracles import rbac
-from tests.support.rigs.forked import Forked
+from tests.support.rigs.forked_cluster import ForkedCluster
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import until
 
@@ -50,21 +51,17 @@ BUSY = 3.0  # factor for all timeouts, to allow for a busy machine
 ZTUNNEL: Tree = pod("ztunnel-1", "ztunnel", "10.244.0.250", namespace=SYSTEM)
 
 
-class Replica(Cluster):
+class Replica(ForkedCluster):
     """One `peerd serve` process of a cluster."""
 
-    def __init__(
-        self, cluster: "KubeCluster", name: str, flags: tuple[str, ...], code: Path | None = None
-    ) -> None:
-        kinds = ("xds", "peer", "http", "plaintext")
+    def __init__(self, cluster: "KubeCluster", name: str, code: Path | None = None) -> None:
         root = cluster.root / name
-        root.mkdir(parents=True, exist_ok=True)
         # `python -m` searches the working directory first, so change to the old version's directory.
         old = ("env", f"--chdir={code}", f"PYTHONPATH={code}", f"POD_NAME={name}", *SERVE)
-        super().__init__(name, root, root, dict(zip(kinds, unused_ports(4), strict=True)), old)
-        self._is_old = code is not None
+        super().__init__(name, root, root, old if code else ())
+        # These clusters have no gateway, so probes would take all calls away from peers.
+        self.environment = {"POD_NAME": name, "PEERD_STEERING": "off"}
         self._cluster = cluster
-        self._flags = flags
 
     def arguments(self) -> list[str]:
         return [
@@ -75,7 +72,7 @@ class Replica(Cluster):
             f"--http-addr=127.0.0.1:{self.ports['http']}",
             f"--state-dir={self.root / 'state'}",
             "--log-format=json",
-            *self._flags,
+            *self._cluster.flags,
         ]
 
     def token(self) -> str:
@@ -83,17 +80,6 @@ class Replica(Cluster):
 
     def operator_token(self) -> str:
         return self._cluster.operator_token
-
-    def _started(self) -> Any:
-        if self._is_old:
-            return super()._started()
-        # These clusters have no gateway, so probes would take all calls away from peers.
-        environment = {**os.environ, "POD_NAME": self.name, "PEERD_STEERING": "off"}
-        return Forked(["serve", *self.arguments()], self.log, environment)
-
-    async def kill(self) -> None:
-        os.killpg(self.pid, signal.SIGKILL)
-        assert await self.stop() == -signal.SIGKILL
 
 
 class KubeCluster:
@@ -103,7 +89,7 @@ class KubeCluster:
         name: the cluster id; its network is `<name>-net`.
         api: must be running and empty.
         issuer: the mesh's root CA. With None, peerd makes a CA of its own, which no peer trusts.
-        flags: further flags of `peerd serve`.
+        flags: further flags of `peerd serve`, for each later start.
         ca_files: further files of the Secret `cacerts`, such as `ca-crl.pem`.
     """
 
@@ -123,12 +109,14 @@ class KubeCluster:
         self.replicas: dict[str, Replica] = {}
         self.operator_token = ""
         self._issuer = issuer
-        self._flags = flags
+        self.flags = flags
+        self.gateway_port = 0
         self._ca_files = dict(ca_files or {})
         self._balancer = Balancer()
         self._ways: dict[str, Balancer] = {}  # a balancer for each replica that has clients
         self._ztunnel: Tree = {}
         self._clients: list[Ztunnel] = []
+        self._gateway, self._kubelet = AsyncExitStack(), AsyncExitStack()
 
     @property
     def peer_port(self) -> int:
@@ -164,15 +152,16 @@ class KubeCluster:
 
     # -- objects -----------------------------------------------------------------------------------------
 
-    def gateway(self, other: "KubeCluster", *, hbone: int = 15008) -> Tree:
-        """Return an istio-remote Gateway to *other*. *hbone* is the port of that cluster's gateway."""
+    def gateway(self, other: "KubeCluster", *, hbone: int = 0) -> Tree:
+        """Return an istio-remote Gateway to *other*. *hbone* replaces the port of that cluster's gateway."""
+        hbone = hbone or other.gateway_port or 15008
         link = remote_gateway(
             f"peer-{other.name}", f"{other.name}-net", "127.0.0.1", control=other.peer_port, data=hbone
         )
         link["metadata"]["labels"]["topology.istio.io/cluster"] = other.name
         return link
 
-    def link(self, other: "KubeCluster", *, hbone: int = 15008) -> Tree:
+    def link(self, other: "KubeCluster", *, hbone: int = 0) -> Tree:
         return self.api.admin.create(self.gateway(other, hbone=hbone))
 
     def service(self, name: str, ip: str, pods: int, *, labels: Mapping[str, str] | None = None) -> Tree:
@@ -185,17 +174,55 @@ class KubeCluster:
             admin.create(pod(f"{name}-{number}", name, f"10.244.{ip.rpartition('.')[2]}.{number}"))
         return stored
 
+    def conditions(self, manifest: Tree) -> dict[str, Tree]:
+        """Return the present conditions of an object, by type."""
+        status = (self.api.admin.get(manifest) or {}).get("status") or {}
+        return {each["type"]: each for each in status.get("conditions", ())}
+
+    async def until_condition(self, manifest: Tree, kind: str, seconds: float = 30, **fields: str) -> Tree:
+        """Wait until the object has a condition of type *kind* with these *fields*, and return that."""
+
+        def look():
+            found = self.conditions(manifest)[kind]
+            assert fields.items() <= found.items(), found
+            return found
+
+        return await self.until(look, seconds, f"{manifest['metadata']['name']}: {kind} {fields}")
+
+    def events(self, manifest: Tree) -> dict[str, Tree]:
+        """Return the Events that `kubectl describe` shows for an object, by reason."""
+        uid = self.api.admin.get(manifest)["metadata"]["uid"]
+        events = self.api.admin.items("v1", "Event")
+        return {each["reason"]: each for each in events if each["involvedObject"].get("uid") == uid}
+
     # -- processes ---------------------------------------------------------------------------------------
 
     async def start(self, name: str, *, seconds: float = 30.0, code: Path | None = None) -> Replica:
         """Start a replica and wait until it is ready. *code* is a folder with another version of `peerd`."""
         replica = self.replicas.get(name)
         if replica is None:
-            replica = self.replicas[name] = Replica(self, name, self._flags, code)
+            replica = self.replicas[name] = Replica(self, name, code)
             self._balancer.ports.append(replica.ports["peer"])
-        await replica.start()
-        await replica.until_ready(seconds * BUSY)
+        await replica.serve(seconds * BUSY)
         return replica
+
+    async def start_gateway(self, account: str = "istio-eastwest", domain: str = "cluster.local") -> None:
+        """Answer peers' probes on `gateway_port`, in place of an Envoy."""
+        ca = identities.cluster_bundle(self._issuer, self.name)
+        shown = identities.material(ca, f"spiffe://{domain}/ns/{SYSTEM}/sa/{account}")
+        self.gateway_port = self.gateway_port or unused_ports(1)[0]
+        await self._gateway.enter_async_context(gateway_of(shown, self.gateway_port))
+
+    async def stop_gateway(self) -> None:
+        await self._gateway.aclose()
+
+    async def start_kubelet(self, **labels: str) -> None:
+        """Give each replica a Pod with these *labels*. Commands can forward its port and read its log."""
+        ports = {(f"{SYSTEM}/{name}", 15014): each.ports["http"] for name, each in self.replicas.items()}
+        kubelet = await self._kubelet.enter_async_context(Kubelet(self.api, ports))
+        for name, replica in self.replicas.items():
+            kubelet.logs[f"{SYSTEM}/{name}"] = replica.log
+            self.api.admin.create(peerd_pod(name, kubelet.node, **labels))
 
     async def client(self, replica: Replica, *, seconds: float = 20.0) -> Ztunnel:
         """A ztunnel-like client of one replica, connected over TLS with a real token."""
@@ -231,6 +258,8 @@ class KubeCluster:
 
     async def close(self) -> None:
         await self.disconnect()
+        await self.stop_gateway()
+        await self._kubelet.aclose()
         for replica in self.replicas.values():
             if replica.pid:
                 await replica.stop()

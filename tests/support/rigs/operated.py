@@ -21,51 +21,35 @@ from click.testing import CliRunner, Result
 from peerd.cli.main import main
 from peerd.identity import ca_create
 from tests.support.apiserver import ApiServer, kubeconfig
-from tests.support.builders import identities
 from tests.support.fakes.balancer import Balancer
-from tests.support.fakes.gateway_stand_in import gateway_of
-from tests.support.fakes.kubelet import Kubelet, peerd_pod
-from tests.support.rigs.kube_cluster import SYSTEM, KubeCluster
+from tests.support.rigs.kube_cluster import KubeCluster
 from tests.support.rigs.ports import address_block
-from tests.support.waiting import cancel
+from tests.support.waiting import background
 
 ROOT = Path(__file__).parents[3]
 CLASSES = ROOT / "manifests" / "base" / "gateway-classes.yaml"
-GATEWAY = f"spiffe://cluster.local/ns/{SYSTEM}/sa/istio-eastwest"
-
-
-class OperatedCluster(KubeCluster):
-    """`gateway_port` is the local port to which the load balancer forwards HBONE."""
-
-    gateway_port = 0
 
 
 @asynccontextmanager
 async def operated(
     name: str, api: ApiServer, root: Path, issuer: ca_create.Issuer, *, flags: tuple[str, ...] = ()
-) -> AsyncIterator[OperatedCluster]:
+) -> AsyncIterator[KubeCluster]:
     """Run a cluster with one replica of peerd. The replica is configured to deploy gateways."""
-    cluster = OperatedCluster(name, api, root / name, issuer, flags=("--gateway-image=peerd:test", *flags))
+    cluster = KubeCluster(name, api, root / name, issuer, flags=("--gateway-image=peerd:test", *flags))
     address = f"{address_block()}.1"
     control, data = Balancer(), Balancer()
     try:
         await cluster.prepare()
         for tree in yaml.safe_load_all(CLASSES.read_text()):
             api.admin.apply(tree)
-        replica = await cluster.start(f"{name}-0")
-        shown = identities.material(identities.cluster_bundle(issuer, name), GATEWAY)
-        ports = {(f"{SYSTEM}/{replica.name}", 15014): replica.ports["http"]}
-        async with gateway_of(shown) as port, Kubelet(api, ports) as kubelet:
-            api.admin.create(peerd_pod(replica.name, kubelet.node))
-            cluster.gateway_port = port
-            control.ports, data.ports = [cluster.peer_port], [port]
-            await control.start(address, 15012)
-            await data.start(address, 15008)
-            cloud = asyncio.create_task(balance(api, address))
-            try:
-                yield cluster
-            finally:
-                await cancel(cloud)
+        await cluster.start(f"{name}-0")
+        await cluster.start_gateway()
+        await cluster.start_kubelet()
+        control.ports, data.ports = [cluster.peer_port], [cluster.gateway_port]
+        await control.start(address, 15012)
+        await data.start(address, 15008)
+        async with background(balance(api, address)):
+            yield cluster
     finally:
         await asyncio.gather(control.close(), data.close())
         await cluster.close()

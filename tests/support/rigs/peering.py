@@ -27,6 +27,7 @@ from peerd.peering.access import PeerAuthorizer, PeerLocations
 from peerd.peering.core.heartbeat import HeartbeatRules
 from peerd.peering.core.importer import Importer
 from peerd.peering.core.messages import Hello
+from peerd.peering.core.session import PeerState
 from peerd.peering.core.storage import ImportStorage
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
@@ -39,6 +40,7 @@ from peerd.transport.http2 import Http2Channel, Http2Server
 from peerd.transport.tls import TlsMaterial
 from peerd.xds.connections import ConnectionRegistry
 from tests.support.builders.mesh_certs import PEERD, Authority
+from tests.support.waiting import PATIENCE, until
 
 
 class TestTls:
@@ -211,17 +213,20 @@ class PeeringCluster:
     def row(self, key: ObjectKey) -> PeerSnapshot:
         return next(row for row in self.table.snapshot() if row.key == key)
 
-    async def until(self, condition: Callable[[], bool], what: str = "", seconds: float = 30.0) -> None:
+    async def until(self, condition: Callable[[], bool], what: str = "", seconds: float = PATIENCE) -> None:
         """Wait until *condition* is true. It is checked whenever imports or peers of this cluster change."""
-        try:
-            async with asyncio.timeout(seconds):
-                while not condition():
-                    self.moved.clear()
-                    await self.moved.wait()
-        except TimeoutError:
-            raise AssertionError(
-                f"not within {seconds} s: {what or condition}; {self.table.snapshot()}"
-            ) from None
+        await until(
+            condition, what=lambda: f"{what} {self.table.snapshot()}", seconds=seconds, changed=self.moved
+        )
+
+    async def until_state(self, key: ObjectKey, state: PeerState) -> None:
+        await self.until(lambda: self.row(key).status.state is state, state.name)
+
+    async def sync_with(self, other: "PeeringCluster | str", **fields: object) -> ObjectKey:
+        """Link to *other*, and wait until the link is live."""
+        key = self.link(other, **fields)
+        await self.until_state(key, PeerState.LIVE)
+        return key
 
     def _changed(self, changes: Sequence[Change]) -> None:
         self.changes += changes

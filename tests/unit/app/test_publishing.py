@@ -12,6 +12,7 @@ from tests.support.rigs.publishing import (
     running,
 )
 from tests.support.rigs.virtual import virtual
+from tests.support.waiting import until
 
 FEDERATED = "peering.peerd.io/Federated"
 
@@ -131,8 +132,7 @@ async def test_after_a_slow_start_no_peer_is_called_stale_before_it_was_dialled(
         await asyncio.sleep(60)
         rig.server.start()
         before = rig.writes()
-        while not again.publishing._settled:  # noqa: ASYNC110 (no event to await)
-            await asyncio.sleep(0.1)
+        await until(lambda: again.publishing._settled, seconds=600, pause=0.1)
         await asyncio.sleep(4)
         again.change_peer(PeerState.LIVE)
         await asyncio.sleep(60)

@@ -18,7 +18,7 @@ from tests.simulation.loop import run
 from tests.support.fakes.fake_apiserver import Scripted, kinds, server
 from tests.support.fakes.fake_apiserver.faults import error_event, status
 from tests.support.rigs.virtual import virtual
-from tests.support.waiting import cancel
+from tests.support.waiting import cancel, until
 
 PODS = Target((Resource("", "v1", "pods", "Pod"),))
 ENTRIES = Target(
@@ -63,10 +63,7 @@ class Recorder(Handler):
         self._more.set()
 
     async def until(self, holds, seconds=2000.0):
-        async with asyncio.timeout(seconds):
-            while not holds():
-                await self._more.wait()
-                self._more.clear()
+        await until(holds, seconds=seconds, changed=self._more)
 
 
 class Bench:

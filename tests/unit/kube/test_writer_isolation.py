@@ -15,7 +15,7 @@ from tests.simulation.loop import SimClock
 from tests.support.fakes.fake_objects import FakeObjects, status
 from tests.support.rigs.virtual import virtual
 from tests.support.rigs.writer_rig import ENTRIES, entry
-from tests.support.waiting import cancel
+from tests.support.waiting import cancel, until
 
 OTHERS = Resource("apps", "v1", "deployments", "Deployment")
 WEBHOOK = Response(500, b'{"message":"Internal error occurred: failed calling webhook \\"v.example.com\\""}')
@@ -70,8 +70,7 @@ class Running:
     async def written_after(self, name, resource=ENTRIES, order=0):
         began = asyncio.get_running_loop().time()
         self.want(name, resource, order)
-        while self.api.get(resource.plural, "shop", name) is None:  # noqa: ASYNC110 (polls as a user does)
-            await asyncio.sleep(0.1)
+        await until(lambda: self.api.get(resource.plural, "shop", name), seconds=600, pause=0.1)
         return asyncio.get_running_loop().time() - began
 
 

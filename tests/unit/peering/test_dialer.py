@@ -63,10 +63,7 @@ class Dialling:
         return self.network.channel(f"{host}:{port}", certificate=CERTIFICATE)
 
     async def until(self, state):
-        async with asyncio.timeout(30):
-            while self.table.state(KEY) is not state:
-                self.moved.clear()
-                await self.moved.wait()
+        await until(lambda: self.table.state(KEY) is state, changed=self.moved)
 
 
 async def _silent(stream):
@@ -238,8 +235,7 @@ async def test_derivation_is_told_while_a_peer_does_not_let_us_import(new_peer):
     east, west = new_peer("east", authority), new_peer("west", authority)
     await east.start()
     await west.start(service("reviews"))
-    key = east.link(west)
-    await east.until(lambda: east.row(key).status.state is PeerState.LIVE)
+    key = await east.sync_with(west)
     west.authorizer.set_importers(Audience())
     west.service.authorize_again(lambda _cluster, _identity: True)
     await east.until(lambda: east.views[key].barred)

@@ -20,6 +20,7 @@ from peerd.peering.targets import resolver_of_announced
 from peerd.probes.base import GatewayError, ProbeError
 from peerd.probes.prober import Prober
 from tests.simulation.loop import SimClock, run
+from tests.support.waiting import until
 
 WEST = ObjectKey("istio-eastwest", "west")
 OWN = defaultdict(str, {b"\x0a\x00\x00\x01": "a Pod", parse_ip("::ffff:127.0.0.1"): "a Pod"})
@@ -114,9 +115,7 @@ class Rig:
 
     async def seconds_until(self, holds):
         began = self.now()
-        while not holds():
-            assert self.now() - began < 300
-            await asyncio.sleep(0.05)
+        await until(holds, seconds=300, pause=0.05)
         return self.now() - began
 
     def add_services(self, *names, link=str(WEST), is_shared=True, ports=(80,), has_waypoint=False):

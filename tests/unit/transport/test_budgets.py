@@ -84,8 +84,7 @@ class Client(asyncio.Transport):
     async def _deliver(self, data):
         self.server.data_received(data)
         await asyncio.sleep(0)
-        while self._paused and self.is_open:  # noqa: ASYNC110 (no event)
-            await asyncio.sleep(0)
+        await until(lambda: not (self._paused and self.is_open), pause=0)
         await asyncio.sleep(0)
 
     async def call(self, length, sent=0, *headers):

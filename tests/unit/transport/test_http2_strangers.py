@@ -34,6 +34,7 @@ from peerd.transport.http2_frames import (
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tasks import Turns
 from tests.support.rigs.streams import echo
+from tests.support.waiting import until
 
 ECHO = "/t.T/Echo"
 LATE = DataFrame(1, b"\0\0\0\0\4late").serialize()
@@ -208,8 +209,7 @@ class Client(asyncio.Transport):
 
     async def last_error(self):
         """Return the last error code: upper case for a connection error, lower case for a stream error."""
-        while self.paused:  # noqa: ASYNC110 (no event)
-            await asyncio.sleep(0)
+        await until(lambda: not self.paused, pause=0)
         if self.server.failure is not None:
             return ErrorCodes(self.answers[-1][16]).name
         resets = [answer for answer in self.answers if answer[3] == RST_STREAM]

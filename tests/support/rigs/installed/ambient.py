@@ -26,6 +26,7 @@ from tests.support.builders.kube_objects import HTTP, kube_object
 from tests.support.rigs.installed.cluster import InstalledCluster
 from tests.support.rigs.installed.network import DNS
 from tests.support.rigs.installed.pods import Pod
+from tests.support.waiting import eventually_equal
 
 NODE = "node-1"
 _SYSTEM = "istio-system"
@@ -131,8 +132,7 @@ class AmbientPod:
     def answer_with(self, status: int) -> None:
         """Make the application answer with *status* from now on. The Pod stays ready."""
         curl = ("curl", "--silent", "--write-out", "%{http_code}", f"http://127.0.0.1:8080/status/{status}")
-        answer = wait_until(lambda: self.run(*curl).stdout[-3:], str(status))
-        assert answer == str(status), f"the application of {self.name} does not listen"
+        eventually_equal(lambda: self.run(*curl).stdout[-3:], str(status), f"{self.name} listens")
 
     def expect_shares(self, url: str, expected: dict[str, int], *options: str) -> None:
         """Wait until new connections get the *expected* answers, each within 6 points of its percentage."""
@@ -359,11 +359,3 @@ def _exchange(connection: socket.socket, message: bytes, *descriptors: int) -> N
     connection.sendmsg([message], rights)
     answer = connection.recv(4096)
     assert len(answer) <= 2, f"ztunnel answers {answer!r}"
-
-
-def wait_until(look: object, expected: str, seconds: float = _PATIENCE) -> str:
-    """Call *look* until it returns *expected*; return the last result."""
-    end = time.monotonic() + seconds
-    while (actual := look()) != expected and time.monotonic() < end:  # type: ignore[operator]
-        time.sleep(0.3)
-    return str(actual)
