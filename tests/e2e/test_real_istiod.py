@@ -8,7 +8,6 @@ Envoy instead of Istio's build of Envoy.
 
 import re
 from collections import Counter
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
@@ -57,8 +56,6 @@ metadata:
   annotations: {peering.peerd.io/cluster-names: "true"}
 spec: {clusterIP: None, selector: {app: db}, ports: [{name: http, port: 80, targetPort: 8080}]}
 """
-
-Call = Callable[[str], str]  # takes the name of a Service, calls it, and returns the answer
 
 
 def table(mode):

@@ -31,7 +31,6 @@ pytestmark = [
     ),
 ]
 _NEW = "registry.example.com/peerd-new"
-_SYSTEM = "istio-system"
 
 # Sends a request over a new connection, again and again, until there is a file `done`. Prints each failure.
 _CALL = """

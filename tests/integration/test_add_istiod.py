@@ -7,7 +7,7 @@ import os
 
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.releases import releases
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import deployment, kube_object
 from tests.support.helm import CHARTS
 from tests.support.helm.build import built
 from tests.support.rigs.documented import commands, run_in_bash
@@ -24,18 +24,7 @@ kind: ConfigMap
 metadata: {name: istio}
 data: {mesh: of istiod}
 """
-ZTUNNEL = {
-    "apiVersion": "apps/v1",
-    "kind": "DaemonSet",
-    "metadata": {"name": "ztunnel", "namespace": SYSTEM},
-    "spec": {
-        "selector": {"matchLabels": {"app": "ztunnel"}},
-        "template": {
-            "metadata": {"labels": {"app": "ztunnel"}},
-            "spec": {"containers": [{"name": "istio-proxy", "image": "ztunnel"}]},
-        },
-    },
-}
+ZTUNNEL = deployment("ztunnel", {"name": "istio-proxy", "image": "ztunnel"}, kind="DaemonSet")
 
 
 def test_istiod_takes_over_the_names_and_the_mesh_configuration_never_lapses(api_server, tmp_path):

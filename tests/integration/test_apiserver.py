@@ -24,7 +24,6 @@ def test_an_object_is_created_with_its_status(api_server):
     api_server.admin.create(SHOP)
     api_server.admin.create(POD)
     pod = api_server.admin.get(POD)
-    assert pod is not None
     assert pod["status"]["podIP"] == "10.0.0.1"
     assert pod["metadata"]["uid"] != "not-taken"
     assert pod["spec"]["restartPolicy"] == "Always"

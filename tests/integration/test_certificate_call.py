@@ -1,7 +1,6 @@
 """A client that uses another gRPC library calls CreateCertificate, and gets certificates or refusals."""
 
 import time
-from collections.abc import Callable
 
 import grpc
 import grpc.aio
@@ -23,8 +22,6 @@ from tests.support.builders import cas
 from tests.support.builders.identities import START, new_root
 from tests.support.builders.pods import REVIEWS, TRUSTED, Pods
 from tests.support.oracles.ztunnel_ca_rules import check_answer
-
-Call = Callable[..., "grpc.aio.UnaryUnaryCall"]
 
 
 @pytest.fixture

@@ -55,7 +55,6 @@ async def test_a_browser_opens_the_page_and_keeps_it_when_the_pod_is_replaced(ap
     browser.write_text(f'#!/bin/sh\necho "$1" > {seen}.new && mv {seen}.new {seen}\n')
     browser.chmod(0o700)
     process = await run(api_server, BROWSER=str(browser), PATH="/usr/bin:/bin")
-    assert process.stdout is not None
     line = (await process.stdout.readline()).decode()
     address = line.split()[0]
     assert "Pod istio-system/peerd-0" in line

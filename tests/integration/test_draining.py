@@ -7,21 +7,11 @@ from collections import Counter
 import pytest
 
 from peerd.peering.core.session import PeerState
+from tests.support.builders.manifests import own_gateway
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.waiting import PATIENCE
 
 HOST = "reviews.shop.mesh.internal"
-_GATEWAY = """\
-apiVersion: gateway.networking.k8s.io/v1
-kind: Gateway
-metadata:
-  name: istio-eastwest
-  namespace: istio-system
-  annotations: {{solo.io/draining-weight: "{weight}"}}
-spec:
-  gatewayClassName: istio-eastwest
-  listeners: [{{name: cross-network, port: 15008, protocol: HBONE, tls: {{mode: Passthrough}}}}]
-"""
 
 
 @pytest.fixture
@@ -32,6 +22,10 @@ async def clusters(new_peerd):
         by_name[name].service("reviews", 20)
         by_name["east"].link(name, by_name[name].peer_port)
     return by_name
+
+
+def drain(cluster, weight):
+    cluster.write("gateway", own_gateway(cluster.name, (), {"solo.io/draining-weight": weight}))
 
 
 def connections(client, count=10_000):
@@ -58,12 +52,11 @@ async def test_an_annotation_takes_traffic_away_from_a_cluster_and_gives_it_back
         await client.until(reached, PATIENCE, what)
 
     await until(0.5, "both serve alike")
-    west.write("gateway", _GATEWAY.format(weight=75))
+    drain(west, "75")
     await until(0.125, "a quarter of its half is left")
     assert east.peer("west").remote.draining == 75
-    west.write("gateway", _GATEWAY.format(weight=100))
+    drain(west, "100")
     await until(0.0, "nothing is left")
-    west.write("gateway", _GATEWAY.format(weight="all"))
+    drain(west, "all")
     await until(0.5, "a wrong value drains nothing")
-    assert west.peerd is not None
     assert "'all' is not a number from 0 to 100" in str(west.peerd.problems.present())

@@ -94,7 +94,6 @@ async def test_a_name_in_use_is_reported_and_used_once_it_is_free(east):
     east.service("ratings", "10.2", 1, labels=GLOBAL)
     await east.until(lambda: messages(east, TAKEN), 20, "an Event of the name that is taken")
     held = admin.get(theirs)
-    assert held is not None
     assert held["spec"]["hosts"] == ["api.example.com"]
     admin.delete(theirs)
     await east.until(lambda: "ServiceEntry/shop/autogen.shop.ratings" in generated(east.api), 30, "ours")

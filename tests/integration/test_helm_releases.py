@@ -58,7 +58,6 @@ def _objects(api):
 def _arguments(api, name="peerd"):
     where = kube_object("Deployment", name, SYSTEM)
     deployment = api.admin.get(where)
-    assert deployment is not None
     arguments: list[str] = deployment["spec"]["template"]["spec"]["containers"][0]["args"]
     return arguments
 
@@ -86,7 +85,6 @@ def test_an_istiods_class_is_neither_taken_nor_deleted(api_server, releases):
     releases.upgrade({"size": "large"}, "--reuse-values")
     releases.run("uninstall", "peerd", "--no-hooks")
     gateway_class = api_server.admin.get(THEIR_CLASS)
-    assert gateway_class is not None
     assert gateway_class["metadata"]["uid"] == theirs["metadata"]["uid"]
     assert "labels" not in gateway_class["metadata"]
 

@@ -76,7 +76,6 @@ async def test_replicas_that_start_together_make_one_root(api_server, transport)
     assert len({each.bundle.roots_text for each in cas}) == 1
     manifest = kube_object("Secret", SELF_SIGNED_CA, SYSTEM)
     held = api_server.admin.get(manifest)
-    assert held is not None
     assert held["type"] == "istio.io/ca-root"
     await asyncio.to_thread(api_server.admin.delete, manifest)
     other: CaSecret = await ca_of(transport)

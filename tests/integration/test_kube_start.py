@@ -7,8 +7,8 @@ import sys
 import time
 
 import pytest
-import yaml
 
+from tests.support.apiserver.kubeconfig import write
 from tests.support.fakes.fake_apiserver.kinds import namespace, service_entry
 
 _PATIENCE = 60.0
@@ -43,18 +43,8 @@ def end(process):
 
 
 def test_peerd_waits_for_an_unreachable_api_server_until_sigterm(tmp_path):
-    kubeconfig = tmp_path / "kubeconfig"
-    kubeconfig.write_text(
-        yaml.safe_dump(
-            {
-                "clusters": [{"name": "c", "cluster": {"server": "http://127.0.0.1:1"}}],
-                "users": [{"name": "u", "user": {"token": "t"}}],
-                "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
-                "current-context": "c",
-            }
-        )
-    )
-    process = serve(tmp_path, kubeconfig)
+    nobody = {"server": "http://127.0.0.1:1"}, {"token": "t"}
+    process = serve(tmp_path, write(tmp_path / "kubeconfig", {"c": nobody}))
     waiting = next(event for event in events(process) if event["event"] == "api_server_not_ready")
     assert "127.0.0.1:1" in str(waiting["reason"])
     began = time.monotonic()
@@ -89,7 +79,6 @@ def test_peerd_serves_a_cluster_from_its_api_server(api_server, started):
         if event["event"] == "ready":
             break
     system = api_server.admin.get(namespace("istio-system"))
-    assert system is not None
     assert seen["started"]["lineage"] == system["metadata"]["uid"]
     assert seen["root_made"]["secret"] == "istio-system/istio-ca-secret"
     assert seen["ready"]["addresses"] == 2  # and Service default/kubernetes

@@ -78,7 +78,6 @@ async def test_a_cluster_that_links_to_us_is_linked_back_until_it_leaves(cluster
         ("xds-tls", west.peer_port),
     ]
     stored = west.api.admin.get(card)
-    assert stored is not None
     assert stored["metadata"]["generation"] == 1, "the user's link must stay unchanged"
     assert remote(west, NAME.format("east")) is None, "west must not create a second link"
 

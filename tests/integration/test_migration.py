@@ -87,7 +87,6 @@ def _rights(east):
     for file in BESIDE_ROLES.glob("*role.yaml"):
         tree = yaml.safe_load(file.read_text())
         held = east.api.admin.get(tree)
-        assert held is not None
         east.api.admin.apply({**tree, "rules": [*held["rules"], *tree["rules"]]})
 
 

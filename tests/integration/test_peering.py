@@ -20,10 +20,8 @@ from peerd.transport.base import StatusCode, StreamClosed
 from peerd.xds.core.messages import delta_request
 from tests.support.builders.mesh_certs import Authority
 from tests.support.fakes.stepping import SteppedTime
-from tests.support.rigs.peering import PeeringCluster, inbound, renamed, service
+from tests.support.rigs.peering import inbound, renamed, service
 from tests.support.waiting import until
-
-Pair = tuple[PeeringCluster, PeeringCluster]
 
 
 @pytest.fixture

@@ -10,10 +10,8 @@ from peerd.peering.core.session import PeerState
 from peerd.peering.persistence import ImportJournal
 from peerd.xds.core.address import encode_address
 from tests.support.builders.mesh_certs import Authority
-from tests.support.rigs.peering import PeeringCluster, inbound, renamed, service, workload
+from tests.support.rigs.peering import inbound, renamed, service, workload
 from tests.support.waiting import until
-
-Pair = tuple[PeeringCluster, PeeringCluster, ObjectKey]
 
 
 @pytest.fixture

@@ -199,7 +199,6 @@ async def test_a_new_root_cuts_nobody_off(three):
 
     assert [each.failures for each in workloads.values()] == [[], [], []]
     for cluster in three.clusters.values():
-        assert cluster.peerd is not None
         assert len(cluster.peerd.identity.trust().roots) == 1
         await cluster.stop()  # so that all peers reconnect with only the new root
     for cluster in three.clusters.values():

@@ -55,13 +55,6 @@ def held(client):
     return client.services.get(NAME), remote(client)
 
 
-async def settled(cluster):
-    """Wait until everything that arrived was derived and published."""
-    assert cluster.peerd is not None
-    await cluster.peerd.derived()
-    cluster.peerd.ads.window.publish()
-
-
 async def test_ztunnel_gets_all_fields_of_a_service_that_only_a_peer_has(clusters):
     east, _, client = await peered(clusters)
     service = client.services[NAME]
@@ -77,12 +70,10 @@ async def test_ztunnel_gets_all_fields_of_a_service_that_only_a_peer_has(cluster
     assert endpoint.network == "west-net"
     assert endpoint.tunnel_protocol is TunnelProtocol.HBONE
     gateway = endpoint.network_gateway
-    assert gateway is not None
     assert gateway.destination == NetworkAddress("west-net", bytes((127, 0, 0, 1)))
     assert gateway.hbone_mtls_port == 15008
     assert {"web.shop.svc.cluster.local"} < {each.hostname for each in client.services.values()}
     assert not [uid for uid in client.workloads if uid.startswith("west//Pod")]
-    assert east.peerd is not None
     assert east.peerd.problems.present() == ()
 
 

@@ -167,7 +167,6 @@ async def test_the_probe_page_keeps_its_fields(new_peerd):
 
 def test_the_introduction_of_a_released_member_is_understood():
     member = parse_hello(json.loads((SECOND / "hello.json").read_text())).member
-    assert member is not None
     assert (member.cluster, member.network, member.service_account) == ("west", "west-net", "peerd")
     assert [(each.value, each.control_port) for each in member.addresses] == [
         ("127.0.0.1", EXPECTED["info"]["addresses"][0]["control_port"])

@@ -8,9 +8,9 @@ from peerd.peering.core import linking
 from peerd.peering.core.session import PeerState
 from tests.simulation.history import Violation
 from tests.simulation.linked import Mesh, run_mesh
-from tests.simulation.loop import run
 from tests.simulation.seeds import make_ca
 from tests.support.rigs.clusters import gone
+from tests.support.rigs.virtual import virtual
 
 
 def test_members_link_to_each_other_and_to_no_others(tmp_path):
@@ -31,33 +31,29 @@ def test_a_lying_member_is_noticed(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("change", ["address", "CA"])
-def test_a_cluster_that_nobody_can_dial_follows_a_member_by_the_reports_of_others(tmp_path, change):
-    async def main():
-        mesh, random = Mesh("reports", tmp_path, make_ca(tmp_path)), Random(1)
-        try:
-            for _ in range(3):
-                await mesh.join(random)
-            await mesh.settle()
-            hidden, changing, _ = mesh.members  # the first cluster has only automatic links
-            hidden.apply(gone("Gateway", "istio-system", "eastwest"))
-            await hidden.replicas[0].stop()
-            await hidden.replicas[0].start()
-            await changing.replicas[0].stop()
-            mesh.move(changing) if change == "address" else changing.new_issuer()
-            mesh._fabric.names.pop(hidden.address)
-            await changing.replicas[0].start()
-            await mesh.pass_time(200.0)
-            (row,) = (
-                row for row in hidden.replicas[0].peerd.federation.table.snapshot() if row.cluster == "c2"
-            )
-            assert row.status.state is PeerState.LIVE
-            assert row.remote.addresses == (changing.address,)
-            assert row.remote.issuer == changing.certificate().issuer_key_sha256
-        finally:
-            for replica in mesh.replicas():
-                await replica.crash(silently=True)
-
-    run(main())
+@virtual
+async def test_a_cluster_that_nobody_can_dial_follows_a_member_by_the_reports_of_others(tmp_path, change):
+    mesh, random = Mesh("reports", tmp_path, make_ca(tmp_path)), Random(1)
+    try:
+        for _ in range(3):
+            await mesh.join(random)
+        await mesh.settle()
+        hidden, changing, _ = mesh.members  # the first cluster has only automatic links
+        hidden.apply(gone("Gateway", "istio-system", "eastwest"))
+        await hidden.replicas[0].stop()
+        await hidden.replicas[0].start()
+        await changing.replicas[0].stop()
+        mesh.move(changing) if change == "address" else changing.new_issuer()
+        mesh._fabric.names.pop(hidden.address)
+        await changing.replicas[0].start()
+        await mesh.pass_time(200.0)
+        (row,) = (row for row in hidden.replicas[0].peerd.federation.table.snapshot() if row.cluster == "c2")
+        assert row.status.state is PeerState.LIVE
+        assert row.remote.addresses == (changing.address,)
+        assert row.remote.issuer == changing.certificate().issuer_key_sha256
+    finally:
+        for replica in mesh.replicas():
+            await replica.crash(silently=True)
 
 
 def test_a_stranger_that_takes_the_id_of_a_restarting_member_is_noticed(tmp_path, monkeypatch):

@@ -9,6 +9,7 @@ from peerd.transport.base import StatusCode, StreamClosed
 from tests.simulation.loop import run
 from tests.simulation.network import Fabric, Host
 from tests.support.rigs.streams import echo
+from tests.support.rigs.virtual import virtual
 
 METHOD = "/x/Echo"
 
@@ -35,57 +36,49 @@ def test_a_message_takes_its_time():
     assert run(main()) == 2.0
 
 
-def test_as_in_tcp_messages_on_a_cut_link_arrive_once_it_is_mended():
-    async def main():
-        fabric, stream = await opened()
-        link = fabric.link("b", "a")
-        link.cut = True
-        await stream.send(b"x")
-        with pytest.raises(TimeoutError):
-            async with asyncio.timeout(60):
-                await stream.receive()
-        link.mend()
-        assert await stream.receive() == b"x"
-
-    run(main())
-
-
-def test_nobody_connects_across_a_cut():
-    async def main():
-        fabric, _ = await opened()
-        fabric.link("b", "a").cut = True
-        with pytest.raises(StreamClosed) as caught:
-            await Host(fabric, "a").connect("b", 1).open(METHOD)
-        assert caught.value.code is StatusCode.UNAVAILABLE
-
-    run(main())
-
-
-def test_a_half_open_connection_is_lost_at_one_end_only():
-    async def main():
-        fabric, stream = await opened()
-        (connection,) = fabric.between("a", "b")
-        connection.vanish("b")
-        await stream.send(b"into the void")
-        with pytest.raises(TimeoutError):
-            async with asyncio.timeout(600):
-                await stream.receive()
-
-    run(main())
-
-
-def test_a_dropped_connection_is_noticed_by_both_ends():
-    async def main():
-        fabric, stream = await opened()
-        (connection,) = fabric.between("a", "b")
-        connection.drop()
-        with pytest.raises(StreamClosed) as caught:
+@virtual
+async def test_as_in_tcp_messages_on_a_cut_link_arrive_once_it_is_mended():
+    fabric, stream = await opened()
+    link = fabric.link("b", "a")
+    link.cut = True
+    await stream.send(b"x")
+    with pytest.raises(TimeoutError):
+        async with asyncio.timeout(60):
             await stream.receive()
-        assert caught.value.code is StatusCode.UNAVAILABLE
-        await asyncio.sleep(5)
-        assert not fabric.connections
+    link.mend()
+    assert await stream.receive() == b"x"
 
-    run(main())
+
+@virtual
+async def test_nobody_connects_across_a_cut():
+    fabric, _ = await opened()
+    fabric.link("b", "a").cut = True
+    with pytest.raises(StreamClosed) as caught:
+        await Host(fabric, "a").connect("b", 1).open(METHOD)
+    assert caught.value.code is StatusCode.UNAVAILABLE
+
+
+@virtual
+async def test_a_half_open_connection_is_lost_at_one_end_only():
+    fabric, stream = await opened()
+    (connection,) = fabric.between("a", "b")
+    connection.vanish("b")
+    await stream.send(b"into the void")
+    with pytest.raises(TimeoutError):
+        async with asyncio.timeout(600):
+            await stream.receive()
+
+
+@virtual
+async def test_a_dropped_connection_is_noticed_by_both_ends():
+    fabric, stream = await opened()
+    (connection,) = fabric.between("a", "b")
+    connection.drop()
+    with pytest.raises(StreamClosed) as caught:
+        await stream.receive()
+    assert caught.value.code is StatusCode.UNAVAILABLE
+    await asyncio.sleep(5)
+    assert not fabric.connections
 
 
 def test_a_throttled_link_takes_as_long_as_the_bytes_need():

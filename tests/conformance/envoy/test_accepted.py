@@ -37,7 +37,7 @@ from peerd.identity.authorisation import Authorisation
 from peerd.model.config import ServeConfig
 from peerd.model.gateway_config import BOOTSTRAP_FILE, OwnGateway, envoy_command
 from peerd.model.identity import CallerKind, SpiffeId
-from peerd.model.resource import CLUSTER, DELTA_METHOD, ENDPOINT, LISTENER, ROUTE, Resource, ResourceChange
+from peerd.model.resource import CLUSTER, DELTA_METHOD, ENDPOINT, LISTENER, ROUTE, ResourceChange
 from peerd.transport.http2 import Http2Server
 from peerd.transport.tls import FixedTls
 from peerd.xds.ads import AdsService
@@ -61,7 +61,6 @@ MESSAGES = {
     ENDPOINT: endpoint_pb2.ClusterLoadAssignment,
 }
 NEWER_THAN_THE_MESSAGES = {"envoy.config.listener.v3.Listener: 37"}  # tcp_keepalive; a real Envoy tests it
-Resources = dict[tuple[str, str], Resource]
 
 
 def listeners(block):

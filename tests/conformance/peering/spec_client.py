@@ -311,7 +311,6 @@ class SpecClient:
 
     async def step(self, refuse: Mapping[str, str] | None = None) -> Response:
         """Take one response, apply it, and answer it."""
-        assert self._connection is not None
         message = await self._connection.receive(self._stream)
         self.transcript.append(("server", message))
         response = Response.parse(message)

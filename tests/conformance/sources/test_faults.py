@@ -23,7 +23,6 @@ _RIGHTS = sorted(
     {(each.verb, each.resource) for each in rbac.granted() if each.verb in {"list", "watch"}}
     | {("get", "customresourcedefinitions")}
 )
-_Key = tuple[str, ObjectKey]
 _TALK = 1500.0  # virtual seconds of faults
 _CALM = 700.0  # seconds to recover after the faults; enough to notice a watch that stays silent
 

@@ -64,7 +64,6 @@ class Istiod:
     def rolled_out(self) -> None:
         """Write a status which says that every Pod uses the current template."""
         tree = self._api.admin.get(deployment({}))
-        assert tree is not None
         status = {
             "observedGeneration": tree["metadata"]["generation"],
             "replicas": 1,

@@ -24,6 +24,13 @@ class SteppedTime:
         self._sleepers.append((self._now + seconds, self._count, future))
         await future
 
+    async def drive(self, work, seconds):
+        """Let *seconds* pass. Call *work* whenever it is due: it returns how long to wait, or None."""
+        end = self.monotonic() + seconds
+        while (wait := await work()) is not None and self.monotonic() + wait <= end:
+            await self.advance(max(wait, 0.001))
+        await self.advance(max(0.0, end - self.monotonic()))
+
     async def settle(self):
         """Let all ready tasks run, without advancing the clock."""
         for _ in range(20):

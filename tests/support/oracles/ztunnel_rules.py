@@ -20,8 +20,6 @@ from peerd.xds.core.address import address_payload, decode_address
 from peerd.xds.core.authorization import decode_policy, policy_payload
 from peerd.xds.core.protobuf import decode_frame, version_of
 
-Item = Resource | Workload | Service | Authorization
-
 _ADDRESS_ENUMS = workload_pb2.DESCRIPTOR.enum_types_by_name
 _PORTS = range(1, 65_536)
 

@@ -74,7 +74,6 @@ class Cluster(Seen):
         gone = sorted(known.keys() - wanted.keys())
         for host in new:
             allocation = choose_allocation(host, wanted[host], taken)
-            assert allocation is not None
             taken |= {allocation.ipv4, allocation.ipv6}
             known[host] = allocation
         for host in gone:

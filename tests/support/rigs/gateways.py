@@ -149,7 +149,6 @@ class GatewayCluster(Cluster):
         return ztunnel.request(client, host, port)
 
     def _model(self) -> tuple[Ztunnel, Client]:
-        assert self.discovery is not None
         records = [*self.discovery.services.values(), *self.discovery.workloads.values()]
         client = Client(network=f"{self.name}-net", namespace="web", cluster=self.name)
         return Ztunnel(records), client
@@ -285,7 +284,6 @@ class GatewayReplica:
 
     async def stop(self) -> int:
         """Send SIGTERM, which makes the gateway drain. Return the exit code."""
-        assert self.process is not None
         os.kill(self.process.pid, signal.SIGTERM)
         async with asyncio.timeout(PATIENCE):
             return await asyncio.to_thread(self.process.wait)
@@ -303,7 +301,6 @@ class GatewayReplica:
     @property
     def envoy(self) -> int:
         """The id of Envoy's process."""
-        assert self.process is not None
         child = _child(self.process.pid)
         assert child
         return child

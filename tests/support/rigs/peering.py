@@ -176,7 +176,6 @@ class PeeringCluster:
 
     async def hang_up(self) -> None:
         """Close the server and its connections. To peers, the process seems to have ended."""
-        assert self._server is not None
         await self._server.close(0)
 
     async def stop(self) -> None:

@@ -36,7 +36,8 @@ def conditions(*listed):
 class WriterRig:
     """A writer, its API server, and a watch that reports every change, at once or on demand."""
 
-    def __init__(self, server=None, *, watch=True):
+    def __init__(self, server=None, *, watch=True, ref=REF):
+        self.ref = ref
         self.api = server or FakeObjects()
         self.clock = SteppedTime()
         self.permitted = float("inf")
@@ -75,12 +76,11 @@ class WriterRig:
 
     async def work(self, seconds=0.0):
         """Do everything that is due within *seconds*."""
-        end = self.clock.monotonic() + seconds
-        while (wait := await self.writer.work()) is not None:
-            if self.clock.monotonic() + wait > end:
-                break
-            await self.clock.advance(max(wait, 0.001))
-        await self.clock.advance(max(0.0, end - self.clock.monotonic()))
+        await self.clock.drive(self.writer.work, seconds)
+
+    async def ensure(self, tree, seconds=0.0):
+        self.writer.ensure(self.ref, tree)
+        await self.work(seconds)
 
     def spec(self, name="autogen.shop.web"):
         tree = self.api.get("serviceentries", "shop", name)

@@ -1,7 +1,6 @@
 """The gateway controller handles each namespace separately, so that no namespace delays another."""
 
 import asyncio
-from contextlib import asynccontextmanager
 from random import Random
 
 import msgspec
@@ -21,7 +20,7 @@ from tests.support.fakes.fake_apiserver.faults import Faults, refused
 from tests.support.fakes.fake_apiserver.storage import Definition
 from tests.support.rigs.gateway_objects import INSTALLATION, a_gateway
 from tests.support.rigs.virtual import virtual
-from tests.support.waiting import cancel
+from tests.support.waiting import background
 
 MORE = (
     Definition("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget"),
@@ -58,14 +57,9 @@ class Rig:
         self.changed = []
         self.controller = GatewayController(objects, self.writer, AlwaysAllowed(), HOME, self.changed.append)
 
-    @asynccontextmanager
-    async def running(self):
+    def running(self):
         self.controller.settle()
-        tasks = [asyncio.ensure_future(each.run()) for each in (self.controller, self.writer)]
-        try:
-            yield
-        finally:
-            await cancel(*tasks)
+        return background(self.controller.run(), self.writer.run())
 
     def gateway(self, namespace, name="eastwest", *, there=True, created="", account="", parameters=""):
         tree = a_gateway(name, parameters=parameters)

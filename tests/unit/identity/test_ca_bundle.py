@@ -11,8 +11,6 @@ from peerd.identity.ca_bundle import BundleError, bundle_of, load_bundle
 from tests.support.builders import cas
 from tests.support.builders.cas import DAY, NOW
 
-Files = dict[str, bytes]
-
 
 def _write(directory, files):
     directory.mkdir(parents=True, exist_ok=True)

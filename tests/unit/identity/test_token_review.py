@@ -142,18 +142,15 @@ async def test_many_simultaneous_callers_with_one_token_cause_one_review():
         60.0,
     ],
 )
-def test_a_token_is_refused_while_the_api_server_does_not_answer(answer):
-    @virtual
-    async def test():
-        server = cluster(t=ZTUNNEL)
-        faults = Scripted()
-        faults.answer(REVIEWS, answer)
-        proves = verifier(server, faults)
-        with pytest.raises(TokenRefusedError, match="could not be reviewed"):
-            await proves.verify("t")
-        assert (await proves.verify("t")).service_account == "ztunnel"
-
-    test()
+@virtual
+async def test_a_token_is_refused_while_the_api_server_does_not_answer(answer):
+    server = cluster(t=ZTUNNEL)
+    faults = Scripted()
+    faults.answer(REVIEWS, answer)
+    proves = verifier(server, faults)
+    with pytest.raises(TokenRefusedError, match="could not be reviewed"):
+        await proves.verify("t")
+    assert (await proves.verify("t")).service_account == "ztunnel"
 
 
 @virtual
@@ -255,25 +252,22 @@ class Outage(Faults):
 
 
 @pytest.mark.parametrize("answer", [ApiUnreachableError("refused"), Response(503, b""), None])
-def test_in_an_outage_admitted_ztunnels_get_back_in_for_twelve_hours(answer):
-    @virtual
-    async def test():
-        nodes = {f"node-{number}": ZTUNNEL for number in range(200)}
-        outage = Outage(answer)
-        proves = verifier(cluster(**nodes, new=ZTUNNEL, tenant=FakeToken("shop/web")), outage)
-        await asyncio.gather(*map(proves.verify, [*nodes, "tenant"]))
-        outage.is_on = True
-        await asyncio.sleep(11.9 * 3600)
-        async with asyncio.timeout(6):
-            await asyncio.gather(*map(proves.verify, nodes))
-        for token in ("new", "tenant"):
-            with pytest.raises(TokenRefusedError):
-                await proves.verify(token)
-        await asyncio.sleep(0.1 * 3600)
+@virtual
+async def test_in_an_outage_admitted_ztunnels_get_back_in_for_twelve_hours(answer):
+    nodes = {f"node-{number}": ZTUNNEL for number in range(200)}
+    outage = Outage(answer)
+    proves = verifier(cluster(**nodes, new=ZTUNNEL, tenant=FakeToken("shop/web")), outage)
+    await asyncio.gather(*map(proves.verify, [*nodes, "tenant"]))
+    outage.is_on = True
+    await asyncio.sleep(11.9 * 3600)
+    async with asyncio.timeout(6):
+        await asyncio.gather(*map(proves.verify, nodes))
+    for token in ("new", "tenant"):
         with pytest.raises(TokenRefusedError):
-            await proves.verify("node-0")
-
-    test()
+            await proves.verify(token)
+    await asyncio.sleep(0.1 * 3600)
+    with pytest.raises(TokenRefusedError):
+        await proves.verify("node-0")
 
 
 @virtual

@@ -21,7 +21,6 @@ from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.observe.problems import Problems
 from peerd.sources.decode import decode_tree
 from peerd.sources.feed import FeedSource
-from tests.simulation.loop import run
 from tests.support.builders import checked_facts
 from tests.support.builders.inventory_entries import machine, named
 from tests.support.builders.kube_objects import kube_object, namespace, service
@@ -156,17 +155,15 @@ IN_MESH = {"ambient.istio.io/redirection": "enabled"}
         (service("reviews", clusterIP="10.96.0.9"), "kind: is left out"),
     ],
 )
-def test_an_entry_that_would_take_something_is_refused_and_the_others_work(tree, message):
-    async def story():
-        cluster = Cluster(*OWN)
-        async with cluster.peerd():
-            await cluster.answer([tree, machine("good")])
-            (error,) = cluster.errors()
-            assert message in error
-            assert cluster.writes == ["good"]
-            assert cluster.checked().level is Level.ERROR
-
-    run(story())
+@virtual
+async def test_an_entry_that_would_take_something_is_refused_and_the_others_work(tree, message):
+    cluster = Cluster(*OWN)
+    async with cluster.peerd():
+        await cluster.answer([tree, machine("good")])
+        (error,) = cluster.errors()
+        assert message in error
+        assert cluster.writes == ["good"]
+        assert cluster.checked().level is Level.ERROR
 
 
 @virtual
@@ -203,7 +200,8 @@ PAGE_ONE = {"apiVersion": "v1", "kind": "List", "metadata": {"continue": "2"}, "
 @pytest.mark.provokes("ObjectHidden", "ListIncomplete", "InventoryFails", "InventorySilent")
 @pytest.mark.parametrize("restart", [False, True])
 @pytest.mark.parametrize("answer", [OSError("away"), [], [PAGE_ONE], [machine("a"), {"error": "timeout"}]])
-def test_a_failed_or_partial_answer_removes_nothing_and_shows(answer, restart):
+@virtual
+async def test_a_failed_or_partial_answer_removes_nothing_and_shows(answer, restart):
     async def fail_and_recover(cluster):
         await cluster.answer(answer)
         assert cluster.entries().keys() == {"a", "b"}
@@ -215,16 +213,13 @@ def test_a_failed_or_partial_answer_removes_nothing_and_shows(answer, restart):
         assert cluster.is_current()
         assert not cluster.errors()
 
-    async def story():
-        cluster = Cluster()
-        async with cluster.peerd():
-            await cluster.answer([machine("a"), machine("b")])
-            if not restart:
-                return await fail_and_recover(cluster)
-        async with cluster.peerd():
+    cluster = Cluster()
+    async with cluster.peerd():
+        await cluster.answer([machine("a"), machine("b")])
+        if not restart:
             return await fail_and_recover(cluster)
-
-    run(story())
+    async with cluster.peerd():
+        return await fail_and_recover(cluster)
 
 
 @virtual
@@ -283,17 +278,14 @@ async def test_a_copy_of_an_entry_is_the_users_and_a_namespace_that_is_taken_awa
 
 
 @pytest.mark.provokes("MoreInventoryProblems")
-def test_entries_and_problems_have_limits(monkeypatch):
+@virtual
+async def test_entries_and_problems_have_limits(monkeypatch):
     monkeypatch.setattr(keeper, "INVENTORY_ENTRIES", INVENTORY_ENTRIES._replace(value=5))
     monkeypatch.setattr(keeper, "INVENTORY_PROBLEMS", INVENTORY_PROBLEMS._replace(value=2))
-
-    async def story():
-        cluster = Cluster()
-        async with cluster.peerd():
-            await cluster.answer([machine(), *(machine(name, "bank") for name in "abcd")])
-            assert len(cluster.errors()) == 2
-            assert any("2 more problems" in each.message for each in cluster.problems.present())
-            await cluster.answer([machine(name) for name in "abcdef"])
-            assert (cluster.entries().keys(), cluster.is_current()) == ({"vm"}, False)
-
-    run(story())
+    cluster = Cluster()
+    async with cluster.peerd():
+        await cluster.answer([machine(), *(machine(name, "bank") for name in "abcd")])
+        assert len(cluster.errors()) == 2
+        assert any("2 more problems" in each.message for each in cluster.problems.present())
+        await cluster.answer([machine(name) for name in "abcdef"])
+        assert (cluster.entries().keys(), cluster.is_current()) == ({"vm"}, False)

@@ -8,7 +8,6 @@ from peerd.kube.messages import ObjectVersion
 from peerd.model.kube.meta import ObjectKey
 
 NAMES = ("a", "b", "c")
-Event = tuple[str, ObjectVersion]
 
 
 @st.composite

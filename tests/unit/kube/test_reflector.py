@@ -14,11 +14,10 @@ from peerd.kube.resources import Resource
 from peerd.kube.watched_server import WatchedServer
 from peerd.limits import LIST_PAGE_OBJECTS
 from peerd.transport.tasks import Slice
-from tests.simulation.loop import run
 from tests.support.fakes.fake_apiserver import Scripted, kinds, server
 from tests.support.fakes.fake_apiserver.faults import error_event, status
 from tests.support.rigs.virtual import virtual
-from tests.support.waiting import cancel, until
+from tests.support.waiting import background, until
 
 PODS = Target((Resource("", "v1", "pods", "Pod"),))
 ENTRIES = Target(
@@ -77,13 +76,9 @@ class Bench:
     @asynccontextmanager
     async def following(self, target=PODS):
         reflector = Reflector(WatchedServer(self.transport, "istio-system", Random(1)), target, self.handler)
-        task = asyncio.ensure_future(reflector.run())
-        try:
+        async with background(reflector.run()):
             yield self.handler
-        finally:
-            assert not task.done(), task
-            await cancel(task)
-            assert self.transport.streams == 0
+        assert self.transport.streams == 0
 
     @asynccontextmanager
     async def listed(self, target=PODS):
@@ -206,26 +201,23 @@ async def test_a_page_that_never_arrives_is_requested_again():
 
 
 @pytest.mark.parametrize("as_event", [True, False])
-def test_after_410_a_new_list_reports_only_differences(as_event):
+@virtual
+async def test_after_410_a_new_list_reports_only_differences(as_event):
     """The 410 comes as an HTTP status or in an ERROR event. Known objects stay until the new list arrives."""
-
-    async def test():
-        async with listed("kept", "changed", "gone") as (bench, handler):
-            bench.server.stop()
-            bench.put("changed", address="10.0.0.2")
-            bench.server.delete("Pod", "shop", "gone")
-            bench.put("new")
-            bench.server.compact()
-            if not as_event:
-                bench.faults.answer("/api/v1/namespaces", 0.0)
-                bench.faults.answer(WATCH, Response(410, status(410, "Expired", "too old")))
-            bench.server.start()
-            handler.events.clear()
-            await handler.until(lambda: handler.lists == 2)
-            assert sorted(handler.events) == ["+changed", "+new", "-gone"]
-            assert handler.objects == {"kept": "10.0.0.1", "changed": "10.0.0.2", "new": "10.0.0.1"}
-
-    run(test())
+    async with listed("kept", "changed", "gone") as (bench, handler):
+        bench.server.stop()
+        bench.put("changed", address="10.0.0.2")
+        bench.server.delete("Pod", "shop", "gone")
+        bench.put("new")
+        bench.server.compact()
+        if not as_event:
+            bench.faults.answer("/api/v1/namespaces", 0.0)
+            bench.faults.answer(WATCH, Response(410, status(410, "Expired", "too old")))
+        bench.server.start()
+        handler.events.clear()
+        await handler.until(lambda: handler.lists == 2)
+        assert sorted(handler.events) == ["+changed", "+new", "-gone"]
+        assert handler.objects == {"kept": "10.0.0.1", "changed": "10.0.0.2", "new": "10.0.0.1"}
 
 
 @virtual
@@ -356,16 +348,14 @@ async def test_a_silent_watch_is_replaced_within_30_seconds():
         lambda _line: [ApiUnreachableError("reset")],
     ],
 )
-def test_after_an_unreadable_line_the_watch_continues_without_a_loss(mangled):
-    async def test():
-        async with listed() as (bench, handler):
-            bench.faults.line(WATCH, mangled)
-            bench.put("a")
-            await handler.until(lambda: "a" in handler.objects)
-            assert handler.events == ["+a"]
-            assert handler.lists == 1
-
-    run(test())
+@virtual
+async def test_after_an_unreadable_line_the_watch_continues_without_a_loss(mangled):
+    async with listed() as (bench, handler):
+        bench.faults.line(WATCH, mangled)
+        bench.put("a")
+        await handler.until(lambda: "a" in handler.objects)
+        assert handler.events == ["+a"]
+        assert handler.lists == 1
 
 
 @virtual
@@ -405,14 +395,12 @@ async def test_an_event_of_unknown_order_causes_a_new_list():
 
 
 @pytest.mark.parametrize("code", [429, 500, 503])
-def test_the_reflector_waits_as_long_as_the_server_asks(code):
-    async def test():
-        bench = Bench("a")
-        bench.faults.answer(WATCH, Response(code, b"later", retry_after=11.0))
-        async with bench.listed():
-            assert asyncio.get_running_loop().time() >= 11.0
-
-    run(test())
+@virtual
+async def test_the_reflector_waits_as_long_as_the_server_asks(code):
+    bench = Bench("a")
+    bench.faults.answer(WATCH, Response(code, b"later", retry_after=11.0))
+    async with bench.listed():
+        assert asyncio.get_running_loop().time() >= 11.0
 
 
 @virtual
@@ -623,46 +611,38 @@ async def test_other_tasks_run_while_many_lines_are_read():
 # -- quiet kinds, and versions -----------------------------------------------------------------------------
 
 
-def test_a_kind_without_events_is_not_a_failure(monkeypatch):
+@virtual
+async def test_a_kind_without_events_is_not_a_failure(monkeypatch):
     """API servers up to 1.30 send no bookmarks for such a kind. peerd keeps watching, without a new list."""
     monkeypatch.setattr(server, "BOOKMARK_SECONDS", 1e9)
-
-    @virtual
-    async def test():
-        bench = Bench("a", streams_lists=False)
-        async with bench.listed() as handler:
-            for _ in range(3600):
-                await asyncio.sleep(1)
-                assert bench.transport.streams == 1
-            assert handler.lists == 1
-            bench.put("b")
-            await handler.until(lambda: "b" in handler.objects, seconds=1)
-        assert handler.problems == []
-
-    test()
+    bench = Bench("a", streams_lists=False)
+    async with bench.listed() as handler:
+        for _ in range(3600):
+            await asyncio.sleep(1)
+            assert bench.transport.streams == 1
+        assert handler.lists == 1
+        bench.put("b")
+        await handler.until(lambda: "b" in handler.objects, seconds=1)
+    assert handler.problems == []
 
 
 @pytest.mark.parametrize("others", ["1", "999999999"])
-def test_versions_of_other_kinds_do_not_matter(others):
+@virtual
+async def test_versions_of_other_kinds_do_not_matter(others):
     """Each kind can have its own etcd (--etcd-servers-overrides), so its versions are independent."""
+    bench = Bench("a")
+    real = bench.transport.request
 
-    @virtual
-    async def test():
-        bench = Bench("a")
-        real = bench.transport.request
+    async def request(method, path, **options):
+        answer = await real(method, path, **options)
+        if path != "/api/v1/namespaces":
+            return answer
+        tree = json.loads(answer.body)
+        tree["metadata"]["resourceVersion"] = others
+        return Response(answer.status, json.dumps(tree).encode())
 
-        async def request(method, path, **options):
-            answer = await real(method, path, **options)
-            if path != "/api/v1/namespaces":
-                return answer
-            tree = json.loads(answer.body)
-            tree["metadata"]["resourceVersion"] = others
-            return Response(answer.status, json.dumps(tree).encode())
-
-        bench.transport.request = request
-        async with bench.following() as handler:
-            await asyncio.sleep(6 * 3600)
-            assert handler.lists == 1
-            assert handler.problems == []
-
-    test()
+    bench.transport.request = request
+    async with bench.following() as handler:
+        await asyncio.sleep(6 * 3600)
+        assert handler.lists == 1
+        assert handler.problems == []

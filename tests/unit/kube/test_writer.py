@@ -8,15 +8,9 @@ from tests.support.fakes.fake_objects import FakeObjects
 from tests.support.rigs.writer_rig import ENTRIES, REF, WriterRig, entry
 
 
-class Rig(WriterRig):
-    async def ensure(self, tree, seconds=0.0):
-        self.writer.ensure(REF, tree)
-        await self.work(seconds)
-
-
 @pytest.fixture
 def rig():
-    return Rig()
+    return WriterRig()
 
 
 def of_a_user(*hosts):
@@ -49,7 +43,7 @@ async def test_a_change_that_is_taken_back_at_once_is_not_written(rig):
 
 async def test_after_a_restart_only_differences_are_written(rig):
     await rig.ensure(entry())
-    again = Rig(rig.api)
+    again = WriterRig(rig.api)
     for key, tree in list(rig.api.objects.items()):
         again._watch(*key, tree)
     rig.api.requests.clear()
@@ -136,7 +130,7 @@ async def test_what_the_previous_holder_wrote_is_no_edit(rig, is_late):
 
 
 async def test_a_name_that_a_user_has_taken_is_checked_now_and_then(rig):
-    rig = Rig(watch=False)
+    rig = WriterRig(watch=False)
     rig.api.put("serviceentries", of_a_user("u"))
     await rig.ensure(entry(), 600)
     assert len(rig.api.requests) <= 20
@@ -252,7 +246,7 @@ async def test_defaults_that_the_server_adds_do_not_count_as_edits():
                 tree["spec"]["weight"] = int(tree["spec"]["weight"])
             super()._store(key, tree)
 
-    rig = Rig(Normalising())
+    rig = WriterRig(Normalising())
     await rig.ensure(entry(weight="5"), 600)
     assert len(rig.api.writes) == 1
     tree = rig.api.get("serviceentries", "shop", REF.name)
@@ -262,7 +256,7 @@ async def test_defaults_that_the_server_adds_do_not_count_as_edits():
 
 
 async def test_kinds_that_nobody_watches_are_listed_at_the_start():
-    rig = Rig(watch=False)
+    rig = WriterRig(watch=False)
     rig.api.put("serviceentries", entry())
     rig.api.put("serviceentries", {"metadata": {"namespace": "shop", "name": "users"}, "spec": {}})
     await rig.writer.load(ENTRIES)
@@ -282,7 +276,7 @@ async def test_the_writer_is_idle_when_everything_is_written(rig):
 
 
 async def test_an_object_that_waits_for_its_finalizers_is_deleted_once():
-    rig = Rig(watch=False)
+    rig = WriterRig(watch=False)
     ending = entry()
     ending["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": ["a/b"]}
     rig.api.put("serviceentries", ending)

@@ -92,32 +92,29 @@ CASES.remove(("webhook-says-429", 60))  # so many 429s mean that the API server 
 
 
 @pytest.mark.parametrize(("name", "count"), CASES)
-def test_objects_that_are_refused_delay_no_other(name, count):
-    @virtual
-    async def test():
-        api = Api(*FAILURES[name])
-        async with Running(api) as rig:
-            await rig.written_after("old")
-            for number in range(count):
-                rig.want(f"bad{number:02}")
-            assert await rig.written_after("other", OTHERS, order=2) < 3
-            await asyncio.sleep(300)
-            for number in range(2):
-                assert await rig.written_after(f"new{number}") < 1
-                await asyncio.sleep(700)
-            rig.writer.ensure(Ref(ENTRIES, "shop", "old"), None)
-            await asyncio.sleep(1)
-            assert api.get("serviceentries", "shop", "old") is None
-            assert {(each.kind, each.ref.name) for each in rig.notices} == {
-                (NoticeKind.REFUSED, f"bad{number:02}") for number in range(count)
-            }
-            assert len(rig.writer.problems()) == count
-            api.failure, api.seconds = None, 0.0
-            await asyncio.sleep(200)
-            assert all(api.get("serviceentries", "shop", f"bad{number:02}") for number in range(count))
-            assert rig.writer.problems() == {}
-
-    test()
+@virtual
+async def test_objects_that_are_refused_delay_no_other(name, count):
+    api = Api(*FAILURES[name])
+    async with Running(api) as rig:
+        await rig.written_after("old")
+        for number in range(count):
+            rig.want(f"bad{number:02}")
+        assert await rig.written_after("other", OTHERS, order=2) < 3
+        await asyncio.sleep(300)
+        for number in range(2):
+            assert await rig.written_after(f"new{number}") < 1
+            await asyncio.sleep(700)
+        rig.writer.ensure(Ref(ENTRIES, "shop", "old"), None)
+        await asyncio.sleep(1)
+        assert api.get("serviceentries", "shop", "old") is None
+        assert {(each.kind, each.ref.name) for each in rig.notices} == {
+            (NoticeKind.REFUSED, f"bad{number:02}") for number in range(count)
+        }
+        assert len(rig.writer.problems()) == count
+        api.failure, api.seconds = None, 0.0
+        await asyncio.sleep(200)
+        assert all(api.get("serviceentries", "shop", f"bad{number:02}") for number in range(count))
+        assert rig.writer.problems() == {}
 
 
 @virtual
@@ -192,18 +189,14 @@ async def test_an_api_server_that_cannot_be_reached_is_not_asked_for_each_object
         assert len(api.objects) == 500
 
 
-def test_a_write_that_was_given_up_midway_leaves_a_later_request_alone():
+@virtual
+async def test_a_write_that_was_given_up_midway_leaves_a_later_request_alone():
     """The entries of a peer that flaps are wanted, unwanted and wanted again within one write."""
-
-    @virtual
-    async def test():
-        api = Api(seconds=2)
-        async with Running(api) as rig:
-            rig.want("bad-link")
-            await asyncio.sleep(1)
-            rig.writer.ensure(Ref(ENTRIES, "shop", "bad-link"), None)
-            rig.want("bad-link")
-            await asyncio.sleep(60)
-        assert api.get("serviceentries", "shop", "bad-link") is not None
-
-    test()
+    api = Api(seconds=2)
+    async with Running(api) as rig:
+        rig.want("bad-link")
+        await asyncio.sleep(1)
+        rig.writer.ensure(Ref(ENTRIES, "shop", "bad-link"), None)
+        rig.want("bad-link")
+        await asyncio.sleep(60)
+    assert api.get("serviceentries", "shop", "bad-link") is not None

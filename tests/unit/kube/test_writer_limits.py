@@ -19,8 +19,7 @@ def rig():
 async def test_without_the_lease_nothing_is_written(rig):
     rig.permitted = 0.0
     rig.writer.ensure(REF, entry(hosts=("a",)))
-    rig.writer.ensure(REF, entry(hosts=("b",)))
-    await rig.work(600)
+    await rig.ensure(entry(hosts=("b",)), 600)
     assert rig.api.requests == []
     rig.permitted = 9.0
     await rig.work()
@@ -65,8 +64,7 @@ async def test_an_api_server_with_errors_gets_fewer_requests(rig, failure):
 
 async def test_the_writer_waits_as_long_as_the_api_server_asks(rig):
     rig.api.fail = [status(429, "TooManyRequests", 40.0)]
-    rig.writer.ensure(REF, entry())
-    await rig.work(39)
+    await rig.ensure(entry(), 39)
     assert len(rig.api.requests) == 1
     await rig.work(10)
     assert rig.spec() is not None
@@ -78,8 +76,7 @@ async def test_one_refused_object_does_not_delay_others(rig):
     rig.api.fail = [None, status(422, "Invalid")] + [status(422, "Invalid")] * 8
     await rig.work()
     rig.api.fail, refusals = [], rig.api.fail
-    rig.writer.ensure(REF, entry())
-    await rig.work()
+    await rig.ensure(entry())
     assert rig.spec() is not None
     rig.api.fail = refusals
     before = len(rig.api.requests)
@@ -131,8 +128,7 @@ async def test_an_object_that_changes_often_is_written_a_few_times(rig):
     """The first OBJECT_WRITES writes are immediate, then there is one every 10 s."""
     before = hits(OBJECT_WRITES)
     for flap in range(50):
-        rig.writer.ensure(REF, entry(hosts=(str(flap),)))
-        await rig.work(1)
+        await rig.ensure(entry(hosts=(str(flap),)), 1)
     assert len(rig.api.writes) <= OBJECT_WRITES.value + 5
     assert hits(OBJECT_WRITES) > before
     await rig.work(60)
@@ -141,11 +137,9 @@ async def test_an_object_that_changes_often_is_written_a_few_times(rig):
 
 async def test_an_object_that_is_often_created_and_deleted_is_written_a_few_times(rig):
     for flap in range(50):
-        rig.writer.ensure(REF, None if flap % 2 else entry())
-        await rig.work(1)
+        await rig.ensure(None if flap % 2 else entry(), 1)
     assert len(rig.api.writes) <= OBJECT_WRITES.value + 5
-    rig.writer.ensure(REF, None)
-    await rig.work(60)
+    await rig.ensure(None, 60)
     assert rig.spec() is None
     assert rig.writer.pending == 0
 

@@ -6,15 +6,9 @@ from peerd.kube.objects import LiveObject
 from tests.support.rigs.writer_rig import STATUS, WriterRig, condition, conditions
 
 
-class Rig(WriterRig):
-    async def ensure(self, tree, seconds=0.0):
-        self.writer.ensure(STATUS, tree)
-        await self.work(seconds)
-
-
 @pytest.fixture
 def rig():
-    return Rig()
+    return WriterRig(ref=STATUS)
 
 
 def gateway():
@@ -66,7 +60,7 @@ async def test_transitions_are_reported_once_they_are_written(rig):
 
 
 async def test_an_edit_of_a_status_whose_version_is_not_kept_is_undone():
-    rig = Rig(watch=False)
+    rig = WriterRig(watch=False, ref=STATUS)
 
     def watch(plural, namespace, name, tree):
         rig.writer.observe(
@@ -87,11 +81,11 @@ async def test_an_edit_of_a_status_whose_version_is_not_kept_is_undone():
 
 
 async def test_an_unneeded_condition_of_peerd_is_removed():
-    rig = Rig()
+    rig = WriterRig(ref=STATUS)
     rig.writer._owns = "C".__eq__
     rig.api.put("gateways", gateway())
     await rig.ensure(conditions(condition("True"), condition("True", "C")))
-    again = Rig(rig.api)
+    again = WriterRig(rig.api, ref=STATUS)
     again.writer._owns = "C".__eq__
     again._watch("gateways", "istio-eastwest", "west", rig.api.get("gateways", "istio-eastwest", "west"))
     await again.ensure(conditions(condition("True")))
@@ -143,7 +137,7 @@ async def test_a_status_is_written_after_the_api_server_was_restored(rig):
 
 
 async def test_the_status_of_an_object_that_came_back_is_written():
-    rig = Rig(watch=False)
+    rig = WriterRig(watch=False, ref=STATUS)
     rig.api.put("gateways", gateway())
     await rig.ensure(conditions(condition("True")))
     rig.api.drop("gateways", "istio-eastwest", "west")

@@ -13,8 +13,9 @@ from peerd.xds.core.protobuf import decode_frame, read_map_entry
 class Importing(PeerSubscription):
     """A subscription that also applies the received changes, as an importer would."""
 
-    def __init__(self, type_url, held, lineage):
-        super().__init__(type_url, held, lineage)
+    def __init__(self, held, lineage):
+        super().__init__(FEDERATED_SERVICE, held, lineage)
+        self.first = parse_delta_request(self.open())
         self.imported = dict(held)
 
     def settle(self, delivery, refused):
@@ -47,8 +48,8 @@ def versions(request):
 
 
 def test_the_first_sync_requests_everything():
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
-    first = parse_delta_request(subscription.open())
+    subscription = Importing({}, "")
+    first = subscription.first
     assert (first.type_url, first.subscribe, first.versions) == (FEDERATED_SERVICE, ("*",), ())
     settled, (ack,) = step(subscription, response({"a/1": "v1"}, nonce="x"))
     assert (ack.nonce, ack.error, ack.subscribe) == ("x", None, ())
@@ -64,8 +65,8 @@ def test_the_first_sync_requests_everything():
 
 def test_an_equal_digest_transfers_nothing():
     held = {"a/1": "v1", "a/2": "v2"}
-    subscription = Importing(FEDERATED_SERVICE, held, "L")
-    first = parse_delta_request(subscription.open())
+    subscription = Importing(held, "L")
+    first = subscription.first
     assert versions(first) == {"@digest": f"L/{digest(held.items())}"}
     settled, _ = step(subscription, response(sync=marker(SyncState.COMPLETE, held)))
     assert settled.synced
@@ -75,8 +76,7 @@ def test_an_equal_digest_transfers_nothing():
 
 def test_another_digest_sends_the_version_map_once():
     held = {"a/1": "v1", "a/2": "v2", "a/3": "v3"}
-    subscription = Importing(FEDERATED_SERVICE, held, "L")
-    subscription.open()
+    subscription = Importing(held, "L")
     _, (ack, ask) = step(subscription, response(sync=marker(SyncState.VERSIONS_WANTED, {})))
     assert ack.nonce == "n"
     assert ask.subscribe == ("*",)
@@ -91,8 +91,7 @@ def test_another_digest_sends_the_version_map_once():
 
 
 def test_a_wrong_difference_leads_to_a_full_sync():
-    subscription = Importing(FEDERATED_SERVICE, {"a/1": "v1", "a/2": "v2"}, "L")
-    subscription.open()
+    subscription = Importing({"a/1": "v1", "a/2": "v2"}, "L")
     step(subscription, response(sync=marker(SyncState.VERSIONS_WANTED, {})))
     settled, (_, again) = step(subscription, response(sync=marker(SyncState.COMPLETE, {"a/1": "v1"})))
     assert not settled.synced
@@ -104,22 +103,19 @@ def test_a_wrong_difference_leads_to_a_full_sync():
 
 
 def test_a_wrong_full_sync_is_a_protocol_error():
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
-    subscription.open()
+    subscription = Importing({}, "")
     with pytest.raises(PeerProtocolError, match="not match the peer's digest"):
         step(subscription, response({"a/1": "v1"}, sync=marker(SyncState.COMPLETE, {"a/2": "v"})))
 
 
 def test_a_request_for_versions_without_an_offer_is_a_protocol_error():
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
-    subscription.open()
+    subscription = Importing({}, "")
     with pytest.raises(PeerProtocolError, match="no digest was offered"):
         step(subscription, response(sync=marker(SyncState.VERSIONS_WANTED, {})))
 
 
 def test_refused_resources_are_named_and_the_last_good_version_stays():
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
-    subscription.open()
+    subscription = Importing({}, "")
     step(subscription, response({"a/1": "v1"}, sync=marker(SyncState.COMPLETE, {"a/1": "v1"})))
     _, (nack,) = step(subscription, response({"a/1": "v2", "a/2": "w"}), {"a/1": "no good"})
     assert nack.error == "a/1: no good"
@@ -127,8 +123,7 @@ def test_refused_resources_are_named_and_the_last_good_version_stays():
 
 
 def test_refused_resources_count_in_the_digest_of_the_sync_that_brought_them():
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
-    subscription.open()
+    subscription = Importing({}, "")
     everything = {"a/1": "v1", "a/2": "v2"}
     settled, _ = step(
         subscription, response(everything, sync=marker(SyncState.COMPLETE, everything)), {"a/2": "no"}
@@ -138,9 +133,8 @@ def test_refused_resources_count_in_the_digest_of_the_sync_that_brought_them():
 
 
 def test_a_full_sync_keeps_the_last_good_version_of_refused_names():
-    subscription = Importing(FEDERATED_SERVICE, {"a/1": "good"}, "")
+    subscription = Importing({"a/1": "good"}, "")
     assert subscription.phase is Phase.FULL
-    subscription.open()
     settled, _ = step(
         subscription,
         response({"a/1": "bad"}, sync=marker(SyncState.COMPLETE, {"a/1": "bad"})),
@@ -151,8 +145,7 @@ def test_a_full_sync_keeps_the_last_good_version_of_refused_names():
 
 
 def test_updates_after_the_sync_sweep_nothing():
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
-    subscription.open()
+    subscription = Importing({}, "")
     step(subscription, response({"a/1": "v1"}, sync=marker(SyncState.COMPLETE, {"a/1": "v1"})))
     settled, _ = step(subscription, response({"a/2": "v2"}, removed=("a/1",)))
     assert (settled.swept, settled.synced) == ((), False)
@@ -160,8 +153,7 @@ def test_updates_after_the_sync_sweep_nothing():
 
 
 def test_unknown_reserved_names_are_ignored():
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
-    subscription.open()
+    subscription = Importing({}, "")
     settled, (ack,) = step(
         subscription, response({"@hint": "1", "a/1": "v1"}, sync=marker(SyncState.COMPLETE, {"a/1": "v1"}))
     )
@@ -182,15 +174,14 @@ def test_unknown_reserved_names_are_ignored():
     ],
 )
 def test_malformed_responses_are_protocol_errors(resources, words):
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
+    subscription = Importing({}, "")
     with pytest.raises(PeerProtocolError, match=words):
         subscription.read(DeltaResponse(FEDERATED_SERVICE, "n", resources))
 
 
 def test_a_version_map_that_fits_no_message_is_not_sent():
     held = {f"{'n' * 300}/{number}": "v" * 16 for number in range(PEER_VERSION_MAP_BYTES.value // 320 + 1)}
-    subscription = Importing(FEDERATED_SERVICE, held, "L")
-    subscription.open()
+    subscription = Importing(held, "L")
     _, (_, ask) = step(subscription, response(sync=marker(SyncState.VERSIONS_WANTED, {})))
     assert ask.versions == ()
     assert subscription.phase is Phase.FULL
@@ -206,8 +197,7 @@ def test_long_lists_of_reasons_are_shortened():
 
 def test_more_refused_resources_than_are_remembered_end_the_stream():
     before = hits(PEER_REFUSED_BYTES)
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
-    subscription.open()
+    subscription = Importing({}, "")
     size = PEER_REFUSED_BYTES.value // 4
     for number in range(3):
         name = f"{number}{'x' * size}"
@@ -219,8 +209,7 @@ def test_more_refused_resources_than_are_remembered_end_the_stream():
 
 
 def test_resources_refused_after_the_sync_are_not_kept():
-    subscription = Importing(FEDERATED_SERVICE, {}, "")
-    subscription.open()
+    subscription = Importing({}, "")
     step(subscription, response({"a/1": "v"}, sync=marker(SyncState.COMPLETE, {"a/1": "v"})), {"a/1": "no"})
     name = "x" * (PEER_REFUSED_BYTES.value // 2)
     for number in range(3):

@@ -5,7 +5,6 @@ delayed too.
 """
 
 import asyncio
-import contextlib
 
 import pytest
 
@@ -14,7 +13,7 @@ from peerd.model.kube.core import Namespace
 from peerd.model.kube.gateway import Gateway, GatewaySpec
 from peerd.model.kube.meta import AnnotatedMeta, ObjectKey, ObjectMeta
 from peerd.peering.removed_peers import RemovedPeers
-from tests.support.waiting import cancel, until
+from tests.support.waiting import background, until
 
 WEST = ObjectKey("istio-system", "west")
 
@@ -57,13 +56,8 @@ class Stage:
             await self.waits.wait()
         self.waits.clear()
 
-    @contextlib.asynccontextmanager
-    async def running(self):
-        task = asyncio.ensure_future(self.removed_peers.run())
-        try:
-            yield
-        finally:
-            await cancel(task)
+    def running(self):
+        return background(self.removed_peers.run())
 
 
 async def test_a_deleted_gateway_is_reported_after_its_imports_are_withdrawn():

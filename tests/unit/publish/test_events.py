@@ -59,12 +59,7 @@ class Rig:
             self.record(about=gateway(f"g{number}", f"uid-{number}"))
 
     async def work(self, seconds=0.0):
-        end = self.clock.monotonic() + seconds
-        while (wait := await self.events.work()) is not None:
-            if self.clock.monotonic() + wait > end:
-                break
-            await self.clock.advance(max(wait, 0.001))
-        await self.clock.advance(max(0.0, end - self.clock.monotonic()))
+        await self.clock.drive(self.events.work, seconds)
 
     @property
     def written(self):

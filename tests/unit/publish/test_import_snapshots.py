@@ -30,7 +30,6 @@ from peerd.peering.persistence import ImportJournal
 from peerd.publish.import_snapshots import ImportSnapshots
 from peerd.publish.snapshot_stores import InConfigMap, InDirectory
 from peerd.xds.core.address import encode_address
-from tests.simulation.loop import run
 from tests.simulation.publishing import KEPT, Rig, host
 from tests.simulation.seeds import make_ca
 from tests.support.fakes.fake_objects import FakeObjects, status
@@ -198,17 +197,17 @@ async def test_the_peer_must_confirm_everything_that_came_from_a_snapshot():
     ids=str,
 )
 @pytest.mark.parametrize("source", ["snapshot", "state directory"])
-def test_imports_are_restored_only_if_the_link_would_accept_their_sender(source, change, restored, tmp_path):
-    async def story():
-        api = FakeObjects()
-        old = await Pod(api, leads=source == "snapshot", journal=ImportJournal(tmp_path / "old")).start()
-        old.sync(service("a"))
-        await asyncio.sleep(5)
-        old.kill()
-        journal = ImportJournal(tmp_path / ("new" if source == "snapshot" else "old"))
-        assert bool((await new_pod(api, replace(REMOTE, **change), journal=journal)).imports) is restored
-
-    run(story())
+@virtual
+async def test_imports_are_restored_only_if_the_link_would_accept_their_sender(
+    source, change, restored, tmp_path
+):
+    api = FakeObjects()
+    old = await Pod(api, leads=source == "snapshot", journal=ImportJournal(tmp_path / "old")).start()
+    old.sync(service("a"))
+    await asyncio.sleep(5)
+    old.kill()
+    journal = ImportJournal(tmp_path / ("new" if source == "snapshot" else "old"))
+    assert bool((await new_pod(api, replace(REMOTE, **change), journal=journal)).imports) is restored
 
 
 @virtual
@@ -247,21 +246,19 @@ DAMAGES = {
 
 
 @pytest.mark.parametrize("damage", DAMAGES)
-def test_a_damaged_snapshot_is_ignored_and_then_repaired(damage):
-    async def story():
-        api = FakeObjects()
-        leader = await Pod(api).start()
-        leader.sync(service("a"))
-        await asyncio.sleep(5)
-        leader.lose()
-        await asyncio.sleep(5)
-        DAMAGES[damage](api)
-        assert not (await new_pod(api)).imports
-        await asyncio.sleep(65)
-        leader.kill()
-        assert list((await new_pod(api)).imports) == ["shop/a"]
-
-    run(story())
+@virtual
+async def test_a_damaged_snapshot_is_ignored_and_then_repaired(damage):
+    api = FakeObjects()
+    leader = await Pod(api).start()
+    leader.sync(service("a"))
+    await asyncio.sleep(5)
+    leader.lose()
+    await asyncio.sleep(5)
+    DAMAGES[damage](api)
+    assert not (await new_pod(api)).imports
+    await asyncio.sleep(65)
+    leader.kill()
+    assert list((await new_pod(api)).imports) == ["shop/a"]
 
 
 @virtual
@@ -371,31 +368,29 @@ async def test_a_silent_api_server_delays_the_stop_by_two_seconds():
 
 
 @pytest.mark.parametrize("knows", ["nothing", "an older sync", "an older snapshot", "half a sync"])
-def test_a_replica_that_knows_less_does_not_overwrite_the_snapshot(knows):
-    async def story():
-        api = FakeObjects()
-        first, second = await Pod(api).start(), await Pod(api, leads=False).start()
-        if knows == "an older sync":
-            second.sync(service("withdrawn"))
-            second.lose()
-        await asyncio.sleep(20)
-        first.sync(service("a"), service("withdrawn"))
-        await asyncio.sleep(5)
-        if knows == "an older snapshot":
-            second.kill()
-            second = await Pod(api, leads=False).start()
-        first.importer.remove(KEY, FEDERATED_SERVICE, ["shop/withdrawn"])
-        await asyncio.sleep(5)
-        first.kill()
-        if knows == "half a sync":
-            second.sync(finish=False)
-        second.leads = True
-        await asyncio.sleep(100)
-        await second.snapshots.save_last()
+@virtual
+async def test_a_replica_that_knows_less_does_not_overwrite_the_snapshot(knows):
+    api = FakeObjects()
+    first, second = await Pod(api).start(), await Pod(api, leads=False).start()
+    if knows == "an older sync":
+        second.sync(service("withdrawn"))
+        second.lose()
+    await asyncio.sleep(20)
+    first.sync(service("a"), service("withdrawn"))
+    await asyncio.sleep(5)
+    if knows == "an older snapshot":
         second.kill()
-        assert list((await new_pod(api)).imports) == ["shop/a"]
-
-    run(story())
+        second = await Pod(api, leads=False).start()
+    first.importer.remove(KEY, FEDERATED_SERVICE, ["shop/withdrawn"])
+    await asyncio.sleep(5)
+    first.kill()
+    if knows == "half a sync":
+        second.sync(finish=False)
+    second.leads = True
+    await asyncio.sleep(100)
+    await second.snapshots.save_last()
+    second.kill()
+    assert list((await new_pod(api)).imports) == ["shop/a"]
 
 
 @virtual
@@ -413,24 +408,22 @@ async def test_only_the_holder_of_the_lease_writes():
 
 
 @pytest.mark.parametrize("newer", ["snapshot", "state directory"])
-def test_the_newer_of_snapshot_and_state_directory_wins_as_a_whole(newer, tmp_path):
-    async def story():
-        api = FakeObjects()
-        pods = {
-            "snapshot": await Pod(api).start(),
-            "state directory": await Pod(api, leads=False, journal=ImportJournal(tmp_path / "own")).start(),
-        }
-        new = pods.pop(newer)
-        (old,) = pods.values()
-        for pod, name in ((old, "withdrawn"), (new, "added")):
-            pod.sync(service("a"), service(name))
-            await asyncio.sleep(20)
-            pod.kill()
-        for server in (api, FakeObjects()):  # the second start has only the state directory
-            restarted = await new_pod(server, journal=ImportJournal(tmp_path / "own"))
-            assert sorted(restarted.imports) == ["shop/a", "shop/added"]
-
-    run(story())
+@virtual
+async def test_the_newer_of_snapshot_and_state_directory_wins_as_a_whole(newer, tmp_path):
+    api = FakeObjects()
+    pods = {
+        "snapshot": await Pod(api).start(),
+        "state directory": await Pod(api, leads=False, journal=ImportJournal(tmp_path / "own")).start(),
+    }
+    new = pods.pop(newer)
+    (old,) = pods.values()
+    for pod, name in ((old, "withdrawn"), (new, "added")):
+        pod.sync(service("a"), service(name))
+        await asyncio.sleep(20)
+        pod.kill()
+    for server in (api, FakeObjects()):  # the second start has only the state directory
+        restarted = await new_pod(server, journal=ImportJournal(tmp_path / "own"))
+        assert sorted(restarted.imports) == ["shop/a", "shop/added"]
 
 
 @virtual
@@ -468,38 +461,34 @@ async def test_a_peer_that_outgrows_the_config_map_is_left_out_and_its_link_name
     assert len((await new_pod(api, REMOTE, NORTH)).imports) == 400
 
 
-def test_a_volume_starts_from_the_config_map_and_holds_more(tmp_path):
-    async def story():
-        api = await saved(service("a"))
+@virtual
+async def test_a_volume_starts_from_the_config_map_and_holds_more(tmp_path):
+    api = await saved(service("a"))
 
-        def volume():
-            return InDirectory(tmp_path, before=InConfigMap(KubeClient(api), "istio-system"))
+    def volume():
+        return InDirectory(tmp_path, before=InConfigMap(KubeClient(api), "istio-system"))
 
-        pod = await Pod(api, store=volume()).start()
-        assert list(pod.imports) == ["shop/a"]
-        pod.sync(*noise(1100, "west"))
-        await asyncio.sleep(5)
-        pod.kill()
-        assert pod.problems == []
-        assert [file.name for file in tmp_path.iterdir()] == ["snapshot"]
-        assert len((await new_pod(api, store=volume())).imports) == 1101
-
-    run(story())
+    pod = await Pod(api, store=volume()).start()
+    assert list(pod.imports) == ["shop/a"]
+    pod.sync(*noise(1100, "west"))
+    await asyncio.sleep(5)
+    pod.kill()
+    assert pod.problems == []
+    assert [file.name for file in tmp_path.iterdir()] == ["snapshot"]
+    assert len((await new_pod(api, store=volume())).imports) == 1101
 
 
 @pytest.mark.parametrize("fault", ["missing directory", "too large"])
-def test_a_volume_that_cannot_hold_the_snapshot_is_reported(fault, tmp_path):
-    async def story():
-        volume = InDirectory(tmp_path / "missing" if fault == "missing directory" else tmp_path)
-        volume.limit = SNAPSHOT_FILE_BYTES._replace(value=2048)
-        pod = await Pod(None, store=volume).start()
-        pod.sync(*noise(1 if fault == "missing directory" else 3, "west"))
-        await asyncio.sleep(5)
-        pod.kill()
-        (problem,) = pod.problems
-        assert ("directory exists" if fault == "missing directory" else "fewer services") in problem.fix
-
-    run(story())
+@virtual
+async def test_a_volume_that_cannot_hold_the_snapshot_is_reported(fault, tmp_path):
+    volume = InDirectory(tmp_path / "missing" if fault == "missing directory" else tmp_path)
+    volume.limit = SNAPSHOT_FILE_BYTES._replace(value=2048)
+    pod = await Pod(None, store=volume).start()
+    pod.sync(*noise(1 if fault == "missing directory" else 3, "west"))
+    await asyncio.sleep(5)
+    pod.kill()
+    (problem,) = pod.problems
+    assert ("directory exists" if fault == "missing directory" else "fewer services") in problem.fix
 
 
 @pytest.mark.provokes("SnapshotNotSaved")
@@ -529,23 +518,23 @@ async def test_a_config_map_of_a_user_is_not_changed():
     assert pod.problems[0].fix == "give your ConfigMap another name"
 
 
-def test_a_whole_peerd_with_an_empty_state_directory_serves_an_absent_peer_as_soon_as_it_is_ready(tmp_path):
-    async def story():
-        rig = Rig(0, tmp_path, make_ca(tmp_path / "ca"))
-        rig.calm = True
-        await rig.start()
-        rig.export("a", 2)
-        await asyncio.sleep(60)
-        first = rig.replicas[0]
-        before = rig.served(first), first.versions()[ADDRESS].keys()
-        assert before[0].keys() == {host("a"), host(KEPT)}
-        await rig.west.replicas[0].stop()
-        for replica in rig.replicas:
-            await replica.end()
-            shutil.rmtree(replica.state)
-        first.begin()
-        await first._starting
-        assert (rig.served(first), first.versions()[ADDRESS].keys()) == before
-        await rig.close()
-
-    run(story())
+@virtual
+async def test_a_whole_peerd_with_an_empty_state_directory_serves_an_absent_peer_as_soon_as_it_is_ready(
+    tmp_path,
+):
+    rig = Rig(0, tmp_path, make_ca(tmp_path / "ca"))
+    rig.calm = True
+    await rig.start()
+    rig.export("a", 2)
+    await asyncio.sleep(60)
+    first = rig.replicas[0]
+    before = rig.served(first), first.versions()[ADDRESS].keys()
+    assert before[0].keys() == {host("a"), host(KEPT)}
+    await rig.west.replicas[0].stop()
+    for replica in rig.replicas:
+        await replica.end()
+        shutil.rmtree(replica.state)
+    first.begin()
+    await first._starting
+    assert (rig.served(first), first.versions()[ADDRESS].keys()) == before
+    await rig.close()

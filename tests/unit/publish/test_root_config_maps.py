@@ -22,7 +22,7 @@ from tests.simulation.loop import SimClock
 from tests.support.builders.cas import bundle_of, self_signed_files
 from tests.support.fakes.fake_apiserver import Faults, Scripted, kinds
 from tests.support.rigs.virtual import virtual
-from tests.support.waiting import cancel
+from tests.support.waiting import background
 
 FIRST, SECOND = bundle_of(self_signed_files()), bundle_of(self_signed_files())
 ISTIOD = "pilot-discovery"
@@ -47,13 +47,9 @@ async def running(*namespaces, server=None, faults=None, permit=None, **options)
     )
     maps.set_ca(FIRST)
     maps.apply(named(*namespaces))
-    task = asyncio.ensure_future(maps.run())
-    await asyncio.sleep(1)
-    try:
+    async with background(maps.run()):
+        await asyncio.sleep(1)
         yield server, maps
-        assert not task.done(), task
-    finally:
-        await cancel(task)
 
 
 def named(*names, terminating=False):
@@ -146,18 +142,14 @@ async def test_config_maps_of_an_earlier_istiod_are_taken_over():
     ],
     ids=["no last line end", "comment and CRLF", "twice", "one more", "another", "damaged"],
 )
-def test_a_running_istiod_keeps_its_config_maps(text, behind):
+@virtual
+async def test_a_running_istiod_keeps_its_config_maps(text, behind):
     """istiod copies the file of the roots as it is. It may also skip a namespace."""
-
-    @virtual
-    async def test():
-        server = kinds.cluster()
-        edit(server, text, manager=ISTIOD)
-        async with running("shop", "skipped", server=server, with_istiod=True) as (_, maps):
-            assert roots(server) == {"shop": {"root-cert.pem": text}, "skipped": pem(FIRST)}
-            assert maps.behind == behind
-
-    test()
+    server = kinds.cluster()
+    edit(server, text, manager=ISTIOD)
+    async with running("shop", "skipped", server=server, with_istiod=True) as (_, maps):
+        assert roots(server) == {"shop": {"root-cert.pem": text}, "skipped": pem(FIRST)}
+        assert maps.behind == behind
 
 
 @virtual
@@ -257,19 +249,16 @@ class Quota(Faults):
 @pytest.mark.parametrize(
     "answer", [Response(403, b'{"message":"exceeded quota: few"}'), Response(500, b""), None]
 )
-def test_namespaces_that_refuse_config_maps_delay_no_other(answer):
-    @virtual
-    async def test():
-        full = (f"full{number}" for number in range(100))
-        async with running(*full, faults=Quota(answer)) as (server, maps):
-            await asyncio.sleep(300)
-            for number in range(10):
-                maps.apply(named(f"new{number}"))
-                await asyncio.sleep(0.5)
-                assert f"new{number}" in roots(server)
-                await asyncio.sleep(60)
-
-    test()
+@virtual
+async def test_namespaces_that_refuse_config_maps_delay_no_other(answer):
+    full = (f"full{number}" for number in range(100))
+    async with running(*full, faults=Quota(answer)) as (server, maps):
+        await asyncio.sleep(300)
+        for number in range(10):
+            maps.apply(named(f"new{number}"))
+            await asyncio.sleep(0.5)
+            assert f"new{number}" in roots(server)
+            await asyncio.sleep(60)
 
 
 @virtual

@@ -8,7 +8,7 @@ import pytest
 
 from peerd.sources.directory import DirectorySource
 from tests.support.fakes.stepping import SteppedTime
-from tests.support.waiting import cancel
+from tests.support.waiting import background
 
 
 class Sink:
@@ -80,10 +80,6 @@ async def running(directory, *, age=3600.0):
         if path.is_file() and age:
             os.utime(path, (directory.time.time() - age,) * 2)
     source = DirectorySource(directory.root, clock=directory.time, sleep=directory.time.sleep)
-    task = asyncio.create_task(source.run(directory.sink))
-    await directory.time.settle()
-    try:
+    async with background(source.run(directory.sink)):
+        await directory.time.settle()
         yield directory.sink
-        assert not task.done(), task.result()
-    finally:
-        await cancel(task)

@@ -1,7 +1,6 @@
 """A feed that fails, ends or becomes empty removes no objects. Of two sources, the first one wins."""
 
 import copy
-from typing import Any
 
 import pytest
 
@@ -10,8 +9,6 @@ from peerd.sources.feed import FeedSource
 from peerd.sources.joined import JoinedSource
 from tests.support.fakes.fake_apiserver.kinds import service_entry
 from tests.unit.sources.feeds import ONE, TWO, reading, run
-
-Script = list[list[Any] | Exception]
 
 
 def host(sink):

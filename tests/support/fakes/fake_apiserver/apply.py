@@ -91,9 +91,6 @@ def merge(held, patch):
     return result
 
 
-_Owners = dict[tuple[str, str, str], set[Path]]
-
-
 def _owners(tree):
     return {
         (entry["manager"], entry["operation"], entry.get("subresource", "")): {

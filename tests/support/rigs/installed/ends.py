@@ -74,7 +74,6 @@ class Ends:
             assert ways, f"{host} has no endpoint behind a gateway"
             target = random.choice(ways)
             gateway = target.workload.network_gateway
-            assert gateway is not None
             assert isinstance(gateway.destination, NetworkAddress)
             where = str(ip_address(gateway.destination.address)), gateway.hbone_mtls_port
             caller = Caller(where, self._material("web", "front"), target.outer[0], f"{self.name}-net")
