@@ -11,6 +11,7 @@ import pytest
 
 from peerd.model.address import Workload
 from tests.support.oracles.golden import address_json, changes
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, remote_gateway
 
 GOLDEN = Path(__file__).with_name("golden_multi")
@@ -108,5 +109,6 @@ def test_except_for_global_names_only_what_istiod_serves_is_served(east):
 
 
 def test_unequal_ports_are_reported_on_the_service(east):
-    (message,) = east.problems("Service/shop/ports")
-    assert "80/TCP, 90/TCP in cluster west" in message
+    assert east.problems("Service/shop/ports") == [
+        Reported("DefinitionsDiffer", "80/TCP, 90/TCP in cluster west")
+    ]

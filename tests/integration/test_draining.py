@@ -9,6 +9,7 @@ import pytest
 from peerd.peering.core.session import PeerState
 from tests.support.builders.manifests import own_gateway
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
+from tests.support.reported import Reported
 from tests.support.waiting import PATIENCE
 
 HOST = "reviews.shop.mesh.internal"
@@ -59,4 +60,4 @@ async def test_an_annotation_takes_traffic_away_from_a_cluster_and_gives_it_back
     await until(0.0, "nothing is left")
     drain(west, "all")
     await until(0.5, "a wrong value drains nothing")
-    assert "'all' is not a number from 0 to 100" in str(west.peerd.problems.present())
+    assert Reported("InvalidKeyValue", "'all'") in west.peerd.problems.present()

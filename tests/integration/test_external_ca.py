@@ -15,6 +15,7 @@ from peerd.peering.core.session import PeerState
 from tests.support.builders import cas, manifests
 from tests.support.builders.identities import START, new_root
 from tests.support.builders.kube_objects import SYSTEM
+from tests.support.reported import Reported
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import PATIENCE, until
@@ -27,7 +28,7 @@ class Changed(Cluster):
         return str(file)
 
     def problems(self):
-        return " ".join(str(each) for each in self.peerd.snapshot().diagnostics)
+        return self.peerd.snapshot().diagnostics
 
 
 @pytest.fixture
@@ -62,15 +63,15 @@ async def test_peerd_waits_for_its_ca_and_outlives_it(mesh):
     east.service("local", 1)
     east.link("west", west.peer_port)
     await asyncio.gather(east.start(), west.start())
-    await until(lambda: "peerd has no certificate" in east.problems())
-    assert east.settings["ca_addr"] in east.problems()
+    unsigned = Reported("CaDoesNotSign", "no certificate", east.settings["ca_addr"])
+    await until(lambda: unsigned in east.problems())
     assert "the external CA has not signed" in east.peerd.snapshot().not_ready
     assert (await east.ztunnel()).services, "a ztunnel that reaches this replica is served"
 
     await ca.start()
     await east.until_peer("west", lambda peer: peer.status.state is PeerState.LIVE)
     assert not east.peerd.snapshot().not_ready
-    await until(lambda: "certificate" not in east.problems())
+    await until(lambda: Reported("CaDoesNotSign") not in east.problems())
 
     await ca.stop()
     west.link("east", east.peer_port)
@@ -83,7 +84,7 @@ async def test_peerd_signs_nothing_and_reports_a_ztunnel_that_asks(mesh):
     _, east, _ = mesh
     await east.start()
     for namespace, account in (("shop", "web"), (SYSTEM, "ztunnel")):
-        assert not [each for each in east.peerd.identity.problems() if "asks peerd" in each.message]
+        assert Reported("WrongCaAsked") not in east.peerd.identity.problems()
         applicant = Applicant(
             SpiffeId("cluster.local", namespace, account),
             east.bound["--xds-addr"],
@@ -94,7 +95,7 @@ async def test_peerd_signs_nothing_and_reports_a_ztunnel_that_asks(mesh):
         )
         with pytest.raises(CertificateError, match=f"ask the CA at {east.settings['ca_addr']}"):
             await request(applicant, ask_over_grpc)
-    await until(lambda: "set caAddress of ztunnel's chart" in east.problems())
+    await until(lambda: Reported("WrongCaAsked", "caAddress") in east.problems())
 
 
 LISTED = """
@@ -121,4 +122,4 @@ async def test_another_trust_domain_can_call_but_cannot_be_called(mesh):
     await in_west.until(lambda: bool(in_west.remote(of_east)), PATIENCE, "east's endpoints")
     await in_east.until(lambda: of_west in in_east.services, PATIENCE, "west's name")
     assert in_east.remote(of_west) == []
-    assert "our workloads cannot call Pods of west.example" in east.problems()
+    assert Reported("TrustDomainNeedsOwnCa", "west.example") in east.problems()

@@ -13,6 +13,7 @@ from peerd.app.peerd import Peerd
 from peerd.model.resource import AUTHORIZATION
 from peerd.sources.directory import DirectorySource
 from tests.support.builders.malformed import MALFORMED, POLICY
+from tests.support.reported import Reported
 from tests.support.rigs.peerds import Cluster
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import until
@@ -62,7 +63,7 @@ async def test_peerd_is_ready_only_when_the_input_is_corrected(east, broken):
                 if "--wait-for-policies=off" in await answer.text():
                     break
             await asyncio.sleep(0.05)
-        assert [each for each in peerd.problems.present() if "peerd is not ready" in each.message]
+        assert Reported("WaitingForPolicies") in peerd.problems.present()
         east.write("policy", f"{POLICY}---\n{MESH % 'shop'}")
         await peerd.ready()
         assert peerd.store.collection(AUTHORIZATION).get("shop/only-front") is not None

@@ -101,13 +101,6 @@ class Cluster(Seen):
         ]
         return sorted(members, key=lambda record: record.uid)
 
-    def codes(self, place):
-        return sorted(problem.code for problem in self.diagnostics.values() if problem.object == place)
-
-    def problems(self, place):
-        """Return the messages about the object *place* (`Service/shop/reviews`)."""
-        return sorted(problem.message for problem in self.diagnostics.values() if problem.object == place)
-
 
 def exports_to(home, peer):
     """Return what *peer* sends to *home*, if no export names it: services and, on one network, endpoints."""

@@ -128,6 +128,14 @@ class Seen:
             self.info = commit.info
         self.network = commit.network
 
+    def codes(self, place):
+        return [problem.code for problem in self.problems(place)]
+
+    def problems(self, place):
+        """Return the problems of the object *place* (`Service/shop/reviews`), ordered by code."""
+        found = (problem for problem in self.diagnostics.values() if problem.object == place)
+        return sorted(found, key=lambda problem: problem.code)
+
     def everything(self):
         return self.parts, self.info, self.network
 

@@ -8,6 +8,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.core import Namespace
 from peerd.model.kube.meta import AnnotatedMeta, ObjectKey
 from peerd.observe.problems import Problems
+from tests.support.reported import Reported
 
 SYSTEM = ObjectKey("", "istio-system")
 
@@ -54,6 +55,6 @@ def test_a_recreated_system_namespace_is_reported():
     check([namespace("second")])
     (problem,) = problems.present()
     assert problem.object == "Namespace/istio-system"
-    assert "restart every replica" in problem.fix
+    assert problem == Reported("ClusterRecreated", "first")
     check([namespace("first")])
     assert problems.present() == ()

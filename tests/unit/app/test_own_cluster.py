@@ -11,6 +11,7 @@ from peerd.kube.permissions import refused_right
 from peerd.model.config import ServeConfig
 from peerd.model.mode import RunMode
 from peerd.observe.problems import Problems
+from tests.support.reported import Reported
 from tests.support.waiting import cancel, until
 
 
@@ -23,4 +24,4 @@ async def test_deployments_that_it_may_not_list_leave_istiods_flags_unread():
     task = asyncio.create_task(own.clean_up(MagicMock(), problems))
     _, missing = await until(problems.present)
     await cancel(task)
-    assert "list deployments.apps in namespace mesh" in missing.message
+    assert missing == Reported("PermissionMissing", "list deployments.apps in namespace mesh")

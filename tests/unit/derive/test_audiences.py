@@ -15,6 +15,7 @@ from tests.support.builders.audiences import GLOBAL, exported, key_of, link, sho
 from tests.support.builders.kube_objects import kube_object
 from tests.support.builders.neighbours import waypoint_manifests
 from tests.support.oracles.golden import changes
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, namespace, pod, put, service, sidecar
 
 PAY = "Service/shop/pay"
@@ -100,8 +101,7 @@ def test_a_mistake_exports_to_nobody_and_leaves_the_name_to_our_own_callers(meta
     inherited = west(put("Namespace", kube_object("Namespace", "shop", **metadata)), exported("pay"))
     for cluster in (own, inherited):
         assert gets(cluster) == []
-        (problem,) = cluster.problems(PAY)
-        assert problem.endswith("so no other cluster gets the service")
+        assert cluster.codes(PAY) == ["UnreadableRestriction"]
         assert cluster.service("shop/pay.shop.mesh.internal")
     assert len(inherited.problems("Namespace/shop")) == 1
 
@@ -111,7 +111,7 @@ def test_the_annotation_on_a_service_export_exports_to_nobody():
     export = put("ServiceExport", kube_object("ServiceExport", "pay", "shop", annotations=annotations))
     cluster = west(service("pay"), export)
     assert gets(cluster) == []
-    assert cluster.problems(PAY) == ["is not read there, so no other cluster gets the service"]
+    assert cluster.codes(PAY) == ["UnreadableRestriction"]
     assert cluster.codes("ServiceExport/shop/pay") == ["KeyOnWrongKind"] * 2
     cluster.apply([service("pay", annotations={EXPORT_TO.name: "north"})])
     assert gets(cluster) == ["north"]
@@ -121,7 +121,7 @@ def test_the_system_namespace_says_that_its_list_is_no_default():
     cluster = west(
         put("Namespace", kube_object("Namespace", "istio-system", annotations={EXPORT_TO.name: "east"}))
     )
-    assert [each.fix for each in cluster.diagnostics.values()] == ["move it to the Namespace of each service"]
+    assert list(cluster.diagnostics.values()) == [Reported("KeyOnWrongKind", "the Namespace of each service")]
 
 
 @pytest.mark.parametrize("key", ["peering.peerd.io/exportTo", "peering.peerd.io.export-to"])
@@ -186,21 +186,24 @@ def test_the_annotation_alone_makes_nothing_global():
 @pytest.mark.parametrize(
     ("objects", "problem"),
     [
-        ([], "no link has this cluster id: south"),
-        ([link("south", ca="")], "you have not pinned their CA: south"),
-        ([link("south", automatic=True)], "you have not pinned their CA: south"),
-        ([link("south", labelled=False)], "no link has this cluster id: south"),
-        ([link("south", ca="north")], "has the same CA: south (like north)"),
-        ([link("south"), link("twin", ca="south", automatic=True)], "has the same CA: south (like twin)"),
-        ([link("south"), system("east,north")], f"{IMPORTERS} does not list them: south"),
+        ([], Reported("ClusterNotLinked", "south")),
+        ([link("south", ca="")], Reported("ClusterNotPinned", "south")),
+        ([link("south", automatic=True)], Reported("ClusterNotPinned", "south")),
+        ([link("south", labelled=False)], Reported("ClusterNotLinked", "south")),
+        ([link("south", ca="north")], Reported("ClusterSharesCa", "south (like north)")),
+        (
+            [link("south"), link("twin", ca="south", automatic=True)],
+            Reported("ClusterSharesCa", "south (like twin)"),
+        ),
+        ([link("south"), system("east,north")], Reported("ClusterNotImporter", "south")),
     ],
 )
 def test_a_cluster_that_cannot_be_verified_is_left_out_and_the_others_stay(objects, problem):
     cluster = west(exported("pay", "east,south"), *objects)
     assert gets(cluster) == ["east"]
-    (reported,) = [each for each in cluster.diagnostics.values() if each.object == PAY]
+    (reported,) = cluster.problems(PAY)
     assert (reported.severity, reported.field) == (Level.ERROR, EXPORT_TO.field)
-    assert reported.message.endswith(problem)
+    assert reported == problem
 
 
 def test_a_cluster_cannot_hide_a_shared_ca_by_saying_that_it_is_us():
@@ -222,15 +225,13 @@ def test_a_cluster_without_a_link_is_pinned_in_the_list_of_importers():
 @pytest.mark.provokes("UnpinnedMayCall", "SameNetworkMayCall")
 @pytest.mark.parametrize(
     ("other", "warning"),
-    [(link("south", ca=""), "are not pinned"), (link("south", network="west-net"), "are on our network")],
+    [(link("south", ca=""), "UnpinnedMayCall"), (link("south", network="west-net"), "SameNetworkMayCall")],
 )
 def test_a_cluster_that_the_gateway_may_not_stop_is_named(other, warning):
     cluster = west(other, exported("pay", "east"), system("east"))
     assert gets(cluster) == ["east"]
     for place in (PAY, "Namespace/istio-system"):
-        (problem,) = cluster.problems(place)
-        assert warning in problem
-        assert problem.endswith(": south")
+        assert cluster.problems(place) == [Reported(warning, "south")]
 
 
 @pytest.mark.parametrize(
@@ -283,7 +284,7 @@ def test_every_way_through_the_gateway_has_the_audience():
     assert set(cluster.gateway_clusters) == {f"chosen/{way}" for way in open_ways if "sidecars" not in way}
     assert {each.audience.names for each in cluster.gateway_clusters.values()} == {("east",)}
     assert cluster.exports["shop/pay"].sidecars == ()
-    assert "the gateway's port for sidecars cannot enforce export-to" in cluster.problems(PAY)[0]
+    assert Reported("Sidecars", "cannot enforce export-to") in cluster.problems(PAY)
 
 
 @pytest.mark.provokes("SidecarPortClosed", "SidecarPortAdmitsAll")
@@ -313,9 +314,7 @@ def test_the_names_of_a_cluster_and_of_a_pod_have_the_audience():
 def test_a_wider_export_with_the_same_pods_is_a_way_round():
     metrics = {"selector": {"app": "pay"}}
     cluster = west(exported("pay", "east"), exported("metrics", **metrics), pod("pay-1", "pay", "10.0.0.1"))
-    (problem,) = cluster.problems(PAY)
-    assert "is not enforced: more clusters get shop/metrics" in problem
-    assert "the Pods that they share" in problem
+    assert cluster.problems(PAY) == [Reported("ExportToBypassed", "shop/metrics", "the Pods that")]
     assert (gets(cluster, "shop/metrics"), cluster.problems("Service/shop/metrics")) == ("everybody", [])
 
     for change, is_open in (
@@ -353,8 +352,7 @@ USES = {"istio.io/use-waypoint": "waypoint"}
 def test_a_wider_export_with_the_same_waypoint_is_a_way_round(objects, wider):
     waypoint = changes(waypoint_manifests("waypoint", "10.0.0.9").encode())
     cluster = west(*waypoint, pod("pay-1", "pay", "10.0.0.1"), *objects)
-    expected = f"is not enforced: more clusters get {wider}, and can call this service through the waypoint"
-    assert [each[: len(expected)] for each in cluster.problems(PAY)] == ([expected] if wider else [])
+    assert cluster.problems(PAY) == ([Reported("ExportToBypassed", wider, "the waypoint")] if wider else [])
 
 
 def test_other_services_and_their_pods_cause_no_work_for_a_restricted_one():

@@ -20,6 +20,7 @@ from peerd.model.authorization import (
 from peerd.model.kube.istio import AuthorizationPolicy
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
 from tests.support.oracles.ztunnel_rules import violations
+from tests.support.reported import Reported
 
 ROOT = "istio-system"
 
@@ -82,7 +83,7 @@ def test_actions_that_ztunnel_does_not_have_are_reported_and_not_sent(action):
     record, (problem,) = convert({"action": action})
     assert record is None
     assert (problem.object, problem.field) == ("AuthorizationPolicy/shop/p", "spec.action")
-    assert action in problem.message
+    assert problem == Reported("ActionNeedsWaypoint", action)
 
 
 @pytest.mark.parametrize(
@@ -97,7 +98,7 @@ def test_the_dry_run_annotation_is_read_like_a_boolean_in_go(word, dry_run):
 def test_a_policy_with_an_invalid_dry_run_annotation_is_enforced_and_reported():
     record, (problem,) = convert({"action": "DENY"}, dry_run="yes")
     assert not record.dry_run
-    assert "'yes'" in problem.message
+    assert problem == Reported("DryRunInvalid", "'yes'")
 
 
 def test_no_rules_and_an_empty_rule_differ():
@@ -172,7 +173,7 @@ def test_an_invalid_ip_block_is_ignored_and_reported(text):
     record, (problem,) = convert({"rules": [{"from": [{"source": {"ipBlocks": [text, "10.0.0.1"]}}]}]})
     assert record.rules[0].clauses[0].matches[0].source_ips == (AddressBlock(b"\x0a\x00\x00\x01", 32),)
     assert problem.field == "spec.rules[0].from[0].source.ipBlocks"
-    assert repr(text) in problem.message
+    assert problem == Reported("RuleBlockInvalid", repr(text))
 
 
 @pytest.mark.provokes("RulePortInvalid")
@@ -231,11 +232,10 @@ def test_a_rule_with_fields_of_layer_7_allows_less_and_denies_more(field, rule, 
     record, (problem,) = convert({"rules": [{"from": [{"source": {"namespaces": ["ok"]}}]}, rule]})
     assert len(record.rules) == 1
     assert problem.field == "spec.rules[1]"
-    assert field in problem.message
-    assert "targetRefs" in problem.fix
+    assert problem == Reported("AllowRuleNeedsWaypoint", field)
     record, (problem,) = convert({"action": "DENY", "rules": [rule]})
     assert record.rules[0].clauses[0].matches[0] == left
-    assert field in problem.message
+    assert problem in (Reported("RulePartlyEnforced", field), Reported("DenyRuleNeedsWaypoint", field))
 
 
 @pytest.mark.provokes("DenyRuleNeedsWaypoint")
@@ -244,7 +244,7 @@ def test_a_deny_rule_of_which_nothing_is_left_matches_nobody_and_is_reported():
     record, (problem,) = convert({"action": "DENY", "rules": [rule]})
     nobody = (Rule((Clause((Match(),)),)),)
     assert record == Authorization("p", "shop", PolicyScope.NAMESPACE, Action.DENY, nobody)
-    assert "never matches" in problem.message
+    assert problem == Reported("DenyRuleNeedsWaypoint", "requestPrincipals")
 
 
 EAST = "east.example/ns/shop/sa/web"

@@ -56,7 +56,7 @@ def test_a_member_cannot_lead_calls_to_our_own_cluster(address):
 @pytest.mark.provokes("GatewayAddressTaken")
 def test_a_member_cannot_claim_the_address_of_a_written_link():
     cluster = east("west", WESTS, WESTS)
-    assert any("another owner" in text for text in cluster.problems(f"Gateway/{NORTH}"))
+    assert "GatewayAddressTaken" in cluster.codes(f"Gateway/{NORTH}")
 
 
 def test_only_the_address_that_the_cluster_itself_announces_is_used():

@@ -11,6 +11,7 @@ from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from tests.support.builders.random_objects import TREES
 from tests.support.oracles.ztunnel_rules import violations
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import namespace, put
 from tests.support.rigs.worlds import from_scratch
 from tests.unit.derive.builders import manifest
@@ -48,58 +49,75 @@ SLICE = {
     "endpoints": [{"addresses": ["nowhere"]}],
 }
 
-# Each case has a bad object, the field that is reported, and a part of the message.
+# Each case has a bad object, the field that is reported, and the problem.
 BAD = [
-    (pod("10.0.0.999"), "status.podIPs", "'10.0.0.999'"),
-    (pod("10.0.0.1", "::x"), "status.podIPs", "'::x'"),
-    (service(clusterIPs=["ten"], ports=[{"port": 80}]), "spec.clusterIPs", "'ten'"),
-    (service(clusterIPs=["10.96.0.2"], ports=[{"port": 70000}]), "spec.ports[0]", "70000"),
-    (service(ports=[{"port": 80, "targetPort": -1}]), "spec.ports[0]", "-1"),
-    (entry(hosts=[], ports=[{"number": 80}]), "spec.hosts", "empty"),
-    (entry(hosts=["a/b"], resolution="STATIC"), "spec.hosts[0]", "'a/b'"),
-    (entry(addresses=["10.0.0.0/33"]), "spec.addresses[0]", "'10.0.0.0/33'"),
-    (entry(addresses=["10.0.0.0/255.0.0.0"]), "spec.addresses[0]", "neither"),
-    (entry(ports=[{"number": 0}]), "spec.ports[0]", "0"),
-    (entry(resolution="STATIC", endpoints=TWINS), "spec.endpoints[1].address", "twice"),
+    (pod("10.0.0.999"), "status.podIPs", Reported("AddressInvalid", "'10.0.0.999'")),
+    (pod("10.0.0.1", "::x"), "status.podIPs", Reported("AddressInvalid", "'::x'")),
+    (
+        service(clusterIPs=["ten"], ports=[{"port": 80}]),
+        "spec.clusterIPs",
+        Reported("AddressInvalid", "'ten'"),
+    ),
+    (
+        service(clusterIPs=["10.96.0.2"], ports=[{"port": 70000}]),
+        "spec.ports[0]",
+        Reported("ServicePortInvalid", "70000"),
+    ),
+    (service(ports=[{"port": 80, "targetPort": -1}]), "spec.ports[0]", Reported("ServicePortInvalid", "-1")),
+    (entry(hosts=[], ports=[{"number": 80}]), "spec.hosts", Reported("NoHosts")),
+    (entry(hosts=["a/b"], resolution="STATIC"), "spec.hosts[0]", Reported("HostInvalid", "'a/b'")),
+    (entry(addresses=["10.0.0.0/33"]), "spec.addresses[0]", Reported("EntryAddressInvalid", "/33'")),
+    (entry(addresses=["10.0.0.0/255.0.0.0"]), "spec.addresses[0]", Reported("EntryAddressInvalid")),
+    (entry(ports=[{"number": 0}]), "spec.ports[0]", Reported("ServicePortInvalid", "0")),
+    (
+        entry(resolution="STATIC", endpoints=TWINS),
+        "spec.endpoints[1].address",
+        Reported("EndpointListedTwice"),
+    ),
     (
         entry(resolution="STATIC", endpoints=[{"network": "a"}, {"network": "b"}]),
         "spec.endpoints[1].address",
-        "several endpoints have no address",
+        Reported("EndpointsWithoutAddress"),
     ),
     (
         manifest("WorkloadEntry", "bad", {"address": "192.0.2.1", "weight": 1 << 40}),
         "spec.weight",
-        str(1 << 40),
+        Reported("WeightInvalid", str(1 << 40)),
     ),
     (
         manifest("WorkloadEntry", "bad", {"address": "192.0.2.1", "ports": {"http": 99999}}),
         "spec.ports[http]",
-        "99999",
+        Reported("PortInvalid", "99999"),
     ),
-    (put("EndpointSlice", SLICE), "endpoints[0].addresses", "'nowhere'"),
-    (gateway(addresses=[{"type": "IPAddress", "value": "x"}]), "status.addresses", "no IP address"),
-    (gateway("istio-system", "istio-remote"), "spec.addresses", "empty"),
+    (put("EndpointSlice", SLICE), "endpoints[0].addresses", Reported("AddressInvalid", "'nowhere'")),
+    (
+        gateway(addresses=[{"type": "IPAddress", "value": "x"}]),
+        "status.addresses",
+        Reported("WaypointWithoutAddress"),
+    ),
+    (gateway("istio-system", "istio-remote"), "spec.addresses", Reported("LinkWithoutAddress")),
     (
         manifest("AuthorizationPolicy", "bad", {"rules": [RULE]}),
         "spec.rules[0].from[0].source.ipBlocks",
-        "1.2.3.4/99",
+        Reported("RuleBlockInvalid", "1.2.3.4/99"),
     ),
-    (manifest("PeerAuthentication", "bad", {"mtls": {"mode": "SOMETIMES"}}), "spec.mtls.mode", "SOMETIMES"),
+    (
+        manifest("PeerAuthentication", "bad", {"mtls": {"mode": "SOMETIMES"}}),
+        "spec.mtls.mode",
+        Reported("MtlsModeUnknown", "SOMETIMES"),
+    ),
 ]
 
 
 @pytest.mark.provokes("AddressInvalid", "PortInvalid", "ServicePortInvalid", "EndpointsWithoutAddress")
 @pytest.mark.provokes("EndpointListedTwice", "WeightInvalid", "NoHosts", "HostInvalid")
 @pytest.mark.provokes("EntryAddressInvalid", "WaypointWithoutAddress")
-@pytest.mark.parametrize(
-    ("bad", "field", "part"), BAD, ids=[f"{change.kind} {part}" for change, _, part in BAD]
-)
-def test_a_bad_object_is_reported_and_harms_nothing_else(bad, field, part):
+@pytest.mark.parametrize(("bad", "field", "expected"), BAD, ids=[str(each[2]) for each in BAD])
+def test_a_bad_object_is_reported_and_harms_nothing_else(bad, field, expected):
     seen = from_scratch([*GOOD, bad])
     (problem,) = [each for each in seen.parts["diagnostics"].values() if each.field == field]
     assert problem.object == f"{bad.kind}/{bad.key}"
-    assert part in problem.message
-    assert problem.fix
+    assert problem == expected
     assert_accepted(seen)
     if bad.kind not in {"AuthorizationPolicy", "PeerAuthentication"}:
         assert seen.parts["addresses"].items() >= from_scratch(GOOD).parts["addresses"].items()

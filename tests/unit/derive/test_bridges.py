@@ -14,6 +14,7 @@ from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.builders.policies import allow, deny, make, rule
 from tests.support.oracles.beside import manifests
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import gone, pod, put, remote_gateway, service
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
 from tests.unit.derive.sidecars import (
@@ -154,21 +155,25 @@ ONLY_EAST = kube_objects.kube_object(
 @pytest.mark.parametrize(
     ("objects", "options", "why"),
     [
-        ((), {"callers": ""}, "is empty"),
-        ((), {"callers": "true"}, "'true' is not a namespace with a service account"),
-        ((), {"callers": "web/front,*"}, "'*' is not a namespace"),
-        ((), {"callers": "*/front"}, "'*/front' is not a namespace"),
-        ((), {"callers": "web/fr*"}, "'web/fr*' is not a namespace"),
-        ((), {"callers": "cluster.local/ns/web/sa/front"}, "is not a namespace"),
-        ((), {"callers": ",".join(f"n{n}/*" for n in range(limits.BRIDGE_CALLERS.value + 1))}, "more than"),
-        ((), {"labels": {}}, "the Service is not global"),
-        ((), {"notes": {EXPORT_TO.name: "east"}}, f"it cannot enforce {EXPORT_TO}"),
-        ((put("Namespace", ONLY_EAST),), {}, f"it cannot enforce this cluster's {IMPORTERS}"),
-        ((own_gateway(HBONE),), {}, "has no port for sidecars"),
+        ((), {"callers": ""}, Reported("InvalidKeyValue", "is empty")),
+        ((), {"callers": "true"}, Reported("InvalidKeyValue", "'true'")),
+        ((), {"callers": "web/front,*"}, Reported("InvalidKeyValue", "'*'")),
+        ((), {"callers": "*/front"}, Reported("InvalidKeyValue", "'*/front'")),
+        ((), {"callers": "web/fr*"}, Reported("InvalidKeyValue", "'web/fr*'")),
+        ((), {"callers": "cluster.local/ns/web/sa/front"}, Reported("InvalidKeyValue", "/sa/front'")),
+        (
+            (),
+            {"callers": ",".join(f"n{n}/*" for n in range(limits.BRIDGE_CALLERS.value + 1))},
+            Reported("InvalidKeyValue", "more than"),
+        ),
+        ((), {"labels": {}}, Reported("BridgeNotGlobal")),
+        ((), {"notes": {EXPORT_TO.name: "east"}}, Reported("BridgeWithExportTo")),
+        ((put("Namespace", ONLY_EAST),), {}, Reported("BridgeWithImporters")),
+        ((own_gateway(HBONE),), {}, Reported("BridgeWithoutPort")),
         (
             (gateway("istio-east-west", "203.0.113.8", name="istios", listeners=(HBONE, PASSTHROUGH)),),
             {},
-            "istiod",
+            Reported("BridgeOnIstiodGateway"),
         ),
     ],
 )
@@ -177,8 +182,7 @@ def test_a_bridge_in_doubt_stays_closed_and_the_service_says_why(objects, option
     assert not exporter.gateway_bridges
     assert not any(each.bridge for each in exporter.exports.values())
     assert not [name for name in exporter.gateway_clusters if "sidecars/" in name or "bridged/" in name]
-    (problem,) = (each for each in exporter.problems("Service/shop/old") if "the bridge is closed" in each)
-    assert why in problem
+    assert why in exporter.problems("Service/shop/old")
 
 
 PRINCIPAL, FRONT = OF_GATEWAY.removeprefix("spiffe://"), "cluster.local/ns/web/sa/front"
@@ -196,18 +200,17 @@ def refusals(cluster):
 @pytest.mark.provokes("BridgeNotAllowed", "BridgeDenied")
 @pytest.mark.parametrize("callee", [SIDECAR, AMBIENT])
 @pytest.mark.parametrize(
-    ("spec", "fix"),
+    ("spec", "code"),
     [
-        (allow(rule(principals=[FRONT])), f"allow the principal {PRINCIPAL}"),
-        (allow(rule(namespaces=["web", "shop"])), f"allow the principal {PRINCIPAL}"),
-        (allow(rule(["80"], principals=[PRINCIPAL])), f"allow the principal {PRINCIPAL}"),
-        (deny(rule(notNamespaces=["web"])), f"narrow the DENY rule: it matches {PRINCIPAL}"),
+        (allow(rule(principals=[FRONT])), "BridgeNotAllowed"),
+        (allow(rule(namespaces=["web", "shop"])), "BridgeNotAllowed"),
+        (allow(rule(["80"], principals=[PRINCIPAL])), "BridgeNotAllowed"),
+        (deny(rule(notNamespaces=["web"])), "BridgeDenied"),
     ],
 )
-def test_a_service_says_if_its_policies_refuse_the_gateway(callee, spec, fix):
+def test_a_service_says_if_its_policies_refuse_the_gateway(callee, spec, code):
     exporter = west(callee, make("AuthorizationPolicy", "p", spec))
-    (obstacle,) = refusals(exporter)
-    assert ("AuthorizationPolicy shop/p " in obstacle.message, obstacle.fix) == (True, fix)
+    assert refusals(exporter) == [Reported(code, "shop/p ", PRINCIPAL)]
     exporter.apply([gone("AuthorizationPolicy", "shop", "p")])
     assert refusals(exporter) == []
     assert refusals(west(callee, make("AuthorizationPolicy", "p", spec), callers=None)) == []

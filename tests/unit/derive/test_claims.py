@@ -6,6 +6,7 @@ from peerd.derive.local.claims import _covered
 from peerd.model.address import NetworkMode, Visibility
 from peerd.model.changes import AllocationChange
 from peerd.model.federation import Allocation
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import pod
 from tests.support.rigs.tenants import TENANT, derived, entry, honest, seen_by_clients
 from tests.unit.derive.builders import manifest
@@ -47,9 +48,7 @@ def test_a_service_entry_at_a_waypoints_address_gets_none_of_its_requests():
 def test_an_entry_with_a_host_or_address_of_others_serves_only_its_own_namespace(host, addresses, owner):
     seen = derived([*HONEST, entry("mine", host, TENANT, resolution="DNS", addresses=addresses)])
     assert seen.parts["addresses"][f"{TENANT}/{host}"].visibility is Visibility.NAMESPACE
-    problems = seen.parts["diagnostics"].values()
-    messages = [each.message for each in problems if each.object == f"ServiceEntry/{TENANT}/mine"]
-    assert any(f"belongs to {owner}, " in message for message in messages)
+    assert Reported("HostOrAddressTaken", owner) in seen.problems(f"ServiceEntry/{TENANT}/mine")
     assert seen_by_clients(seen).items() >= seen_by_clients(BEFORE).items()
 
 

@@ -23,6 +23,7 @@ from tests.support.builders.attached import (
     waypoint,
 )
 from tests.support.builders.kube_objects import HTTP, kube_object, namespace
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import gone, put
 from tests.support.rigs.explained import Mesh
 
@@ -84,7 +85,7 @@ def test_a_later_policy_closes_the_global_name_until_it_has_the_second_target(ki
         west.apply([put(tree["kind"], tree)])
         east.pull("west", west)
         assert (ways(east, west), ways(east, west, ORDINARY)) == ({is_open}, {True})
-        assert [REFERENCE in each.fix for each in problems(west)] == ([] if is_open else [True])
+        assert problems(west) == ([] if is_open else [Reported("PolicyMissesName", REFERENCE)])
         assert west.service(f"shop/{HOST}").addresses == address
         export = west.exports["shop/reviews"]
         assert decode_federated_service(service_payload(export)).protection == export.protection
@@ -143,7 +144,7 @@ def test_what_only_looks_like_the_fix_opens_nothing(objects):
 def test_a_rule_that_refuses_only_the_ordinary_name_closes_the_global_one(tree, missing):
     east, west = clusters(tree)
     assert ways(east, west) == {False}
-    assert [(each.code, missing in each.fix) for each in problems(west)] == [("RuleMissesName", True)]
+    assert problems(west) == [Reported("RuleMissesName", missing)]
 
 
 @pytest.mark.provokes("AllowMissesName")

@@ -31,5 +31,5 @@ def test_clusters_with_different_domains_share_only_global_names(here, there):
     assert len(east.workloads_of(NAME)) == 2
     assert len(east.workloads_of(f"shop/reviews.shop.svc.{here}")) == (2 if same else 1)
     assert f"shop/reviews.shop.svc.{there}" in east.addresses or not same
-    problems = [each.object for each in east.diagnostics.values() if "another cluster domain" in each.message]
+    problems = [each.object for each in east.diagnostics.values() if each.code == "TakeoverOtherDomain"]
     assert problems == ([] if same else ["Service/shop/reviews"])

@@ -14,6 +14,7 @@ from peerd.model.federation import Freshness
 from peerd.model.mode import RunMode
 from peerd.peering.core.digests import encode_digests
 from peerd.peering.core.resources import service_payload
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import gone, put
 from tests.support.rigs.compared import (
     REVIEWS,
@@ -268,7 +269,7 @@ def test_an_annotation_excuses_one_cluster_in_what_it_names():
         Difference(Aspect.AUTHORIZATION, (("east",), ("north",))),
         Difference(Aspect.AUTHENTICATION, (("west",), ("east", "north"))),
     )
-    assert "'waypont' is not one of" in west.problems("Service/shop/reviews")[0]
+    assert Reported("InvalidKeyValue", "'waypont'") in west.problems("Service/shop/reviews")
 
 
 def test_a_service_inherits_the_annotation_of_its_namespace():

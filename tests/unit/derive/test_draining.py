@@ -12,6 +12,7 @@ from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, encode_federated_service
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, gateway
 
@@ -114,7 +115,7 @@ def test_if_all_clusters_are_drained_all_serve_and_the_service_has_a_problem():
     assert mesh.problems == []
     mesh.drain_link("north", "100")
     assert mesh.shares == {"west": Fraction(3, 4), "north": Fraction(1, 4)}
-    assert mesh.problems == [f"all clusters that serve {HOST} are drained, so they still get new connections"]
+    assert mesh.problems == [Reported("AllClustersDrained", HOST)]
     mesh.drain_link("north", "99")
     assert mesh.shares == {"north": 1}
     assert mesh.problems == []
@@ -179,7 +180,7 @@ def test_an_invalid_weight_drains_nothing_and_is_reported(value):
     }
     for problem in problems:
         assert problem.field == f"metadata.annotations[{WEIGHT}]"
-        assert problem.message == f"{value!r} is not a number from 0 to 100, so nothing is drained"
+        assert problem == Reported("InvalidKeyValue", repr(value))
 
 
 def test_peers_of_version_0_1_0_see_fewer_endpoints():

@@ -10,6 +10,7 @@ from peerd.model.address import Workload, WorkloadStatus, ip_text
 from peerd.model.changes import ImportedWorkloadChange, PeerChange
 from peerd.model.federation import DataPlaneAddress, Freshness, PeerInfo, PeerView
 from peerd.model.kube.meta import ObjectKey
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, gone, pod, put, remote_gateway, service, system
 from tests.support.rigs.worlds import finish
 from tests.unit.derive.builders import GLOBAL, NAME, linked, manifest
@@ -204,9 +205,7 @@ def test_an_imported_endpoint_with_an_address_of_this_cluster_is_not_used(own, d
     assert len(cluster.workloads_of(NAME)) == 1
     cluster.apply([own])
     assert cluster.workloads_of(NAME) == []
-    messages = cluster.problems("Gateway/istio-system/west")
-    (message,) = [message for message in messages if "like 10.1.0.1" in message]
-    assert "that this cluster also has; only ours are used" in message
+    assert Reported("PodAddressesOverlap", "10.1.0.1") in cluster.problems("Gateway/istio-system/west")
     cluster.apply([deleted])
     assert len(cluster.workloads_of(NAME)) == 1
 
@@ -233,6 +232,4 @@ def test_a_peers_gateway_cannot_have_the_address_of_an_older_service_entry(creat
     info = PeerInfo("west", "flat", "cluster.local", "west", addresses=(address,))
     cluster.apply([PeerChange(PEER, PeerView(PEER, info, Freshness.FRESH))])
     assert len([name for name in cluster.addresses if name.startswith("NetworkGateway/")]) == gateways
-    problems = [each.message for each in cluster.diagnostics.values() if "10.96.9.1" in each.message]
-    message = "peerd ignores the peer's gateway address 10.96.9.1: it has another owner"
-    assert problems == ([] if gateways else [message])
+    assert (Reported("GatewayAddressTaken", "10.96.9.1") in cluster.diagnostics.values()) == (not gateways)

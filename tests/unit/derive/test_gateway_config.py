@@ -12,6 +12,7 @@ from peerd.model.gateway_config import (
     GatewayPlace,
     ListenerKind,
 )
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import (
     Cluster,
     gone,
@@ -175,8 +176,7 @@ def test_a_waypoint_leads_to_pods_outside_ambient_too():
 
     cluster.apply([gone("Pod", "shop", "wp-7")])
     assert cluster.exports["shop/reviews"].capacity == ()
-    message = "its waypoint shop/wp has no healthy Pod: other clusters cannot reach it"
-    assert cluster.problems("Service/shop/reviews") == [message]
+    assert cluster.problems("Service/shop/reviews") == [Reported("WaypointDown", "shop/wp")]
 
 
 def test_a_canary_waypoint_gets_its_share_whatever_its_size():
@@ -214,16 +214,16 @@ def test_each_gateway_has_its_own_listeners():
 def test_a_label_with_an_invalid_port_is_reported(value):
     cluster = Cluster("west", [own_gateway(expose_istiod=value)])
     assert {each.kind for each in cluster.gateway_listeners.values()} == {ListenerKind.HBONE}
-    message = f"{value!r} is not a port, so peers cannot connect through this gateway"
-    assert cluster.problems("Gateway/istio-system/eastwest") == [message]
+    assert cluster.problems("Gateway/istio-system/eastwest") == [Reported("ExposedPortInvalid", repr(value))]
 
 
 @pytest.mark.provokes("ExposedPortInUse")
 def test_one_port_for_both_listeners_is_reported():
     """Envoy would accept only one of the two listeners."""
     cluster = Cluster("west", [own_gateway(expose_istiod="15008")])
-    message = "port 15008 is also that of the HBONE listener"
-    assert cluster.problems("Gateway/istio-system/eastwest") == [message]
+    assert cluster.problems("Gateway/istio-system/eastwest") == [
+        Reported("ExposedPortInUse", "15008", "HBONE")
+    ]
 
 
 @pytest.mark.parametrize("class_name", ["istio-remote", "istio-east-west", "istio-waypoint"])

@@ -3,6 +3,7 @@
 import pytest
 
 from peerd.model.mesh import Settings
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import namespace, pod, service, system
 from tests.support.rigs.worlds import from_scratch
 from tests.unit.derive.builders import GLOBAL, gateway
@@ -42,8 +43,9 @@ def test_a_tenants_gateway_does_nothing_and_says_which_setting_it_needs(class_na
         if "Gateway" in each.object and each.code != "KeyOnWrongKind"
     ]
     assert (problem.object, problem.field) == ("Gateway/tenant/mine", "metadata.namespace")
-    assert "istio-system, istio-eastwest only" in problem.message
-    assert "--trusted-gateway-namespaces" in problem.fix
+    assert problem == Reported(
+        "NamespaceNotTrusted", "istio-system, istio-eastwest", "--trusted-gateway-namespaces"
+    )
 
 
 @pytest.mark.parametrize(("class_name", "part"), [("istio-remote", "peers"), ("istio-eastwest", "gateways")])

@@ -5,6 +5,7 @@ import pytest
 from peerd.model.changes import IstiodChange
 from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.mode import RunMode
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import node, pod, service
 from tests.support.rigs.routing import (
     FAILING,
@@ -106,8 +107,8 @@ def test_a_weighted_cluster_has_one_locality_because_envoy_keeps_one_weight_for_
 @pytest.mark.parametrize("mode", list(RunMode))
 def test_a_service_is_told_that_an_ingress_cannot_use_its_waypoint_for_the_global_name(mode):
     mesh = calling(*behind_waypoint("east"), mode=mode)
-    assert not any("ingress" in problem for problem in mesh.east.problems(SERVICE))
+    assert "IngressCannotUseWaypoint" not in mesh.east.codes(SERVICE)
     labels = {**GLOBAL, "istio.io/use-waypoint": "wp", "istio.io/ingress-use-waypoint": "true"}
     mesh.east.apply([service("reviews", labels)])
-    problems = " ".join(mesh.east.problems(SERVICE))
-    assert ("ingress gateways cannot call reviews.shop.mesh.internal" in problems) is mode.has_istiod
+    problem = Reported("IngressCannotUseWaypoint", "reviews.shop.mesh.internal")
+    assert (problem in mesh.east.problems(SERVICE)) is mode.has_istiod

@@ -8,6 +8,7 @@ from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry,
 from peerd.model.keys import ENTRY_LABEL, LOCAL_ENTRY_LABEL
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import Seen, sent_by_istiod
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import (
     Cluster,
     gone,
@@ -131,9 +132,9 @@ def test_with_wrong_or_unknown_flags_entries_do_not_select_pods(flags):
     (workload,) = endpoints(east)
     assert reviews(east).namespace == workload.namespace == "istio-system"
     assert all(key.startswith(("peering.peerd.io/", "istio.io/")) for key, _ in workload.labels)
-    (message,) = east.problems("Service/shop/reviews")
-    assert "no endpoints of this cluster" in message
-    assert flags is None or "FLAG" in message
+    assert east.problems("Service/shop/reviews") == [
+        Reported("LocalEndpointsLeftOut", "FLAG" if flags else "")
+    ]
     east.apply([RIGHT_FLAGS])
     assert reviews(east).namespace == "shop"
     assert east.problems("Service/shop/reviews") == []
@@ -150,7 +151,7 @@ def test_if_selectors_overlap_the_wider_one_is_used():
     assert reviews(east).selector == OWN_SELECTOR
     assert entries(east)["autogen.shop.v1"].selector == private("v1")
     assert members(east, own, GLOBAL_HOST) == members(east, own, "v1.shop.mesh.internal") == 1
-    assert "shop/reviews selects the same" in east.problems("Service/shop/v1")[0]
+    assert Reported("LocalEndpointsLeftOut", "shop/reviews") in east.problems("Service/shop/v1")
 
 
 DB, DB_POD = service("db", GLOBAL), pod("db-1", "db", "10.9.0.1")
@@ -193,7 +194,7 @@ def test_of_services_with_equal_selectors_but_other_exports_the_oldest_keeps_its
         assert entries(east)["autogen.shop.a"].selector == private("a")
         assert members(east, own, "db.shop.mesh.internal") == 1
         assert members(east, own, "a.shop.mesh.internal") == endpoints_of_a
-        assert "shop/db selects the same endpoints" in east.problems("Service/shop/a")[0]
+        assert Reported("LocalEndpointsLeftOut", "shop/db") in east.problems("Service/shop/a")
 
 
 def user_entry(name, host, app="db", **spec):
@@ -213,7 +214,7 @@ def test_a_users_service_entry_gains_no_endpoint():
     east = linked(*own)
     assert reviews(east).selector == private("reviews")
     assert members(east, own, "a.example.org") == 0
-    assert "ServiceEntry shop/theirs" in east.problems("Service/shop/reviews")[0]
+    assert Reported("LocalEndpointsLeftOut", "shop/theirs") in east.problems("Service/shop/reviews")
 
 
 def test_a_service_without_selector_has_no_local_endpoints():
@@ -245,8 +246,7 @@ def test_a_global_service_entry_with_inline_endpoints_has_only_those_of_other_cl
     own = user_entry("db", "db.example.org", endpoints=[{"address": "192.0.2.1"}])
     east = linked(own, to=exporting("db"))
     assert members(east, [own], "db.shop.mesh.internal") == 1
-    problems = east.problems("ServiceEntry/shop/db")
-    assert any("no endpoints of this cluster: it lists" in text for text in problems)
+    assert Reported("LocalEndpointsLeftOut", "it lists") in east.problems("ServiceEntry/shop/db")
 
 
 # -- names -----------------------------------------------------------------------------------------------
@@ -353,7 +353,7 @@ def test_an_alias_of_this_cluster_only_gets_no_remote_endpoints():
     assert by_hosts[SEGMENT_HOST,].selector == OWN_SELECTOR
     assert by_hosts[ALIAS,].selector[0][0].startswith(f"{ENTRY_LABEL}-")
     assert [members(east, [own], host) for host in (ALIAS, SEGMENT_HOST)] == [0, 1]
-    assert any(ALIAS in text for text in east.problems("Service/shop/reviews"))
+    assert Reported("AliasWithoutLocalEndpoints", ALIAS) in east.problems("Service/shop/reviews")
 
 
 # -- what the entries say --------------------------------------------------------------------------------
@@ -440,8 +440,7 @@ def test_names_that_istiod_hides_from_other_namespaces_are_reported(visibility, 
     hidden = f"serviceEntryVisibility:\n  defaultVisibility: {visibility}\n"
     public = "  policies:\n  - {visibility: PUBLIC, matchingRules: [{namespaceSelector: {}}]}\n"
     east = linked(*objects, mesh_config(hidden))
-    (message,) = east.problems(place)
-    assert message.startswith(f"{who} can call {GLOBAL_HOST}: istiod's mesh configuration")
+    assert east.problems(place) == [Reported("GlobalNameHidden", who, GLOBAL_HOST)]
     east.apply([mesh_config(hidden + public)])
     assert east.problems(place) == []
 
@@ -473,8 +472,7 @@ def test_endpoints_behind_a_waypoint_are_exported_only_if_peers_can_reach_them(m
     own += [service("wp", ports=(15008,)), pod("wp", "wp", "10.0.0.9", ambient=False)]
     west = Cluster("west", [system("west"), namespace("shop"), *own], mode=mode)
     assert sum(each.healthy for each in west.exports["shop/reviews"].capacity) == healthy
-    fixes = [each.fix for each in west.diagnostics.values() if each.object == "Service/shop/reviews"]
-    assert ("run peerd with --mode=split, or remove the label" in fixes) == (not healthy)
+    assert ("WaypointByAddress" in west.codes("Service/shop/reviews")) == (not healthy)
 
 
 @pytest.mark.provokes("SidecarsStayInNetwork")

@@ -16,6 +16,7 @@ from peerd.derive.names.global_names import (
 from peerd.model.address import LoadBalancing, Mode, Port, Scope, Service
 from peerd.model.federation import FederatedPort, FederationScope
 from peerd.model.kube.meta import ObjectKey
+from tests.support.reported import Reported
 
 OWN = Definition(
     key="shop/a.shop.mesh.internal",
@@ -66,7 +67,7 @@ def test_only_our_own_service_reports_a_conflict(field, value, place):
     other = peer("west", **{field: value, "created": "2026-01-01T00:00:00Z"})
     (problem,) = merge((OWN, other)).diagnostics
     assert (problem.object, problem.field) == ("Service/shop/a", place)
-    assert problem.message.startswith("Conflict: a.shop.mesh.internal has ")
+    assert problem == Reported("DefinitionsDiffer", "a.shop.mesh.internal")
     assert merge((other, peer("north"))).diagnostics == ()
 
 

@@ -15,6 +15,7 @@ from peerd.model.address import (
 from peerd.model.changes import ImportChange, PeerChange
 from peerd.model.federation import FederationScope
 from peerd.model.kube.meta import ObjectKey
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, gone, node, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, GLOBAL_ONLY, LOCAL, NAME, east, gateway, linked, manifest, west
 
@@ -63,8 +64,7 @@ def test_an_export_is_a_summary_of_healthy_ambient_endpoints_by_locality():
     assert [port.number for port in export.ports] == [80, 443]
     assert (export.scope, export.takeover) == (FederationScope.GLOBAL, False)
     assert export.created == "2026-02-03T00:00:00Z"
-    (message,) = cluster.problems("Service/shop/reviews")
-    assert message.startswith("Pods of outside are outside ambient")
+    assert cluster.problems("Service/shop/reviews") == [Reported("NamespaceOutsideMesh", "of outside")]
 
 
 def test_replacing_a_pod_does_not_change_the_export():
@@ -180,9 +180,7 @@ def test_nothing_imported_is_exported_again():
 def test_a_peer_without_a_gateway_address_is_reported():
     cluster = linked(east(addresses=()), west())
     assert remote(cluster) == []
-    messages = cluster.problems("Gateway/istio-system/west")
-    (message,) = [message for message in messages if "no gateway into" in message]
-    assert "network 'west' of cluster west" in message
+    assert Reported("NoGatewayIntoNetwork", "'west'") in cluster.problems("Gateway/istio-system/west")
 
 
 # --- takeover ---
@@ -234,9 +232,7 @@ def test_the_distribution_applies_to_the_global_name_in_both_clusters(distributi
     exporter = west(annotations={"networking.istio.io/traffic-distribution": distribution})
     assert exporter.service(NAME).load_balancing == expected
     assert linked(east(), exporter).service(NAME).load_balancing == expected
-    reported = any(
-        "'Nonsense' is not one of" in message for message in exporter.problems("Service/shop/reviews")
-    )
+    reported = Reported("InvalidKeyValue", "'Nonsense'") in exporter.problems("Service/shop/reviews")
     assert reported == (distribution == "Nonsense")
 
 

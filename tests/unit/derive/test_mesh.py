@@ -9,6 +9,7 @@ from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.meta import LabelRequirement, LabelSelector, ObjectMeta
 from peerd.model.mesh import MeshConfig, ScopeRule, Settings
 from peerd.model.mode import RunMode
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import config_map, namespace, pod, service, system
 from tests.support.rigs.derived import diagnostics, workload
 from tests.support.rigs.worlds import Seen, finish, from_scratch
@@ -172,7 +173,7 @@ def test_policies_that_are_mesh_wide_only_for_istio_are_reported():
         "AuthorizationPolicy/istio-system/no-strangers",
         "PeerAuthentication/istio-system/default",
     ]
-    assert all("rootNamespace: istio-system" in problem.fix for problem in problems)
+    assert problems == [Reported("NotTheRootNamespace", "mesh-system")] * 2
     mesh = config_map("rootNamespace: mesh-system", namespace="mesh-system")
     assert diagnostics(derived(mesh, *in_istio_system, system_namespace="mesh-system")) == []
 

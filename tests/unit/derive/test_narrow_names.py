@@ -11,6 +11,7 @@ from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.oracles.paths import answers
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, gone, put, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, east, linked, manifest, waypoint
 
@@ -87,7 +88,7 @@ def test_a_named_target_port_is_that_of_the_pod():
 def test_only_pods_with_a_name_in_their_own_cluster_get_one(objects):
     exporter = west(*objects)
     assert narrow(exporter) == narrow(linked(east(), exporter)) == []
-    assert {*exporter.problems(PLACE)} <= {"no running Pod matches the selector app=db"}
+    assert {*exporter.codes(PLACE)} <= {"SelectorMatchesNothing"}
 
 
 def test_pods_with_one_hostname_share_the_name():
@@ -128,8 +129,9 @@ def test_pods_over_the_quota_get_no_name():
     assert [pod.hostname for pod in exporter.exports["shop/db"].pods] == [
         f"db-{number}" for number in range(POD_NAMES.value)
     ]
-    (problem,) = exporter.problems(PLACE)
-    assert problem.startswith("db-256.west.db.shop.mesh.internal and 1 more: not made, because at most 256")
+    assert exporter.problems(PLACE) == [
+        Reported("TooManyPodNames", "db-256.west.db.shop.mesh.internal and 1 more")
+    ]
 
 
 @pytest.mark.provokes("PeerIdNoDnsLabel", "ClusterIdNoDnsLabel")
@@ -140,7 +142,7 @@ def test_a_cluster_id_that_is_no_dns_label_is_reported_on_both_sides(cluster_id)
     assert narrow(exporter) == narrow(importer) == []
     assert importer.workloads_of("shop/db.shop.mesh.internal")
     assert "ClusterIdNoDnsLabel" in exporter.codes(PLACE)
-    assert f"{cluster_id!r} is not a DNS label" in importer.problems("Gateway/istio-system/west")[0]
+    assert Reported("PeerIdNoDnsLabel", repr(cluster_id)) in importer.problems("Gateway/istio-system/west")
 
 
 @pytest.mark.provokes("HostnameNoDnsLabel")
@@ -285,17 +287,16 @@ def test_istiod_gives_each_name_only_its_own_endpoints(network):
 
 @pytest.mark.provokes("NameNeedsPortNumbers", "NameOnlyForPeers", "NameNotForEnvoys")
 @pytest.mark.parametrize(
-    ("mode", "target", "told", "made"),
+    ("mode", "target", "code", "made"),
     [
-        (RunMode.BESIDE, 8080, "only other clusters reach it", True),
-        (RunMode.BESIDE, "sql", "not their named ports", False),
-        (RunMode.SPLIT, "sql", "waypoints, ingress gateways and sidecars do not reach it", True),
+        (RunMode.BESIDE, 8080, "NameOnlyForPeers", True),
+        (RunMode.BESIDE, "sql", "NameNeedsPortNumbers", False),
+        (RunMode.SPLIT, "sql", "NameNotForEnvoys", True),
     ],
 )
-def test_what_istiod_cannot_select_is_told_on_the_service(mode, target, told, made):
+def test_what_istiod_cannot_select_is_told_on_the_service(mode, target, code, made):
     db = headless(annotations=ASKS, ports=[{"port": 80, "targetPort": target}])
     exporter = west(SAFE, db, member(0), member(1, labels={}), mode=mode)
     assert narrow(exporter) == ([FIRST, SECOND, OF_WEST] if made else [FIRST])
-    (problem,) = [each for each in exporter.problems(PLACE) if "has the targetPort" not in each]
-    assert problem.startswith("west.db.shop.mesh.internal and 1 more")
-    assert told in problem
+    (problem,) = [each for each in exporter.problems(PLACE) if each.code != "NoTargetPort"]
+    assert problem == Reported(code, "west.db.shop.mesh.internal and 1 more")

@@ -8,6 +8,7 @@ from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.builders.policies import allow, deny, make, rule
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import (
     Cluster,
     gone,
@@ -56,22 +57,21 @@ def targeting(*targets):
 
 @pytest.mark.provokes("NotReady", "SelectorMatchesNothing", "NoSelector")
 @pytest.mark.parametrize(
-    ("objects", "cause", "text"),
+    ("objects", "cause", "argument"),
     [
         ([REVIEWS, pod("a", "review", "10.5.0.1")], "SelectorMatchesNothing", "app=reviews"),
-        ([REVIEWS, pod("a", "reviews", "10.5.0.1", namespace="x")], "SelectorMatchesNothing", "the selector"),
-        ([REVIEWS, pod("a", "reviews", "10.5.0.1", ready=False)], "NotReady", "none of its Pods"),
-        ([service("reviews", GLOBAL, selector={}), POD], "NoSelector", "it has no selector"),
+        ([REVIEWS, pod("a", "reviews", "10.5.0.1", namespace="x")], "SelectorMatchesNothing", "app=reviews"),
+        ([REVIEWS, pod("a", "reviews", "10.5.0.1", ready=False)], "NotReady", ""),
+        ([service("reviews", GLOBAL, selector={}), POD], "NoSelector", ""),
         ([targeting("htp"), changed_pod(ports={"http": 8080})], "NoTargetPort", "'htp'"),
     ],
 )
-def test_a_name_without_a_usable_endpoint_says_why(objects, cause, text):
+def test_a_name_without_a_usable_endpoint_says_why(objects, cause, argument):
     cluster = east(*objects)
     assert causes(cluster) == [cause]
     assert cluster.federation[NAME].idle_here
     assert cluster.exports["shop/reviews"].capacity == ()
-    (message,) = east(*objects, mode=RunMode.NO_API_SERVER).problems(SERVICE)
-    assert text in message
+    assert east(*objects, mode=RunMode.NO_API_SERVER).problems(SERVICE) == [Reported(cause, argument)]
 
 
 def test_pods_that_are_stopping_are_not_called_unready():
@@ -92,8 +92,7 @@ def test_a_service_without_pods_is_no_problem_while_a_peer_serves_the_name():
 def test_one_wrong_port_leaves_the_others_served():
     udp = [{"name": "http", "containerPort": 8080}, {"name": "dns", "containerPort": 53, "protocol": "UDP"}]
     cluster = east(targeting("http", "dns"), changed_pod(spec={"containers": [{"name": "c", "ports": udp}]}))
-    (obstacle,) = obstacles(cluster)
-    assert obstacle.message.startswith("port 81 has the targetPort 'dns'")
+    assert obstacles(cluster) == (Reported("NoTargetPort", "81", "'dns'"),)
     assert cluster.exports["shop/reviews"].capacity[0].healthy == 1
 
 
@@ -111,7 +110,7 @@ def test_a_rollout_that_adds_a_port_is_no_mistake():
 def test_a_port_number_is_doubted_if_all_containers_list_other_ports(listed, is_doubted):
     containers = [{"name": "c", "ports": [{"containerPort": port} for port in each]} for each in listed]
     cluster = east(REVIEWS, changed_pod(spec={"containers": containers}))
-    assert ("no Pod lists the targetPort 8080" in str(cluster.problems(SERVICE))) is is_doubted
+    assert (Reported("TargetPortNotListed", "8080") in cluster.problems(SERVICE)) is is_doubted
     assert obstacles(cluster) == ()
 
 
@@ -206,8 +205,8 @@ OURS, THEIRS = "cluster.local/ns/web/sa/web", "west.example/ns/web/sa/web"
 def test_a_policy_that_admits_no_other_cluster_is_told_on_both_objects(specs):
     cluster = guarded(*specs)
     (obstacle,) = obstacles(cluster)
-    assert obstacle.message == "AuthorizationPolicy shop/p0 admits no caller from another cluster"
-    assert f"no caller from another cluster is admitted to {SERVICE}" in cluster.problems(POLICY)
+    assert obstacle == Reported("PeersDenied" if "action" in specs[0] else "PeersNotAllowed", "shop/p0")
+    assert Reported("PolicyRefusesPeers", SERVICE) in cluster.problems(POLICY)
     cluster.apply([gone("Gateway", "istio-system", "west")])
     assert obstacles(cluster) == ()
 
@@ -241,7 +240,8 @@ def test_a_policy_in_the_root_namespace_that_leaves_out_one_trust_domain_is_told
     }
     cluster.apply([put("ConfigMap", mesh)])
     (problem,) = cluster.diagnostics.values()
-    assert (problem.object, "north.example/ns/" in problem.fix) == ("AuthorizationPolicy/root/p0", True)
+    assert problem.object == "AuthorizationPolicy/root/p0"
+    assert problem == Reported("PolicyRefusesTrustDomain", "north.example")
 
 
 @pytest.mark.provokes("PeersNotAllowed")
@@ -254,9 +254,10 @@ def test_a_policy_of_the_whole_mesh_counts_and_a_dry_run_does_not():
 @pytest.mark.parametrize("action", [allow, deny])
 def test_a_policy_that_relies_on_addresses_is_told_that_it_sees_the_gateway(action):
     cluster = guarded(action(rule(ipBlocks=["10.9.0.0/16"])))
-    for place in (SERVICE, POLICY):
-        (message,) = cluster.problems(place)
-        assert "the address of our east-west gateway" in message
+    assert cluster.codes(SERVICE) + cluster.codes(POLICY) == [
+        "CallersJudgedByAddress",
+        "PolicyReadsAddresses",
+    ]
 
 
 # -- work ------------------------------------------------------------------------------------------------

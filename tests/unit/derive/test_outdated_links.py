@@ -72,7 +72,7 @@ class East(Cluster):
 
     @property
     def link_problems(self):
-        return self.problems("Gateway/istio-system/west")
+        return [each.message for each in self.problems("Gateway/istio-system/west")]
 
     @property
     def fixes(self):

@@ -4,6 +4,7 @@ import pytest
 
 from peerd.model.federation import DataPlaneAddress, PeerInfo
 from peerd.model.mesh import Settings
+from tests.support.reported import Reported
 from tests.support.rigs.derived import derive, diagnostics
 
 WORLD = """
@@ -82,9 +83,7 @@ def test_without_a_gateway_there_are_no_addresses():
 @pytest.mark.parametrize("network", ["", "net1", "net-1"])
 def test_a_gateway_with_another_network_than_the_system_namespace_is_reported(network):
     seen = world(f"topology.istio.io/network: {network}" if network else "")
-    problems = [
-        (each.object, each.field, "is 'net-1', but this cluster's network is 'net1'" in each.message)
-        for each in diagnostics(seen)
-    ]
-    expected = ("Gateway/istio-eastwest/eastwest", "metadata.labels[topology.istio.io/network]", True)
+    problems = [(each.object, each.field, each) for each in diagnostics(seen)]
+    differs = Reported("GatewayNetworkDiffers", "'net-1'", "'net1'")
+    expected = ("Gateway/istio-eastwest/eastwest", "metadata.labels[topology.istio.io/network]", differs)
     assert problems == ([expected] if network == "net-1" else [])

@@ -21,6 +21,7 @@ from peerd.model.authorization import (
 )
 from peerd.model.kube.istio import PeerAuthentication
 from tests.support.oracles.ztunnel_rules import violations
+from tests.support.reported import Reported
 
 ROOT = "istio-system"
 STATIC = (f"{ROOT}/istio_converted_static_strict",)
@@ -121,10 +122,7 @@ def test_in_the_root_namespace_an_empty_selector_means_that_namespace_and_not_th
     assert listed(strict, namespace=ROOT) == listed(mesh("STRICT"), namespace=ROOT) == STATIC
     assert listed(strict, mesh("PERMISSIVE", created="2026-02-01T00:00:00Z")) == ()
     (problem,) = convert_peer_authentication(strict, (strict,), ROOT)[1]
-    assert (problem.field, problem.message) == (
-        "spec.selector",
-        "a selector in the root namespace selects the root namespace alone",
-    )
+    assert (problem.field, problem) == ("spec.selector", Reported("SelectorInRootNamespace", "alone"))
 
 
 def test_the_oldest_policy_of_a_level_wins_or_the_first_by_name():

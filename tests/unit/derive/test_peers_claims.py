@@ -8,6 +8,7 @@ from peerd.model.changes import ImportChange, ImportedWorkloadChange, PeerChange
 from peerd.model.federation import Capacity, DataPlaneAddress, Freshness, PeerInfo, PeerView
 from peerd.model.kube.meta import ObjectKey
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
 from tests.support.rigs.peering import service as exported
 from tests.support.rigs.peering import workload
@@ -41,8 +42,7 @@ def test_a_peer_with_an_older_service_gets_no_alias_of_ours():
     east = member("east", remote_gateway("west", "west", "198.51.100.20"))
     east.pull("west", member("west", created="1970-01-01T00:00:00Z"))
     assert [workload.name for workload in east.workloads_of(ALIAS)] == ["east-1"]
-    messages = east.problems("Service/shop/east")
-    assert any("www.acme.example leads to shop/east here" in message for message in messages)
+    assert Reported("AliasDiffers", "www.acme.example", "shop/east") in east.problems("Service/shop/east")
 
 
 def test_of_two_peers_the_one_with_the_older_link_gets_the_alias():

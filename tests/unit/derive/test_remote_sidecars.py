@@ -4,6 +4,7 @@ import pytest
 
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import manifests
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, pod, remote_gateway, service, sidecar, system
 from tests.unit.derive.builders import GLOBAL, HBONE, gateway, waypoint
 from tests.unit.derive.sidecars import GATEWAY, PASSTHROUGH, USES_WAYPOINT, east, endpoints, own_gateway
@@ -51,8 +52,7 @@ def test_the_port_is_the_one_that_istio_would_use(listener, labels, port):
 def test_a_gateway_without_the_port_next_to_one_with_it_is_reported():
     """Peers send calls to the addresses of both gateways."""
     exporter = west(GATEWAY, own_gateway(HBONE, name="older"))
-    message = "has no port for sidecars, but another gateway has 15443: calls from sidecars fail here"
-    assert exporter.problems("Gateway/istio-system/older") == [message]
+    assert exporter.problems("Gateway/istio-system/older") == [Reported("GatewayLacksSidecarPort", "15443")]
     assert exporter.problems("Gateway/istio-system/eastwest") == []
     exporter.apply([own_gateway(HBONE)])
     assert exporter.problems("Gateway/istio-system/older") == []
@@ -96,5 +96,4 @@ def test_a_gateway_without_an_ip_address_is_reported():
     labels = {"topology.istio.io/network": "west-net"}
     importer = east(west(GATEWAY), gateway("istio-remote", "ew.example.com", name="peer-west", labels=labels))
     assert endpoints(importer) == []
-    message = "sidecars cannot call sidecars in cluster west: istiod needs an IP address for its gateway"
-    assert message in importer.problems("Gateway/istio-system/peer-west")
+    assert Reported("SidecarsNeedGatewayIp", "west") in importer.problems("Gateway/istio-system/peer-west")

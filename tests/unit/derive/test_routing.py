@@ -217,8 +217,7 @@ def test_a_waypoint_on_our_network_needs_a_gateway_and_the_link_says_so():
     assert mesh.east.problems("Gateway/istio-system/west") == []
     for name in ADDRESSES:
         mesh.link(name)
-    problems = mesh.east.problems("Gateway/istio-system/west")
-    assert any("have a waypoint: they need its east-west gateway" in problem for problem in problems)
+    assert "WaypointsNeedGateway" in mesh.east.codes("Gateway/istio-system/west")
     assert mesh.shown().effect is Effect.FAILING
 
 

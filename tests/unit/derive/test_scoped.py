@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, namespace, service, system
 from tests.unit.derive.builders import GLOBAL, GLOBAL_ONLY, NAME, east, linked, manifest, west
 
@@ -18,17 +19,16 @@ def older_service(*ports, labels=GLOBAL, **spec):
 @pytest.mark.parametrize(
     ("ports", "spec", "problem"),
     [
-        ((), {"type": "ExternalName", "externalName": "db.example.com"}, "an ExternalName"),
-        (("53/UDP",), {}, "no TCP port"),
-        ((), {}, "no TCP port"),
+        ((), {"type": "ExternalName", "externalName": "db.example.com"}, "ExternalNameNotGlobal"),
+        (("53/UDP",), {}, "NoTcpPort"),
+        ((), {}, "NoTcpPort"),
     ],
 )
 @pytest.mark.parametrize("labelled", ["Service", "Namespace"])
 def test_a_service_that_cannot_be_global_is_reported_and_harms_no_others(ports, spec, problem, labelled):
     own = older_service(*ports, labels=GLOBAL if labelled == "Service" else {}, **spec)
     cluster = east(namespace("shop", GLOBAL if labelled == "Namespace" else {}), own)
-    (message,) = cluster.problems("Service/shop/reviews")
-    assert problem in message
+    assert cluster.codes("Service/shop/reviews") == [problem]
     assert cluster.exports == {}
     assert [port.service_port for port in linked(cluster, west()).service(NAME).ports] == [80]
 
@@ -37,9 +37,7 @@ def test_a_service_that_cannot_be_global_is_reported_and_harms_no_others(ports, 
 def test_ports_other_than_tcp_are_reported_and_the_rest_exported():
     cluster = Cluster("east", [system("east"), older_service("53/TCP", "53/UDP", "443/UDP", "80/TCP")])
     assert [port.number for port in cluster.exports["shop/reviews"].ports] == [53, 80]
-    assert "53/UDP, 443/UDP can be called only in this cluster" in str(
-        cluster.problems("Service/shop/reviews")
-    )
+    assert Reported("OnlyTcpCrosses", "53/UDP, 443/UDP") in cluster.problems("Service/shop/reviews")
 
 
 def test_a_port_with_an_empty_protocol_is_tcp():
@@ -51,6 +49,5 @@ def test_a_port_with_an_empty_protocol_is_tcp():
 @pytest.mark.provokes("TakeoverHeadless")
 def test_a_takeover_of_a_headless_name_is_reported():
     cluster = linked(east(service("reviews", GLOBAL_ONLY, clusterIP="None")), west())
-    message = "reviews.shop.svc.cluster.local is headless: it resolves only to Pods of this cluster"
-    assert cluster.problems("Service/shop/reviews") == [message]
+    assert cluster.problems("Service/shop/reviews") == [Reported("TakeoverHeadless", "reviews.shop.svc")]
     assert cluster.service(NAME).addresses

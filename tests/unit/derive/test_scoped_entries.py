@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, namespace, pod, service, system
 from tests.unit.derive.builders import GLOBAL, manifest
 
@@ -39,8 +40,7 @@ def test_a_service_entry_is_exported_like_a_service():
 
 @pytest.mark.provokes("NameHasDots")
 def test_a_name_with_dots_is_reported():
-    messages = cluster(entry("legacy.v1"), POD).problems("ServiceEntry/shop/legacy.v1")
-    assert any("has dots" in message for message in messages)
+    assert "NameHasDots" in cluster(entry("legacy.v1"), POD).codes("ServiceEntry/shop/legacy.v1")
 
 
 def test_the_label_of_a_namespace_applies_only_to_services():
@@ -61,13 +61,11 @@ def test_an_entry_without_endpoints_of_its_own_is_reported_and_not_exported():
 
 def test_endpoints_outside_the_mesh_are_reported():
     west = cluster(entry(), pod("l", "legacy", "10.1.0.1", ambient=False))
-    (message,) = west.problems("ServiceEntry/shop/legacy")
-    assert "Pods of l are outside ambient" in message
+    assert west.codes("ServiceEntry/shop/legacy") == ["NamespaceOutsideMesh"]
     assert west.exports["shop/legacy"].capacity == ()
 
 
 def test_an_unknown_scope_is_reported():
     west = cluster(entry(labels={"solo.io/service-scope": "globl"}))
-    (message,) = west.problems("ServiceEntry/shop/legacy")
-    assert "'globl' is not one of" in message
+    assert west.problems("ServiceEntry/shop/legacy") == [Reported("InvalidKeyValue", "'globl'")]
     assert west.exports == {}

@@ -3,6 +3,7 @@
 import pytest
 
 from peerd.model.federation import FederationScope
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, MEMBER, NAME, east, linked, segment
 
@@ -57,32 +58,23 @@ def test_services_of_scope_segment_are_visible_only_in_the_segment():
 @pytest.mark.provokes("SegmentUnusable")
 def test_a_missing_segment_is_reported_on_the_namespace():
     cluster = Cluster("east", [system("east", MEMBER)])
-    assert cluster.problems("Namespace/istio-system") == ["Segment acme does not exist"]
+    assert cluster.problems("Namespace/istio-system") == [Reported("SegmentUnusable", "acme", "not exist")]
     assert (cluster.info.segment, cluster.info.segment_domain) == ("acme", "mesh.internal")
     cluster.apply([segment(domain="")])
-    message = "Segment acme has no valid domain: spec.domain is empty"
-    assert cluster.problems("Namespace/istio-system") == [message]
+    assert cluster.problems("Namespace/istio-system") == [Reported("SegmentUnusable", "acme", "is empty")]
     cluster.apply([segment()])
     assert cluster.problems("Namespace/istio-system") == []
 
 
 @pytest.mark.provokes("SegmentDomainInvalid")
 @pytest.mark.parametrize(
-    ("domain", "problem"),
-    [
-        ("Mesh.Acme", "'Mesh.Acme' is not a domain name"),
-        ("mesh.acme.", "'mesh.acme.' is not a domain name"),
-        ("*.acme", "'*.acme' is not a domain name"),
-        ("svc.cluster.local", "'svc.cluster.local' is inside the cluster's own domain cluster.local"),
-        ("cluster.local", "'cluster.local' is inside the cluster's own domain cluster.local"),
-    ],
+    "domain", ["Mesh.Acme", "mesh.acme.", "*.acme", "svc.cluster.local", "cluster.local"]
 )
-def test_an_invalid_domain_is_reported_and_not_used(domain, problem):
+def test_an_invalid_domain_is_reported_and_not_used(domain):
     cluster = member(segment(domain=domain))
     assert hosts(cluster) == {"reviews.shop.mesh.internal"}
-    assert cluster.problems("Segment/istio-system/acme") == [problem]
-    message = f"Segment acme has no valid domain: spec.domain {problem}"
-    assert cluster.problems("Namespace/istio-system") == [message]
+    assert cluster.problems("Segment/istio-system/acme") == [Reported("SegmentDomainInvalid", repr(domain))]
+    assert cluster.problems("Namespace/istio-system") == [Reported("SegmentUnusable", repr(domain))]
     cluster.apply([segment()])
     assert cluster.problems("Segment/istio-system/acme") == []
 
@@ -108,8 +100,7 @@ def test_templates_of_other_segments_make_no_names():
 @pytest.mark.provokes("AliasTemplateInvalid")
 def test_an_invalid_template_is_reported_and_the_others_apply():
     cluster = member(segment("{service}.{oops}", "{service}.acme.example"))
-    (message,) = cluster.problems("Segment/istio-system/acme")
-    assert "'{service}.{oops}' has an unknown placeholder" in message
+    assert cluster.problems("Segment/istio-system/acme") == [Reported("AliasTemplateInvalid", "{oops}")]
     assert hosts(cluster) == {"reviews.shop.mesh.acme", "reviews.acme.example"}
 
 
@@ -122,8 +113,7 @@ def test_of_two_services_with_one_alias_the_older_one_gets_it():
     ]
     cluster.apply([*services, pod("new", "new", "10.1.0.1"), pod("old", "old", "10.1.0.2")])
     assert [workload.name for workload in cluster.workloads_of("shop/www.acme.example")] == ["old"]
-    problem = "alias www.acme.example belongs to shop/old, which is older"
-    assert cluster.problems("Service/shop/new") == [problem]
+    assert cluster.problems("Service/shop/new") == [Reported("AliasTaken", "www.acme.example", "shop/old")]
     cluster.apply([gone("Service", "shop", "old")])
     assert [workload.name for workload in cluster.workloads_of("shop/www.acme.example")] == ["new"]
     assert cluster.problems("Service/shop/new") == []

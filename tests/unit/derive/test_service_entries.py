@@ -7,6 +7,7 @@ from peerd.model.address import HealthPolicy, Mode, NetworkAddress, Visibility, 
 from peerd.model.changes import AllocationChange
 from peerd.model.federation import Allocation
 from peerd.model.mesh import Settings
+from tests.support.reported import Reported
 from tests.support.rigs.derived import derive, diagnostics, service
 
 ENTRY = """
@@ -134,7 +135,7 @@ def test_an_entry_that_others_cannot_see_has_no_waypoint_in_another_namespace(tr
     label = f"istio.io/use-waypoint: wp, istio.io/use-waypoint-namespace: {home}"
     seen = derive(VISIBLE % trusted + entry("resolution: STATIC", label) + gateway)
     assert (service(seen, KEY).waypoint is not None) is bound
-    assert any("another namespace" in problem.message for problem in diagnostics(seen)) is not bound
+    assert (Reported("WaypointBypassed", "another namespace") in diagnostics(seen)) is not bound
 
 
 @pytest.mark.provokes("HostDefinedTwice")
@@ -190,4 +191,4 @@ def test_an_entry_with_too_many_hosts_ports_and_endpoints_is_cut_and_reported(mo
     seen = derive(entry(spec))
     assert len(workloads(seen)) == 3
     (problem,) = diagnostics(seen)
-    assert (problem.field, "the first 3 endpoints" in problem.fix) == ("spec.endpoints", True)
+    assert (problem.field, problem) == ("spec.endpoints", Reported("TooManyEndpoints", "first 3"))

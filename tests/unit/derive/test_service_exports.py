@@ -6,6 +6,7 @@ import pytest
 from peerd.model.address import ip_text
 from peerd.model.kube.core import ServicePort
 from peerd.model.mode import RunMode
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, gone, namespace, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, NAME, manifest
 
@@ -76,11 +77,9 @@ def test_the_name_has_the_ports_of_all_clusters_and_the_oldest_wins_a_conflict()
     (workload,) = east.workloads_of(EXPORTED)
     (offered,) = [entry.ports for entry in workload.services if entry.service == EXPORTED]
     assert [port.service_port for port in offered] == [9000]
-    (message,) = east.problems(PLACE)
-    assert (
-        "has 80/TCP in cluster east (the oldest definition), but 8080/TCP, 9000/TCP in cluster west"
-        in message
-    )
+    assert east.problems(PLACE) == [
+        Reported("DefinitionsDiffer", " 80/TCP in cluster east", "8080/TCP, 9000/TCP")
+    ]
 
 
 def test_a_headless_service_in_one_cluster_is_a_conflict_only_for_service_exports():
@@ -90,26 +89,22 @@ def test_a_headless_service_in_one_cluster_is_a_conflict_only_for_service_export
     assert east.problems("Service/shop/reviews") == []
     east.apply([EXPORT])
     east.pull("west", cluster("west", headless, EXPORT))
-    (message,) = east.problems(PLACE)
-    assert (
-        "a cluster IP in cluster east (the oldest definition), but no cluster IP in cluster west" in message
-    )
+    assert east.problems(PLACE) == [Reported("DefinitionsDiffer", "no cluster IP in cluster west")]
 
 
 @pytest.mark.provokes("NoService", "InvalidServiceType", "ExportOverruled", "ExportWithoutTcpPort")
 @pytest.mark.parametrize(
     ("objects", "reason"),
     [
-        ([], "this cluster has no Service of that name"),
-        ([service("reviews", type="ExternalName")], "an ExternalName has no endpoints to share"),
-        ([service("reviews", {"solo.io/service-scope": "cluster"})], "has the label solo.io/service-scope"),
-        ([service("reviews", ports=())], "has no TCP port"),
+        ([], "NoService"),
+        ([service("reviews", type="ExternalName")], "InvalidServiceType"),
+        ([service("reviews", {"solo.io/service-scope": "cluster"})], "ExportOverruled"),
+        ([service("reviews", ports=())], "ExportWithoutTcpPort"),
     ],
 )
 def test_the_reason_why_nothing_is_exported_is_reported_on_the_service_export(objects, reason):
     east = cluster("east", EXPORT, *objects)
-    (message,) = east.problems(PLACE)
-    assert reason in message
+    assert east.codes(PLACE) == [reason]
     assert not east.exports
     east.apply([service("reviews")])
     assert east.problems(PLACE) == []
@@ -121,11 +116,7 @@ def test_settings_without_an_effect_are_reported():
     affinity = {"sessionAffinity": "ClientIP", "sessionAffinityConfig": {"clientIP": {"timeoutSeconds": 10}}}
     labelled = manifest("ServiceExport", "reviews", {"exportedLabels": {"team": "blue"}})
     east = cluster("east", service("reviews", clusterIP="None", **affinity), labelled)
-    assert [message[:30] for message in east.problems(PLACE)] == [
-        "is not copied to ServiceImport",
-        "the Service is headless, but i",
-        "the mesh does not always send ",
-    ]
+    assert east.codes(PLACE) == ["ExportOfHeadless", "NotCopiedToImports", "SessionAffinityIgnored"]
     export = east.exports["shop/reviews"]
     assert (export.headless, export.affinity_seconds) == (True, 10)
 

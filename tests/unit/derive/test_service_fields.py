@@ -7,6 +7,7 @@ from peerd.model.changes import IstiodChange
 from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, GLOBAL_ONLY, LOCAL, NAME, east, linked, waypoint, west
 
@@ -88,7 +89,7 @@ def test_two_families_in_one_network_are_a_conflict_that_our_service_wins():
     exporter = west(ipFamilies=["IPv4"], created="2020-01-01T00:00:00Z")
     importer = near(exporter, service("reviews", GLOBAL, ipFamilies=["IPv6"]))
     assert importer.service(NAME).ip_families is IPFamilies.IPV6_ONLY
-    assert "another IP family in cluster west" in importer.problems(PLACE)[0]
+    assert Reported("IPFamilyConflict", "west") in importer.problems(PLACE)
 
 
 @pytest.mark.provokes("UnreadyPodsSkipped", "IpFamilyIgnored")

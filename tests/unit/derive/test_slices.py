@@ -3,6 +3,7 @@
 import pytest
 
 from peerd.model.address import Port, Workload, WorkloadStatus
+from tests.support.reported import Reported
 from tests.support.rigs.derived import derive
 
 SLICE = """
@@ -67,25 +68,25 @@ def test_a_hand_written_slice_gives_its_ports_to_its_pods():
 
 @pytest.mark.provokes("SliceWithoutService", "SlicePortUnknown", "SliceWithoutPorts", "SlicePodMissing")
 @pytest.mark.parametrize(
-    ("right", "wrong", "field", "message"),
+    ("right", "wrong", "field", "expected"),
     [
-        ("service-name: s}", "service-name: t}", LABEL, "there is no Service t"),
-        (", labels: {kubernetes.io/service-name: s}", "", LABEL, "is missing"),
+        ("service-name: s}", "service-name: t}", LABEL, Reported("SliceWithoutService", "Service t")),
+        (", labels: {kubernetes.io/service-name: s}", "", LABEL, Reported("SliceWithoutService", "missing")),
+        ("{name: a, port: 8080}", "{port: 8080}", "ports[0].name", Reported("SlicePortUnknown", "''")),
+        ("name: p}}", "name: q}}", "endpoints[0].targetRef", Reported("SlicePodMissing", "Pod q")),
         (
-            "{name: a, port: 8080}",
-            "{port: 8080}",
-            "ports[0].name",
-            "the Service s has no port of the name ''",
+            "name: p}}",
+            "name: p, uid: two}}",
+            "endpoints[0].targetRef",
+            Reported("SlicePodMissing", "this uid"),
         ),
-        ("name: p}}", "name: q}}", "endpoints[0].targetRef", "there is no Pod q"),
-        ("name: p}}", "name: p, uid: two}}", "endpoints[0].targetRef", "there is no Pod p of this uid"),
-        ("ports: [{name: a, port: 8080}]", "", "ports", "are missing"),
+        ("ports: [{name: a, port: 8080}]", "", "ports", Reported("SliceWithoutPorts")),
     ],
 )
-def test_a_hand_written_slice_that_names_something_missing_is_reported(right, wrong, field, message):
+def test_a_hand_written_slice_that_names_something_missing_is_reported(right, wrong, field, expected):
     text = BY_HAND.replace(right, wrong)
     if field == "ports":
         text = text.replace("targetRef: {kind: Pod, name: p}", "zone: z")
     (problem,) = derive(text).parts["diagnostics"].values()
     assert (problem.object, problem.field) == ("EndpointSlice/shop/s1", field)
-    assert problem.message.startswith(message)
+    assert problem == expected

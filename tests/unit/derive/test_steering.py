@@ -20,6 +20,7 @@ from peerd.peering.core.resources import decode_federated_service, service_paylo
 from peerd.publish.service_conditions import ROUTED
 from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, gone, node, put, remote_gateway, service, system
 from tests.support.rigs.documented import ROOT
 from tests.support.rigs.routing import (
@@ -350,34 +351,34 @@ def test_a_link_allows_only_its_own_peer():
 # -- mistakes and limits -------------------------------------------------------------------------------------
 
 
-@pytest.mark.provokes("SteeringNamesUnlinked")
+@pytest.mark.provokes("SteeringNamesUnlinked", "SingleWeight", "WeightsNameUnlinked")
 @pytest.mark.parametrize(
     ("annotations", "told"),
     [
-        ({"weights": "east,west"}, "is not of the form CLUSTER=WEIGHT"),
-        pytest.param({"weights": "east=90"}, "not 90%", marks=pytest.mark.provokes("SingleWeight")),
-        ({"weights": "west=10%"}, "the percentages add up to 10"),
-        pytest.param(
-            {"weights": "East=90,west=10"}, "'East'", marks=pytest.mark.provokes("WeightsNameUnlinked")
+        ({"weights": "east,west"}, Reported("InvalidKeyValue", "CLUSTER=WEIGHT")),
+        ({"weights": "east=90"}, Reported("SingleWeight", "90")),
+        ({"weights": "west=10%"}, Reported("InvalidKeyValue", "add up to 10")),
+        ({"weights": "East=90,west=10"}, Reported("WeightsNameUnlinked", "'East'")),
+        ({"weights": "east=-1,west=10"}, Reported("InvalidKeyValue", "'-1'")),
+        ({"weights": "east=0,west=0"}, Reported("InvalidKeyValue", "are 0")),
+        ({"weights": "west=1,west=2"}, Reported("InvalidKeyValue", "'west' twice")),
+        ({"weights": "West=1"}, Reported("WeightsNameUnlinked", "'West'")),
+        ({"failover": "[west]"}, Reported("InvalidKeyValue", "cluster id")),
+        ({"failover": ","}, Reported("InvalidKeyValue", "empty")),
+        (
+            {"failover": ",".join(f"c{n}" for n in range(STEERED_CLUSTERS.value + 1))},
+            Reported("InvalidKeyValue", "more than 64"),
         ),
-        ({"weights": "east=-1,west=10"}, "'-1' is not a whole number"),
-        ({"weights": "east=0,west=0"}, "all weights are 0"),
-        ({"weights": "west=1,west=2"}, "names 'west' twice"),
-        ({"weights": "West=1"}, "no link leads to 'West'"),
-        ({"failover": "[west]"}, "is not a cluster id"),
-        ({"failover": ","}, "is empty"),
-        ({"failover": ",".join(f"c{n}" for n in range(STEERED_CLUSTERS.value + 1))}, "more than 64"),
-        ({"failover": "south"}, "no link leads to 'south'"),
-        ({"min_ready": "50%"}, "is not a whole number"),
-        ({"min_ready": "9" * 5000}, "is not a whole number"),
-        ({"allow_steering": "yes"}, "'yes' is not one of"),
+        ({"failover": "south"}, Reported("SteeringNamesUnlinked", "'south'")),
+        ({"min_ready": "50%"}, Reported("InvalidKeyValue", "whole number")),
+        ({"min_ready": "9" * 5000}, Reported("InvalidKeyValue", "whole number")),
+        ({"allow_steering": "yes"}, Reported("InvalidKeyValue", "'yes'")),
     ],
 )
 def test_a_mistake_is_told_on_its_object_and_calls_go_on(annotations, told):
     for where, mistaken in ((SERVICE, steered(**annotations)), ("Namespace/shop", shop(**annotations))):
         mesh = Mesh([*reviews("east"), mistaken])
-        (problem,) = mesh.east.problems(where)
-        assert told in problem
+        assert mesh.east.problems(where) == [told]
         assert percent(mesh) == {"east": 100}
         scale(mesh, "east", 0)
         assert percent(mesh) == {"west": 50, "north": 50}
@@ -417,7 +418,7 @@ def test_annotations_without_effect_are_told():
     assert alone.codes(SERVICE) == ["SteeringNotGlobal"]
     mesh = three(weights="east=1,west=1")
     change(mesh, "west", gone("Service", "shop", "reviews"))
-    assert mesh.east.problems(SERVICE) == ["the service is not global in 'west', so other clusters get more"]
+    assert mesh.east.problems(SERVICE) == [Reported("WeightWithoutService", "'west'")]
     mesh.east.apply([steered(weights="north=1", spec={"internalTrafficPolicy": "Local"})])
     assert percent(mesh, node="n") == {"east": 100}
     assert mesh.east.codes(SERVICE) == ["SteeringStaysOnNode"]
@@ -489,7 +490,7 @@ def test_istiod_gets_weights_relative_to_our_pods_and_coarse_ones_are_told(mode,
     mesh = Mesh([*reviews("east"), steered(weights="east=90,west=10")], flat=flat, mode=mode)
     mesh.east.apply([IstiodChange(IstiodFlags(True))])
     assert as_istiod_weighs(mesh) == ("Any", {"east": 100})
-    assert "more than 3 points off" in mesh.east.problems(SERVICE)[0]
+    assert "WeightsTooCoarse" in mesh.east.codes(SERVICE)
     scale(mesh, "east", 9)
     assert as_istiod_weighs(mesh) == ("Any", {"east": 90, "west": 10})
     mesh.east.apply([steered(weights="west=30,north=70")])
@@ -502,4 +503,4 @@ def test_beside_istiod_services_with_one_selector_are_told_that_they_share_their
     wide = service("wide", GLOBAL, selector={"app": "reviews"})
     east = [*reviews("east"), steered(failover="west"), wide, IstiodChange(IstiodFlags(True))]
     mesh = Mesh(east, objects=lambda name: [*reviews(name), wide], mode=RunMode.BESIDE)
-    assert "Service shop/wide has the same selector" in mesh.east.problems(SERVICE)[0]
+    assert Reported("SteeringSharesSelector", "shop/wide") in mesh.east.problems(SERVICE)

@@ -10,6 +10,7 @@ from peerd.model.federation import ListedDomain, Trust
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from tests.support.oracles.ztunnel_admission import Caller, lets_in
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, config_map, gone, namespace, remote_gateway, system
 from tests.support.rigs.derived import diagnostics
 from tests.support.rigs.worlds import Seen, finish, from_scratch
@@ -41,7 +42,7 @@ def admits(seen, domain="acme"):
 
 
 def told(seen):
-    return [each.message for each in diagnostics(seen) if each.object.startswith("AuthorizationPolicy")]
+    return [each for each in diagnostics(seen) if each.object.startswith("AuthorizationPolicy")]
 
 
 @pytest.mark.parametrize(
@@ -71,10 +72,7 @@ def test_cluster_local_refuses_callers_of_our_trust_domain(action, rule):
 )
 def test_cluster_local_admits_callers_only_if_it_is_an_alias(action, rule):
     seen = from_scratch(objects(action, rule, "old"))
-    assert (admits(seen), told(seen)) == (
-        False,
-        [f"{PROBE!r} matches no caller, because the trust domain is acme"],
-    )
+    assert (admits(seen), told(seen)) == (False, [Reported("PrincipalMatchesNobody", PROBE, "acme")])
     seen = from_scratch(objects(action, rule, "cluster.local"))
     assert (admits(seen), told(seen)) == (True, [])
 
@@ -97,7 +95,7 @@ def test_cluster_local_is_no_alias_while_a_peer_has_it():
     world.apply([*objects("DENY", source(principals=[PROBE])), PEER])
     seen.take(finish(world))
     assert (admits(seen), admits(seen, "cluster.local")) == (True, False)
-    assert "a peer has that trust domain" in told(seen)[0]
+    assert told(seen) == [Reported("PrincipalMeansPeers", PROBE)]
     world.apply([gone("Gateway", "istio-system", "west")])
     seen.take(finish(world))
     assert (admits(seen), told(seen)) == (False, [])
@@ -112,7 +110,7 @@ def test_a_tenants_gateway_cannot_turn_the_alias_off():
 @pytest.mark.provokes("PrincipalHasScheme")
 def test_a_principal_with_a_scheme_is_reported():
     seen = from_scratch(objects("DENY", source(principals=["spiffe://acme/ns/lab/sa/probe"])))
-    assert told(seen) == ["'spiffe://acme/ns/lab/sa/probe' matches no caller"]
+    assert told(seen) == [Reported("PrincipalHasScheme", "spiffe://acme/ns/lab/sa/probe")]
 
 
 def listing(*names):

@@ -10,6 +10,7 @@ from peerd.model.mode import RunMode
 from peerd.model.routing import Effect, Reason
 from peerd.model.trust_domains import Admission, Party, find_admission, find_refusal
 from peerd.peering.core.resources import decode_peer_info, peer_info_payload
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, pod, remote_gateway, service, system
 from tests.unit.derive.builders import GLOBAL, NAME, manifest, waypoint
 
@@ -139,7 +140,7 @@ def routes(cluster):
 def test_endpoints_are_offered_when_our_ztunnels_have_renewed(network):
     east = linked(party("east", ListedDomain("west", "", LATER)), WEST, network=network)
     assert (called(east), routes(east)) == ([], (Effect.FAILING, [RENEWING]))
-    assert "calls work from 2027-01-15" in east.problems("Gateway/istio-system/west")[0]
+    assert Reported("TrustIsRenewing", "2027-01-15") in east.problems("Gateway/istio-system/west")
     east.apply([service("reviews", GLOBAL), pod("own", "reviews", "10.4.0.1")])
     assert (called(east), routes(east)) == (["east"], (Effect.MOVED, [RENEWING]))
     east.apply([TrustChange(EAST.trust)])
@@ -171,16 +172,16 @@ def test_istiods_envoys_get_no_pods_of_another_trust_domain():
 
 @pytest.mark.provokes("PrincipalNeedsSecondForm", "NamespaceMatchesTrustDomain")
 @pytest.mark.parametrize(
-    ("source", "words"),
+    ("source", "expected"),
     [
-        ({"principals": ["west/ns/a/sa/b"]}, "'west/ns/a/sa/b' does not match"),
-        ({"notPrincipals": ["east/ns/a/sa/b"]}, "'east/ns/a/sa/b' does not match"),
-        ({"namespaces": ["*st"]}, "also matches the trust domain east"),
+        ({"principals": ["west/ns/a/sa/b"]}, Reported("PrincipalNeedsSecondForm", "'west/ns/a/sa/b'")),
+        ({"notPrincipals": ["east/ns/a/sa/b"]}, Reported("PrincipalNeedsSecondForm", "'east/ns/a/sa/b'")),
+        ({"namespaces": ["*st"]}, Reported("NamespaceMatchesTrustDomain", "east")),
         ({"principals": ["west/ns/a/sa/b", "west/ns/a/sa/b,*", "west/*", "*/sa/b"]}, None),
         ({"namespaces": ["*", "west", "*-prod"]}, None),
     ],
 )
-def test_rules_that_a_waypoint_would_misread_are_reported(source, words):
+def test_rules_that_a_waypoint_would_misread_are_reported(source, expected):
     spec = {"action": "DENY", "rules": [{"from": [{"source": source}]}]}
     target = {"targetRefs": [{"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "wp"}]}
     policies = (
@@ -189,11 +190,12 @@ def test_rules_that_a_waypoint_would_misread_are_reported(source, words):
     )
 
     def warnings(cluster, name):
-        return [each for each in cluster.problems(f"AuthorizationPolicy/shop/{name}") if "or sidecar" in each]
+        codes = "PrincipalNeedsSecondForm", "NamespaceMatchesTrustDomain"
+        return [each for each in cluster.problems(f"AuthorizationPolicy/shop/{name}") if each.code in codes]
 
     for ours, theirs in ((EAST, party("west")), (party("east"), WEST)):  # the placeholders of either cluster
         east = linked(ours, theirs, *policies)
-        assert [words in each for each in warnings(east, "l7")] == ([True] if words else [])
+        assert warnings(east, "l7") == ([expected] if expected else [])
         assert warnings(east, "l4") == []
     assert warnings(linked(party("east"), party("west"), *policies), "l7") == []
 

@@ -7,6 +7,7 @@ import pytest
 from peerd.limits import KEY_PROBLEMS
 from peerd.model.key import KEYS, BareMetadata
 from peerd.model.keys import IMPORT_NAMESPACES, ISSUER
+from tests.support.reported import Reported
 from tests.support.rigs.derived import derive
 from tests.support.rigs.documented import ROOT
 
@@ -68,8 +69,7 @@ def problems(kind, metadata):
 @pytest.mark.parametrize("code", [pytest.param(code, marks=pytest.mark.provokes(code)) for code in MISTAKES])
 def test_a_mistake_is_reported_once_with_its_fix(code):
     for kind, metadata, hint in MISTAKES[code]:
-        found = [(each.code, hint in each.message + each.fix) for each in problems(kind, metadata)]
-        assert found == [(code, True)], metadata
+        assert list(problems(kind, metadata)) == [Reported(code, hint)], metadata
 
 
 @pytest.mark.parametrize(

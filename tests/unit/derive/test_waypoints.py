@@ -209,7 +209,7 @@ def test_an_invalid_canary_is_reported_and_not_used(labels, weight):
     assert (service(seen, KEY).weighted_waypoints, service(seen, KEY).waypoint) == ((), ADDRESS)
     (problem,) = diagnostics(seen)
     assert problem.object == "Service/shop/s"
-    assert "the primary waypoint gets all traffic" in problem.fix
+    assert problem.code == "CanaryWaypointUnused"
 
 
 @pytest.mark.parametrize(

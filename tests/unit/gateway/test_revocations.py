@@ -13,6 +13,7 @@ from peerd.identity import ca_create
 from peerd.identity.ca_bundle import bundle_of
 from peerd.state.keyed_log import Table
 from tests.support.builders import cas
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import gone, put
 
 ROOT = ca_create.make_root("test", time.time())
@@ -75,7 +76,7 @@ def test_of_a_damaged_text_the_readable_lists_and_the_last_good_text_count(tmp_p
     assert revocations.serials == readable
     (problem,), (other,) = problems
     assert (problem.object, problem.field) == ("ConfigMap/istio-system/istio-ca-crl", "data[ca-crl.pem]")
-    assert problem.message.startswith(reason)
+    assert problem == Reported("RevocationsDamaged", reason)
     assert ("refuse no revoked certificate:" in other.message) is not bool(readable)
     after_restart.apply([config_map(GOOD)])
     assert (after_restart.serials, problems[-1]) == (("08",), ())

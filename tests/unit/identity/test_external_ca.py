@@ -19,6 +19,7 @@ from peerd.sources.istiod import explicit_flags
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.tls import client_context
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
+from tests.support.reported import Reported
 from tests.support.waiting import cancel
 
 OWN = SpiffeId("cluster.local", "istio-system", "peerd")
@@ -207,7 +208,7 @@ async def test_damaged_roots_are_reported_and_the_last_good_ones_stay(identity, 
     (tmp_path / "roots.pem").write_bytes(content)
     await identity.look()
     assert tls.current() is first
-    assert "roots.pem cannot be read" in identity.ca_problems(OWN)[0].message
+    assert Reported("CaDoesNotSign", "roots.pem cannot be read") in identity.ca_problems(OWN)
 
 
 async def test_the_report_says_whether_the_certificate_still_works(identity, istiod):
@@ -217,9 +218,7 @@ async def test_the_report_says_whether_the_certificate_still_works(identity, ist
     for hours, words in ((13, "cannot renew its certificate"), (25, "so peers and gateways refuse it")):
         identity.clock.ahead = hours * 3600
         await identity.look()
-        (problem,) = identity.ca_problems(OWN)
-        assert words in problem.message
-        assert "the cluster id east and the trust domain cluster.local" in problem.fix
+        assert identity.ca_problems(OWN) == (Reported("CaDoesNotSign", words, "east", "cluster.local"),)
 
 
 async def test_a_silent_ca_is_asked_again(identity, istiod, monkeypatch):

@@ -13,6 +13,7 @@ from peerd.identity.own_certificate import CaIdentity, OwnTls
 from peerd.model.identity import SpiffeId
 from tests.support.builders import cas
 from tests.support.builders.cas import DAY, NOW, Turned
+from tests.support.reported import Reported
 
 IDENTITY = "spiffe://td/ns/istio-system/sa/peerd"
 
@@ -207,4 +208,4 @@ def test_a_ca_that_may_not_certify_the_trust_domain_is_reported():
     assert source.ca_problems(SpiffeId("acme.example", "istio-system", "peerd")) == ()
     (problem,) = source.ca_problems(SpiffeId("cluster.local", "istio-system", "peerd"))
     assert str(problem.object).endswith("constrained")
-    assert "spiffe://cluster.local/ns/istio-system/sa/ztunnel" in problem.message
+    assert problem == Reported("CaNameConstraint", "spiffe://cluster.local/ns/istio-system/sa/ztunnel")

@@ -28,6 +28,7 @@ from tests.support.builders import cas
 from tests.support.builders.cas import CA, NOW, Turned, a_ca, constrained, files_of
 from tests.support.builders.pods import REVIEWS, TRUSTED, ZTUNNEL, Pods
 from tests.support.fakes.fake_stream import ask_for_certificate
+from tests.support.reported import Reported
 from tests.support.rigs.clusters import put
 from tests.support.rigs.gateway_objects import INSTALLATION
 from tests.unit.gateway.gateways import gateway, only
@@ -114,22 +115,26 @@ LEAF = issue(BUNDLE, pem.new_key().public_key(), [x509_builder.uri_san(REVIEWS)]
 
 @pytest.mark.provokes("TrustDomainKeyUnknown", "TrustDomainInvalid", "TrustedRootsInvalid")
 @pytest.mark.parametrize(
-    ("change", "field", "words"),
+    ("change", "field", "expected"),
     [
-        (entry("spiffe://west", "x"), "data.trustDomain", "is not a trust domain"),
-        (entry("west,north", "x"), "data.trustDomain", "is not a trust domain"),
-        (entry("", "x"), "data.trustDomain", "is not a trust domain"),
-        (entry("west", "x", root=THEIRS), "data.root", "is unknown"),
-        (entry("west", "x", roots=THEIRS[:200]), "data.roots", "cut short"),
-        (entry("west", "x", roots=""), "data.roots", ""),
-        (entry("west", "x", roots=pem.write_certificates(LEAF).decode()), "data.roots", "is not a CA"),
+        (entry("spiffe://west", "x"), "data.trustDomain", Reported("TrustDomainInvalid")),
+        (entry("west,north", "x"), "data.trustDomain", Reported("TrustDomainInvalid")),
+        (entry("", "x"), "data.trustDomain", Reported("TrustDomainInvalid")),
+        (entry("west", "x", root=THEIRS), "data.root", Reported("TrustDomainKeyUnknown")),
+        (entry("west", "x", roots=THEIRS[:200]), "data.roots", Reported("TrustedRootsInvalid", "cut short")),
+        (entry("west", "x", roots=""), "data.roots", Reported("TrustedRootsInvalid")),
+        (
+            entry("west", "x", roots=pem.write_certificates(LEAF).decode()),
+            "data.roots",
+            Reported("TrustedRootsInvalid", "not a CA"),
+        ),
     ],
 )
-def test_an_entry_with_a_mistake_trusts_nothing(change, field, words):
+def test_an_entry_with_a_mistake_trusts_nothing(change, field, expected):
     domains = listing(change, entry("north"))
     (problem,) = domains.diagnostics
     assert (problem.object, problem.field) == ("ConfigMap/istio-system/x", field)
-    assert words in problem.message
+    assert problem == expected
     assert domains.names() == {"north"}
 
 
@@ -148,7 +153,7 @@ def test_a_name_that_the_ca_must_not_sign_does_not_spoil_certificates():
     placeholders = Placeholders(listing(entry("west"), entry("north")), lambda: "td")
     assert placeholders.update(cas.bundle_of(files_of(ca, root))) == Additions((IN_WEST,))
     assert [each.name for each in placeholders.entries] == ["west"]
-    assert "nameConstraints" in placeholders.diagnostics[0].message
+    assert placeholders.diagnostics[0].code == "CaNameConstraint"
 
 
 @pytest.mark.provokes("TrustDomainNeedsOwnCa")

@@ -15,6 +15,7 @@ from peerd.inventories.readers import Failure
 from peerd.inventories.settings import Aws, Ecs
 from peerd.model.keys import REDIRECTION
 from peerd.model.kube.meta import ObjectKey
+from tests.support.reported import Reported
 
 SETTINGS = Aws(region="eu-west-1", tags={"mesh": "east"})
 NAMESPACES = {"shop": ("legacy", "billing"), "bank": ("ledger",)}
@@ -82,7 +83,7 @@ def test_a_bad_tag_is_named_and_harms_nothing(tag, value, fix):
     (problem,) = answer.problems
     assert problem.object == "instance i-1"
     assert tag in problem.field
-    assert fix in problem.fix
+    assert problem == Reported("TagInvalid", fix)
     assert str(problem).isprintable()
     assert ([key.name for _, key in answer.objects], answer.gone, answer.failure) == (["i-2"], set(), None)
 
@@ -107,7 +108,7 @@ def test_lost_tags_count_in_the_second_answer_in_a_row():
 @pytest.mark.provokes("UnknownToAws")
 def test_an_unknown_id_is_gone_after_five_minutes_in_which_it_was_not_seen():
     judge = Judge()
-    assert "not known to AWS" in judge().problems[0].message
+    assert judge().problems[0].code == "UnknownToAws"
     judge.now = 200
     judge(member())
     judge()

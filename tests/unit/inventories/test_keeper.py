@@ -24,6 +24,7 @@ from peerd.sources.feed import FeedSource
 from tests.support.builders import checked_facts
 from tests.support.builders.inventory_entries import machine, named
 from tests.support.builders.kube_objects import kube_object, namespace, service
+from tests.support.reported import Reported
 from tests.support.rigs.virtual import virtual
 from tests.support.waiting import cancel
 
@@ -286,6 +287,6 @@ async def test_entries_and_problems_have_limits(monkeypatch):
     async with cluster.peerd():
         await cluster.answer([machine(), *(machine(name, "bank") for name in "abcd")])
         assert len(cluster.errors()) == 2
-        assert any("2 more problems" in each.message for each in cluster.problems.present())
+        assert Reported("MoreInventoryProblems", " 2 ") in cluster.problems.present()
         await cluster.answer([machine(name) for name in "abcdef"])
         assert (cluster.entries().keys(), cluster.is_current()) == ({"vm"}, False)

@@ -13,6 +13,7 @@ from peerd.publish.disk_takeovers import DiskTakeovers
 from peerd.state.journal import StateError
 from peerd.state.keyed_log import Table
 from tests.support.fakes.timers import Timers
+from tests.support.reported import Reported
 
 
 def pool_of_two(host, pool, taken):
@@ -113,7 +114,7 @@ async def test_a_full_disk_is_logged_and_tried_again(cluster, monkeypatch):
 async def test_a_host_without_an_address_is_reported_and_tried_again(cluster):
     assert last_bytes(await cluster.record("abc")) == {"a": 1, "b": 2}
     (problem,) = cluster.allocator.diagnostics
-    assert str(problem).startswith("Host/c: address: pool global has no free address; make fewer")
+    assert (problem.object, problem) == ("Host/c", Reported("NoFreeAddress", "global"))
     assert last_bytes(await cluster.record(freed="a")) == {"a": None}
     cluster.timers.advance(3_600)
     assert cluster.retries >= 1

@@ -17,6 +17,7 @@ from peerd.publish.generated_entries import GeneratedEntries
 from peerd.publish.generated_manifests import RESOURCES
 from tests.support.fakes.fake_objects import FakeObjects, status
 from tests.support.fakes.stepping import SteppedTime
+from tests.support.reported import Reported
 
 KINDS = {resource.plural: kind for kind, resource in RESOURCES.items()}
 HOST = "reviews.shop.mesh.internal"
@@ -107,10 +108,8 @@ async def test_a_refused_status_is_reported_and_tried_again():
     await rig.commit(pool=GLOBAL_POOL)
     assert rig.changes(AllocationChange) == []
     problem, of_owner = rig.entries.problems
-    assert problem.object == KEY
-    assert "Forbidden" in problem.message
-    assert of_owner.object == "Service/shop/reviews"
-    assert KEY in of_owner.message
+    assert (problem.object, problem) == (KEY, Reported("WriteRefused", "Forbidden"))
+    assert (of_owner.object, of_owner) == ("Service/shop/reviews", Reported("GlobalNameNotWritten", KEY))
     rig.api.before = None
     await rig.clock.advance(60)
     await rig.settle()

@@ -33,6 +33,7 @@ from peerd.xds.core.address import encode_address
 from tests.simulation.publishing import KEPT, Rig, host
 from tests.simulation.seeds import make_ca
 from tests.support.fakes.fake_objects import FakeObjects, status
+from tests.support.reported import Reported
 from tests.support.rigs.peering import service, workload
 from tests.support.rigs.virtual import virtual
 from tests.unit.peering.west import EAST, INFO, KEY, REMOTE, received
@@ -450,8 +451,7 @@ async def test_a_peer_that_outgrows_the_config_map_is_left_out_and_its_link_name
     assert list(decode_snapshot(stored(api))) == [KEY]
     (problem,) = pod.problems
     assert problem.object == "Gateway/istio-system/north"
-    assert "1,000 KiB" in problem.message
-    assert "imports.existingClaim" in problem.fix
+    assert problem == Reported("SnapshotTooLarge", "1,000", "imports.existingClaim")
     assert hits(SNAPSHOT_BYTES) > before
 
     pod.importer.remove(NORTH.key, FEDERATED_SERVICE, [f"shop/more-{number}" for number in range(700)])
@@ -500,7 +500,7 @@ async def test_a_new_pod_waits_for_the_api_server_but_not_for_a_missing_right():
     api.fail = [status(403, "Forbidden")] * 2
     pod = await Pod(api).start()
     await asyncio.sleep(3)
-    assert "403 Forbidden" in pod.problems[0].message
+    assert pod.problems == [Reported("SnapshotNotSaved", "403 Forbidden")]
     await asyncio.sleep(3)
     pod.kill()
     assert pod.problems == []
@@ -515,7 +515,7 @@ async def test_a_config_map_of_a_user_is_not_changed():
     await asyncio.sleep(5)
     pod.kill()
     assert api.writes == []
-    assert pod.problems[0].fix == "give your ConfigMap another name"
+    assert pod.problems == [Reported("SnapshotNotSaved", "another name")]
 
 
 @virtual

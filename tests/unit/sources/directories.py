@@ -37,8 +37,8 @@ class Sink:
         self.problems[where] = diagnostics
 
     @property
-    def messages(self):
-        return [str(problem) for where in sorted(self.problems) for problem in self.problems[where]]
+    def reported(self):
+        return [problem for where in sorted(self.problems) for problem in self.problems[where]]
 
     @property
     def labels(self):

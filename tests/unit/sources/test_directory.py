@@ -8,6 +8,7 @@ from peerd.model.diagnostic import Level
 from peerd.model.kube.istio import PolicyRule
 from peerd.sources.base import SourceError
 from peerd.sources.directory import DirectorySource
+from tests.support.reported import Reported
 from tests.unit.sources.directories import directory, namespaces, running
 
 __all__ = ["directory"]
@@ -26,7 +27,7 @@ async def test_existing_files_are_applied_at_once_and_then_synced(directory):
     async with running(directory) as sink:
         assert sorted(sink.objects) == [f"Namespace/{n}" for n in ("five", "four", "one", "three", "two")]
         assert sink.events == ["apply", "synced"]
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 async def test_an_empty_directory_is_synced(directory):
@@ -48,7 +49,7 @@ async def test_an_invalid_file_does_not_delay_the_other_files(directory):
     directory.write("b.yaml", one="a")
     async with running(directory) as sink:
         assert sink.events == ["apply", "synced"]
-        assert len(sink.messages) == 1
+        assert len(sink.reported) == 1
 
 
 async def test_an_edit_is_applied_within_a_second(directory):
@@ -94,14 +95,13 @@ async def test_a_broken_edit_keeps_the_last_good_objects(directory):
         directory.write("a.yaml", "apiVersion: v1\nkind: Namespace\nmetadata: {name: one\n")
         await directory.settle()
         assert sink.labels == {"one": "good"}
-        (message,) = sink.messages
-        place = f"{directory.root}/a.yaml: Namespace/one: (whole file)"
-        assert message.startswith(f"{place}: is not valid YAML: line 4")
-        assert message.endswith("its last good objects stay; correct the file")
+        (problem,) = sink.reported
+        assert (problem.where, problem.object) == (f"{directory.root}/a.yaml", "Namespace/one")
+        assert problem == Reported("FileUnreadable", "line 4", "last good objects stay")
         directory.write("a.yaml", one="corrected")
         await directory.settle()
         assert sink.labels == {"one": "corrected"}
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 async def test_one_invalid_object_does_not_affect_the_rest_of_its_file(directory):
@@ -110,8 +110,8 @@ async def test_one_invalid_object_does_not_affect_the_rest_of_its_file(directory
         directory.write("a.yaml", one="true", two="after")
         await directory.settle()
         assert sink.labels == {"one": "good", "two": "after"}
-        (message,) = sink.messages
-        assert message == (
+        (problem,) = sink.reported
+        assert str(problem) == (
             f"{directory.root}/a.yaml: Namespace/one: metadata.labels[is]: is true or false, not a string; "
             'write it in quotes: "…"'
         )
@@ -130,7 +130,7 @@ async def test_a_truncated_file_keeps_its_last_good_objects(directory, keep):
         (directory.root / "a.yaml").write_text(pod[:keep])
         await directory.settle()
         assert sink.objects == before
-        assert "its last good objects stay" in sink.messages[0]
+        assert "its last good objects stay" in sink.reported[0].message
 
 
 async def test_removing_whole_lines_at_the_end_is_an_edit(directory):
@@ -139,7 +139,7 @@ async def test_removing_whole_lines_at_the_end_is_an_edit(directory):
         directory.write("a.yaml", namespaces(one="a").rstrip("\n"))
         await directory.settle()
         assert sink.labels == {"one": "a"}
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 @pytest.mark.provokes("ObjectInTwoFiles")
@@ -148,16 +148,13 @@ async def test_of_two_files_with_the_same_object_the_first_one_counts(directory)
     directory.write("b.yaml", one="b")
     async with running(directory) as sink:
         assert sink.labels == {"one": "a"}
-        (message,) = sink.messages
-        assert message == (
-            f"{directory.root}/b.yaml: Namespace/one: metadata.name: is also in {directory.root}/a.yaml, "
-            "which is used because it is first by name; remove one of the two"
-        )
+        assert sink.reported == [Reported("ObjectInTwoFiles", f"{directory.root}/a.yaml")]
+        assert sink.reported[0].where == f"{directory.root}/b.yaml"
         (directory.root / "a.yaml").unlink()
         await directory.settle()
         assert sink.labels == {"one": "b"}
         assert all(change.object is not None for batch in sink.batches for change in batch)
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 async def test_an_unknown_kind_is_reported_once(directory):
@@ -184,7 +181,7 @@ async def test_an_unknown_kind_is_reported_once(directory):
 async def test_an_unknown_kind_is_reported_with_a_fix(directory, kind, fix):
     directory.write("a.yaml", f"apiVersion: {kind}\nmetadata: {{name: a}}\n")
     async with running(directory) as sink:
-        assert any(message.split("; ")[-1].startswith(fix) for message in sink.messages)
+        assert any(fix in each.fix for each in sink.reported)
 
 
 async def test_an_edit_does_not_change_the_creation_time(directory):
@@ -205,11 +202,10 @@ async def test_a_missing_directory_deletes_nothing(directory):
         away = directory.root.rename(directory.root.with_name("away"))
         await directory.time.advance(2.0)
         assert sink.labels == {"one": "before"}
-        expected = "cannot be listed: No such file or directory; the last good objects stay"
-        assert expected in sink.messages[0]
+        assert sink.reported[0] == Reported("DirectoryUnreadable", "No such file")
         away.rename(directory.root)
         await directory.settle()
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 async def test_links_to_directories_are_followed_except_circles(directory):
@@ -246,11 +242,10 @@ async def test_a_file_that_a_program_is_writing_is_not_read(directory):
             writer.flush()
             await directory.time.advance(6.0)
             assert sink.labels == {"one": "a", "two": "a"}
-            (message,) = sink.messages
-            assert "is still open in a program that writes it; its last good objects stay" in message
+            assert sink.reported == [Reported("FileUnreadable", "still open")]
         await directory.settle()
         assert sink.labels == {"one": "b"}
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 async def test_a_file_that_stays_open_for_writing_is_read_after_half_a_minute(directory):
@@ -275,13 +270,12 @@ async def test_objects_of_an_unreadable_folder_stay(directory, monkeypatch):
     async with running(directory) as sink:
         monkeypatch.setattr(os, "scandir", refuse)
         await directory.settle()
-        (message,) = sink.messages
-        place = f"{directory.root}/team: (directory): (all files)"
-        assert message.startswith(f"{place}: cannot be read: Permission")
+        assert sink.reported == [Reported("PathUnreadable", "Permission")]
+        assert sink.reported[0].where == f"{directory.root}/team"
         assert sink.labels == {"one": "a", "two": "a"}
         monkeypatch.undo()
         await directory.settle()
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 @pytest.mark.parametrize("name", ["a.YAML", "a.Yml"])
@@ -295,13 +289,13 @@ async def test_suffixes_may_have_capitals(directory, name):
 async def test_a_directory_without_objects_gives_a_warning(directory):
     directory.write("a.yaml.txt", "kind: Namespace")
     async with running(directory, age=None) as sink:
-        assert "has no file whose name ends in .yaml, .yml, .json" in sink.messages[0]
+        assert sink.reported[0] == Reported("DirectoryEmpty", ".yaml, .yml, .json")
         directory.write("a.yaml", "# nothing yet\n")
         await directory.settle()
-        assert "none of its 1 manifests has an object that peerd reads" in sink.messages[0]
+        assert sink.reported[0] == Reported("DirectoryEmpty", "its 1 manifests")
         directory.write("a.yaml", one="a")
         await directory.settle()
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 def policy(name, field, namespace="x"):
@@ -324,4 +318,4 @@ async def test_a_faulty_policy_keeps_its_last_good_state_or_denies_more(director
         await directory.settle()
         assert sink.objects["AuthorizationPolicy/n/old"] == good
         assert sink.objects["AuthorizationPolicy/n/new"].spec == good.spec
-        assert any("spec.rules[0].form" in message for message in sink.messages)
+        assert "spec.rules[0].form" in [each.field for each in sink.reported]

@@ -8,6 +8,7 @@ from peerd.sources import feed
 from peerd.sources.feed import FeedSource
 from peerd.sources.joined import JoinedSource
 from tests.support.fakes.fake_apiserver.kinds import service_entry
+from tests.support.reported import Reported
 from tests.unit.sources.feeds import ONE, TWO, reading, run
 
 
@@ -29,7 +30,7 @@ def host(sink):
 async def test_a_failing_or_empty_feed_removes_no_object_and_is_reported(fault, message):
     sink = await run(FeedSource("x", reading([[ONE], fault])), lambda sink: bool(sink.problems))
     assert host(sink) == "one.example"
-    assert message in sink.problems["x"][0].message
+    assert sink.problems["x"][0] == Reported("FeedFails", message)
 
 
 async def test_the_only_object_with_an_invalid_field_is_reported_and_stays():
@@ -44,7 +45,7 @@ async def test_an_error_message_instead_of_objects_is_reported():
     """Otherwise, clients would lose all services after a restart."""
     sink = await run(FeedSource("x", reading([[{"error": "no database"}]])), lambda sink: bool(sink.problems))
     assert sink.at_sync is None
-    assert sink.problems["x"][0].message == "has no objects that peerd reads"
+    assert sink.problems["x"][0] == Reported("FeedFails", "no objects")
 
 
 async def test_after_a_fault_the_feed_starts_again(monkeypatch):
@@ -66,4 +67,4 @@ async def test_a_source_does_not_hide_the_problem_of_another_with_its_name():
     """For example, `plugin:consul:…` is given twice, for two data centres."""
     sources = [FeedSource("x", reading(script)) for script in ([ValueError("no connection")], [[ONE], [TWO]])]
     sink = await run(JoinedSource(sources), lambda sink: host(sink) == "two.example")
-    assert [each.message for (each,) in sink.problems.values()] == ["cannot be read: no connection"]
+    assert list(sink.problems.values()) == [(Reported("FeedFails", "no connection"),)]

@@ -10,6 +10,7 @@ from peerd.sources.choose import choose
 from peerd.sources.http_feed import read_http
 from tests.support.fakes.fake_apiserver.kinds import service_entry
 from tests.support.fakes.http_server import serving
+from tests.support.reported import Reported
 from tests.unit.sources.feeds import run
 
 ONE = service_entry("ext", "one.example")
@@ -56,7 +57,7 @@ async def test_invalid_answers_are_reported_without_secrets(endpoint, answer, pr
     sink = await run(choose(url), lambda sink: bool(sink.problems))
     ((where, (first, *_)),) = sink.problems.items()
     assert where == endpoint.url
-    assert problem in first.message
+    assert first == Reported("FeedFails", problem)
     assert "secret" not in str(first)
     assert sink.at_sync is None
 

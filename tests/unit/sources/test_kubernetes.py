@@ -19,6 +19,7 @@ from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes import recorded_sink
 from tests.support.fakes.fake_apiserver import Scripted, kinds
 from tests.support.fakes.recorded_sink import RecordedSink
+from tests.support.reported import Reported
 from tests.support.rigs.virtual import virtual
 
 AUTOGEN = ("ServiceEntry", ObjectKey("shop", "autogen"))
@@ -78,7 +79,7 @@ async def test_the_source_is_synced_only_after_every_kind():
         await asyncio.sleep(1000)
         assert sink.at_sync is None
         ((problem,),) = sink.problems.values()
-        assert "endpointslices.discovery.k8s.io is forbidden" in problem.message
+        assert problem == Reported("WatchFails", "endpointslices.discovery.k8s.io is forbidden")
         server.forbidden = set()
         await sink.until_synced()
         await sink.until(lambda: not sink.problems)
@@ -174,7 +175,7 @@ async def test_an_unreachable_server_is_one_problem():
         await asyncio.sleep(100)
         ((problem,),) = sink.problems.values()
         assert problem.object == "(API server)"
-        assert problem.message == "connection refused; known objects stay"
+        assert problem == Reported("WatchFails", "connection refused")
         server.start()
         await sink.until(lambda: not sink.problems, 200)
         assert sink.names("Pod") == {"web-1"}

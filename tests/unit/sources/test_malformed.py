@@ -35,7 +35,7 @@ async def test_malformed_input_keeps_the_last_good_policy_and_blocks_the_next_st
         assert blocks(sink)
         restarted.write("policy.yaml", POLICY)
         await restarted.settle()
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ async def test_a_policy_that_is_replaced_by_something_else_is_deleted(directory,
 async def test_a_faulty_file_without_policies_does_not_block_the_start(directory, text):
     directory.write("other.yaml", text)
     async with running(directory) as sink:
-        assert sink.messages
+        assert sink.reported
         assert not blocks(sink)
 
 
@@ -77,7 +77,7 @@ async def test_malformed_input_keeps_other_kinds_too_until_it_is_removed(directo
         directory.write("a.yaml", namespaces(one="b", two="b").replace("Namespace", "Namspace", 1))
         await directory.settle()
         assert sink.labels == {"one": "a", "two": "b"}
-        assert "Namespace/one: (whole object): is no longer found" in sink.messages[0]
+        assert (sink.reported[0].object, sink.reported[0].code) == ("Namespace/one", "ObjectHidden")
         directory.write("a.yaml", two="b")
         await directory.settle()
         assert sink.labels == {"two": "b"}
@@ -102,7 +102,7 @@ async def test_an_unreadable_folder_blocks_the_start_until_its_files_are_read(
         while KEY not in sink.objects:
             assert blocks(sink) is blocked
             await directory.time.advance(0.1)
-        assert sink.messages == []
+        assert sink.reported == []
 
 
 def listing(*items, **fields):

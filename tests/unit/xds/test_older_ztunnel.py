@@ -25,6 +25,7 @@ from peerd.xds.core.messages import parse_delta_response
 from peerd.xds.core.older import for_older
 from peerd.xds.core.server import Outgoing
 from peerd.xds.older_ztunnels import OlderZtunnels
+from tests.support.reported import Reported
 from tests.support.rigs.delta import NODE, drop, ztunnel_store
 from tests.support.waiting import until
 from tests.unit.xds.serving import response, running
@@ -120,10 +121,7 @@ async def test_a_loss_is_reported_while_the_resource_and_such_a_ztunnel_exist():
         assert problems() == ()
         service.publish(put(PRIVATE))
         await old.take()
-        (problem,) = problems()
-        assert problem.message.startswith("ztunnels before 1.31 lack it")
-        assert problem.message.endswith("ns/private")
-        assert problem.fix.endswith("--assume-ztunnel-features=visibility")
+        assert problems() == (Reported("ZtunnelLacksFeature", "before 1.31", "ns/private", "=visibility"),)
         await Ztunnel("").connect(service)
         await old.stream.cancel()
         await until(lambda: len(service.registry) == 1, pause=0)
