@@ -22,6 +22,7 @@ from peerd.transport.http2_options import Http2Options
 from tests.simulation.network import Fabric, Host, SimChannel
 from tests.support.fakes.memory_transport import MemoryNetwork, MemoryServer
 from tests.support.rigs.streams import echo, ending
+from tests.support.waiting import until
 
 METHOD = "/peerd.test.Service/Method"
 LIMIT = 64 * 1024  # the largest message that the servers of these tests accept
@@ -92,12 +93,11 @@ async def running(kit, handler):
     finally:
         await channel.close()
         await server.close(0)
-    for _ in range(100):
-        left = [task for task in asyncio.all_tasks() - before if "poll" not in repr(task).lower()]
-        if not left:
-            break
-        await asyncio.sleep(0.01)
-    assert not left, f"tasks are left behind: {left}"
+
+    def tasks_left():
+        return [task for task in asyncio.all_tasks() - before if "poll" not in repr(task).lower()]
+
+    await until(tasks_left, lambda left: not left, seconds=5)
 
 
 @asynccontextmanager

@@ -11,14 +11,13 @@ from peerd.transport.tls import public_key_sha256
 from tests.e2e.installing import ADDRESSES, clusters, install_with_helm
 from tests.e2e.ztunnels import ZTUNNEL, pytestmark
 from tests.support.builders import identities, kube_objects
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import GLOBAL, kube_object
 from tests.support.fakes import hand_made
 from tests.support.rigs.installed.ambient import Ambient
 from tests.support.waiting import eventually_equal
 
 __all__ = ["clusters", "pytestmark"]
 
-GLOBAL = {"solo.io/service-scope": "global"}
 PAY, WEB, METRICS = (f"{name}.shop.mesh.internal:80" for name in ("pay", "web", "metrics"))
 
 

@@ -7,12 +7,11 @@ import os
 
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.releases import releases
-from tests.support.builders.kube_objects import deployment, kube_object
+from tests.support.builders.kube_objects import SYSTEM, deployment, kube_object
 from tests.support.helm import CHARTS
 from tests.support.helm.build import built
 from tests.support.rigs.documented import commands, run_in_bash
 
-SYSTEM = "istio-system"
 ISTIOD = """
 apiVersion: v1
 kind: Service

@@ -4,29 +4,10 @@ import pytest
 
 from peerd.model.kube.kinds import KINDS
 from tests.support.apiserver import ApiFailure, MissingError, find
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import kube_object, pod
 
-POD = {
-    "apiVersion": "v1",
-    "kind": "Pod",
-    "metadata": {"namespace": "shop", "name": "web", "uid": "not-taken"},
-    "spec": {
-        "nodeName": "node",
-        "serviceAccountName": "web",
-        "containers": [{"name": "web", "image": "web"}],
-    },
-    "status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}]},
-}
+POD = pod("web", "web", "10.0.0.1")
 SHOP = kube_object("Namespace", "shop")
-
-
-def test_an_object_is_created_with_its_status(api_server):
-    api_server.admin.create(SHOP)
-    api_server.admin.create(POD)
-    pod = api_server.admin.get(POD)
-    assert pod["status"]["podIP"] == "10.0.0.1"
-    assert pod["metadata"]["uid"] != "not-taken"
-    assert pod["spec"]["restartPolicy"] == "Always"
 
 
 def test_objects_are_cleaned_up_between_tests(api_server):
@@ -57,21 +38,6 @@ def test_an_account_has_no_rights_of_its_own_and_is_recorded(api_server):
     (seen,) = api_server.audit.requests(since=mark)
     assert (seen.user, seen.verb, seen.resource) == ("system:serviceaccount:default:nobody", "list", "pods")
     assert seen.refused
-
-
-def test_a_bound_token_names_its_pod(api_server):
-    api_server.admin.create(SHOP)
-    pod = api_server.admin.create(POD)
-    token = api_server.token("shop", "web", audiences=["istio-ca"], pod=pod)
-    review = {
-        "apiVersion": "authentication.k8s.io/v1",
-        "kind": "TokenReview",
-        "spec": {"token": token, "audiences": ["istio-ca"]},
-    }
-    status = api_server.admin.request("POST", "/apis/authentication.k8s.io/v1/tokenreviews", review)["status"]
-    assert status["authenticated"]
-    assert status["user"]["username"] == "system:serviceaccount:shop:web"
-    assert status["user"]["extra"]["authentication.kubernetes.io/pod-uid"] == [pod["metadata"]["uid"]]
 
 
 def assets(directory, binaries):

@@ -9,7 +9,7 @@ import asyncio
 import pytest
 import yaml
 
-from tests.support.builders.kube_objects import SYSTEM, kube_object
+from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
 from tests.support.fakes.istiod_stand_in import (
     BESIDE_ROLES,
     ISTIO,
@@ -21,8 +21,6 @@ from tests.support.fakes.istiod_stand_in import (
 )
 from tests.support.oracles import rbac
 from tests.support.rigs.beside_cluster import linked
-
-GLOBAL = {"solo.io/service-scope": "global"}
 
 
 @pytest.fixture

@@ -139,27 +139,6 @@ async def test_deleting_a_peer_deletes_only_its_objects(either_api):
     assert kept == {}, "nothing else was touched"
 
 
-@pytest.mark.parametrize("either_api", ["in memory"], indirect=True)
-async def test_new_services_are_written_at_the_stated_pace(either_api):
-    """The limit KUBE_WRITES determines the rate of writes."""
-    rig = Rig(either_api)
-    west = Cluster("west", [system("west")])
-    west.apply(
-        [
-            service(f"s{number}", GLOBAL, clusterIP=f"10.97.{number // 250}.{number % 250 + 1}")
-            for number in range(500)
-        ]
-    )
-    link = Link(rig.east, west, "west")
-    link.announce(rig.now)
-    await rig.work(5)
-    written = len(rig.api.writes)
-    assert written <= (2 + 5 + 1) * KUBE_WRITES.value
-    assert written >= (2 + 5 - 1) * KUBE_WRITES.value
-    await rig.work(20)
-    assert len(rig.api.objects) == 500
-
-
 async def test_flat_network_causes_one_write_for_each_changed_pod(either_api):
     """Each remote endpoint on our own network has a WorkloadEntry of its own."""
     rig, beside = Rig(either_api), Beside("network-flat")

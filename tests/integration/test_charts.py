@@ -13,12 +13,11 @@ import yaml
 from peerd.cli.config import resolve
 from peerd.model.config import SETTINGS
 from tests.support.apiserver import ApiFailure
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.helm import CHARTS, HelmError, helm, template
 from tests.support.helm.made import by_name, dry_run
 from tests.support.helm.values import OTHER, PEERD, with_values
 
-SYSTEM = "istio-system"
 SIZING = CHARTS.parents[1] / "docs/platform/sizing.md"
 
 NEEDS = {

@@ -60,12 +60,8 @@ async def running(directory, chosen, *, importers=None, serials=()):
     gateway.audiences, gateway.importers = {CHOSEN: chosen, NOBODYS: Audience()}, importers
     gateway.revoked = serials
     server = await asyncio.start_server(lambda _reader, writer: writer.close(), pod, 15008)
-    await gateway.start()
-    try:
+    async with server, gateway.running():
         yield gateway
-    finally:
-        await gateway.stop()
-        server.close()
     assert "script log" not in gateway.log.read_text()
 
 

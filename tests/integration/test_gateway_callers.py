@@ -33,12 +33,8 @@ async def gateway(tmp_path):
     block = address_block()
     envoy = StaticEnvoy(tmp_path, {NAME: [f"{block}.10"], DEAD: [f"{block}.11"]})
     pod = await asyncio.start_server(lambda _reader, writer: writer.close(), f"{block}.10", 15008)
-    await envoy.start()
-    try:
+    async with pod, envoy.running():
         yield envoy
-    finally:
-        await envoy.stop()
-        pod.close()
 
 
 def certified(gateway, *names):
@@ -121,16 +117,13 @@ async def test_a_gateway_of_a_ca_that_sets_no_key_usage_admits_that_cas_callers(
     async def passes(*uris):
         return await answer(gateway, certified(gateway, *map(x509_builder.uri_san, uris)), CONNECT) != 0
 
-    await gateway.start()
-    try:
+    async with gateway.running():
         assert await passes(FRONT)
         assert await passes(f"spiffe://{longest}/ns/web/sa/front")
         for name in filter(None, LOOK_LIKE_OURS):
             assert not await passes(name), name
         assert not await passes("spiffe://other.example/ns/web/sa/front", placeholder("cluster.local"))
         assert await answer(gateway, material(stranger, FRONT, roots=gateway.ca.roots_pem), CONNECT) == 0
-    finally:
-        await gateway.stop()
 
 
 async def test_a_revoked_certificate_is_refused(tmp_path, monkeypatch):
@@ -139,14 +132,11 @@ async def test_a_revoked_certificate_is_refused(tmp_path, monkeypatch):
     good = material(gateway.ca, FRONT)
     monkeypatch.setattr(x509, "random_serial_number", lambda: 2000)
     stolen = material(gateway.ca, FRONT)
-    await gateway.start()
-    try:
+    async with gateway.running():
         assert await answer(gateway, stolen, [*CONNECT, ("x-peerd-serials", ",3,")]) == 403
         assert await answer(gateway, good, CONNECT) == 503  # no Pod answers for this name
         await gateway.until_logged('"code":503')
         assert [each["route"] for each in entries(gateway)] == ["revoked", "exported"]
-    finally:
-        await gateway.stop()
 
 
 REQUESTS = (

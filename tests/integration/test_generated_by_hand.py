@@ -6,10 +6,9 @@ Labels and annotations that were added are kept.
 import pytest
 
 from peerd.model.address import ip_text
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import GLOBAL, kube_object
 from tests.support.fakes.istiod_stand_in import generated
 
-GLOBAL = {"solo.io/service-scope": "global"}
 KEY = "ServiceEntry/shop/autogen.shop.reviews"
 REVERTED, TAKEN = "GeneratedObjectReverted", "GeneratedNameTaken"
 
@@ -33,11 +32,7 @@ async def east(api_server, mesh):
 
 
 def addresses(cluster):
-    return addresses_of(generated(cluster.api).get(KEY, {}))
-
-
-def addresses_of(tree):
-    return (tree.get("status") or {}).get("addresses")
+    return generated(cluster.api).get(KEY, {}).get("status", {}).get("addresses")
 
 
 def messages(cluster, reason):
@@ -58,14 +53,15 @@ async def test_edits_and_deletions_are_undone_and_reported(east):
             now = generated(east.api).get(KEY, {})
             return now.get("spec") == before["spec"] and addresses(east) == recorded
 
-        def has_event():
-            assert edited in str(messages(east, REVERTED)), messages(east, REVERTED)
-
         await east.until(as_before, 20, f"{edited} as it was")
-        await east.until(lambda: has_event() is None, 20, f"an Event that names {edited}")
+        await east.until(lambda: edited in str(messages(east, REVERTED)), 20, f"an Event that names {edited}")
 
+    admin.patch(OURS, {"metadata": {"labels": {"team": "blue"}, "annotations": {"tool": "x"}}})
     admin.patch(OURS, {"spec": {"hosts": ["evil.example.com"]}})
     await undone("spec.hosts")
+    meta = generated(east.api)[KEY]["metadata"]
+    assert (meta["labels"]["team"], meta["annotations"]["tool"]) == ("blue", "x")
+    assert "team" not in str(messages(east, REVERTED))
     admin.patch(OURS, {"spec": {"exportTo": ["."]}})
     await undone("spec.exportTo")
     admin.patch(OURS, {"metadata": {"labels": {"peerd.io/generated": None}}})
@@ -74,16 +70,6 @@ async def test_edits_and_deletions_are_undone_and_reported(east):
     admin.delete(OURS)
     await undone("deleted")
     assert generated(east.api)[KEY]["metadata"]["uid"] != before["metadata"]["uid"]
-
-
-async def test_labels_and_annotations_of_others_stay(east):
-    admin = east.api.admin
-    admin.patch(OURS, {"metadata": {"labels": {"team": "blue"}, "annotations": {"tool": "x"}}})
-    admin.patch(OURS, {"spec": {"hosts": ["evil.example.com"]}})
-    await east.until(lambda: "spec.hosts" in str(messages(east, REVERTED)), 20, "an Event")
-    meta = generated(east.api)[KEY]["metadata"]
-    assert (meta["labels"]["team"], meta["annotations"]["tool"]) == ("blue", "x")
-    assert "team" not in str(messages(east, REVERTED))
 
 
 async def test_a_name_in_use_is_reported_and_used_once_it_is_free(east):
@@ -107,7 +93,9 @@ async def test_entries_of_a_backup_keep_their_addresses(east):
     await east.replicas["east-0"].stop()
     admin.delete(OURS)
     # not the address that peerd would choose
-    other = [{"host": each["host"], "value": _OTHER[":" in each["value"]]} for each in addresses_of(saved)]
+    other = [
+        {"host": each["host"], "value": _OTHER[":" in each["value"]]} for each in saved["status"]["addresses"]
+    ]
     admin.create({**OURS, **saved, "status": {"addresses": other}})
     await east.start("east-0")
 

@@ -9,12 +9,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.helm import CHARTS, HelmError, helm, template
 from tests.support.helm.made import dry_run
 from tests.support.helm.values import OTHER, with_values
 
-SYSTEM = "istio-system"
 GATEWAY = Path(__file__).parents[1] / "unit" / "gateway" / "gateway_workloads" / "defaults.yaml"
 THEIR_CLASS = kube_object(
     "GatewayClass", "istio-remote", spec={"controllerName": "istio.io/unmanaged-gateway"}

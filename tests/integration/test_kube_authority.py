@@ -15,13 +15,11 @@ from peerd.model.changes import ObjectChange
 from peerd.publish.ca_secret import CaSecret, open_ca
 from peerd.publish.root_config_maps import RootConfigMaps
 from peerd.sources.kubernetes import KubernetesSource
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes.fake_apiserver.kinds import namespace, pod
 from tests.support.fakes.recorded_sink import RecordedSink
 from tests.support.rigs.kube_read import connect
 from tests.support.waiting import background, until
-
-SYSTEM = "istio-system"
 
 
 @pytest.fixture

@@ -7,10 +7,9 @@ import pytest
 from peerd.kube.client import KubeClient
 from peerd.kube.http import Credentials, HttpTransport
 from peerd.publish.snapshot_stores import InConfigMap, OvertakenError
-from tests.support.builders.kube_objects import SYSTEM, kube_object
+from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
 from tests.support.oracles import rbac
 
-GLOBAL = {"solo.io/service-scope": "global"}
 REVIEWS, RATINGS = (f"shop/{name}.shop.mesh.internal" for name in ("reviews", "ratings"))
 
 

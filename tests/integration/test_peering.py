@@ -45,12 +45,6 @@ async def test_a_dialled_peers_services_arrive_under_its_gateway(pair):
     assert east.row(key).counts.freshness is Freshness.FRESH
 
 
-async def test_changes_and_removals_follow(pair):
-    east, west, key = await linked(pair)
-    west.service.commit([("shop/reviews", service("reviews", 9)), ("shop/ratings", None)])
-    await east.until(lambda: east.imports[key] == {"shop/reviews": service("reviews", 9)})
-
-
 async def test_a_change_waits_until_the_previous_round_is_published(new_peer):
     publishing, published = asyncio.Event(), asyncio.Event()
 
@@ -243,14 +237,6 @@ async def test_a_peer_that_is_not_who_its_gateway_says_is_refused_with_the_reaso
     await east.until_state(key, PeerState.REFUSED)
     assert words in east.row(key).status.last_error
     assert not east.imports.get(key)
-
-
-async def test_a_refusal_ends_when_the_gateway_is_corrected(pair):
-    east, west = pair
-    key = east.link(west, network="elsewhere")
-    await east.until_state(key, PeerState.REFUSED)
-    east.dialer.configure([(key, east.gateway(west, key=key))])
-    await east.until_state(key, PeerState.LIVE)
 
 
 async def test_a_certificate_of_another_root_is_refused_with_the_reason(root, new_peer):

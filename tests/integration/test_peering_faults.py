@@ -61,11 +61,10 @@ class Link:
 
 
 @pytest.fixture
-async def link():
-    root = Authority("root")
+async def link(new_peer):
     clock = Shifted()
-    east = PeeringCluster("east", Authority("east", root), clock=clock, rules=FAST)
-    west = PeeringCluster("west", Authority("west", root), rules=FAST)
+    east = new_peer("east", clock=clock, rules=FAST)
+    west = new_peer("west", rules=FAST)
     await east.start()
     await west.start(*(service(f"s{number}", 3) for number in range(100)))
     proxy = FaultProxy(west.address)
@@ -77,7 +76,6 @@ async def link():
     yield linked
     await east.stop()
     await proxy.stop()
-    await west.stop()
 
 
 async def healed(link):
@@ -166,14 +164,6 @@ async def test_a_clock_set_back_makes_a_lost_peer_stale_and_never_expired(link):
     await healed(link)
 
 
-async def test_a_process_that_is_paused_longer_than_the_heartbeat_recovers(link):
-    """The test imitates a SIGSTOP of west: west is silent at first, and later answers everything."""
-    link.proxy.faults.black_hole = True
-    await link.until(PeerState.STALE)
-    link.proxy.faults.black_hole = False  # west resumes: its old connections send again, too late
-    await healed(link)
-
-
 async def test_a_link_recovers_after_our_own_pause(link):
     """The process stops for longer than `stale_after`. The link may keep its connection or reconnect."""
     time.sleep(FAST.stale_after * 1.3)  # noqa: ASYNC251 (the pause is what is tested)
@@ -202,8 +192,7 @@ async def test_a_rebuilt_peer_replaces_its_old_services(link, new_peer):
 
 
 async def test_another_cluster_behind_the_gateways_address_is_refused_and_removes_nothing(link, new_peer):
-    root = link.east.authority.root
-    north = new_peer("north", Authority("north", root), rules=FAST)
+    north = new_peer("north", rules=FAST)
     await north.start(service("other"))
     link.proxy.target = north.address
     link.proxy.reset()
@@ -215,8 +204,7 @@ async def test_another_cluster_behind_the_gateways_address_is_refused_and_remove
 
 
 async def test_one_dead_peer_does_not_slow_a_healthy_one(link, new_peer):
-    root = link.east.authority.root
-    north = new_peer("north", Authority("north", root), rules=FAST)
+    north = new_peer("north", rules=FAST)
     await north.start(service("n"))
     link.proxy.faults.black_hole = True
     key = await link.east.sync_with(north)

@@ -87,21 +87,13 @@ async def pair(tmp_path, certificates, monkeypatch):
         await pair.close()
 
 
-async def test_imports_stay_when_the_peer_is_killed(pair):
-    """When the peer returns, nothing changes, because the peer sends the same resources as before."""
-    await pair.west.kill()
-    await pair.peer_is("connecting")
-    pair.nothing_was_removed()
-    await pair.west.start()
-    await pair.peer_is("live", seconds=60)
-    pair.nothing_was_removed()
-
-
 async def test_clients_lose_nothing_when_peerd_is_killed_while_the_peer_is_down(pair):
     """The client connects again and gets no removal, because imports were kept (D13, D22)."""
     kept = pair.east.root / "state" / "imports"
     await wait_for(pair.east, "imports", lambda: b"shop/web" in kept.read_bytes())
     await pair.west.kill()
+    await pair.peer_is("connecting")
+    pair.nothing_was_removed()
     await pair.east.kill()
     await pair.east.serve()
     await pair.connect()

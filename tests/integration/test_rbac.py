@@ -9,12 +9,11 @@ import asyncio
 from peerd.model.kube.kinds import SEGMENT
 from tests.support.apiserver import Request, crds
 from tests.support.builders.cas import revocations
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import GLOBAL, kube_object
 from tests.support.oracles import rbac
 from tests.support.rigs.gateway_objects import GatewayStory, a_gateway
 from tests.support.rigs.kube_cluster import namespace
 
-GLOBAL = {"solo.io/service-scope": "global"}
 # An object that is left over after the mode `beside` was switched off.
 LEFT_OVER = kube_object(
     "WorkloadEntry",

@@ -6,10 +6,9 @@ import shutil
 import pytest
 
 from peerd.model.address import ip_text
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import GLOBAL, kube_object
 from tests.support.fakes.istiod_stand_in import ISTIO, generated
 
-GLOBAL = {"solo.io/service-scope": "global"}
 ENTRY = "ServiceEntry/shop/autogen.shop.reviews"
 NAME = "shop/reviews.shop.mesh.internal"
 THEIRS = kube_object(

@@ -2,12 +2,11 @@
 
 import copy
 
-from tests.support.builders.kube_objects import namespace
+from tests.support.builders.kube_objects import GLOBAL, namespace
 from tests.support.fakes.istiod_stand_in import generated
 from tests.support.oracles import rbac
 from tests.support.waiting import until
 
-GLOBAL = {"solo.io/service-scope": "global"}
 FEDERATED = "peering.peerd.io/Federated"
 
 

@@ -10,11 +10,10 @@ from types import SimpleNamespace
 import pytest
 
 from tests.support.builders.cas import revocations
-from tests.support.builders.kube_objects import condition, kube_object, pod, service
+from tests.support.builders.kube_objects import GLOBAL, condition, kube_object, pod, service
 from tests.support.oracles import rbac
 from tests.support.rigs.gateway_objects import a_gateway
 
-GLOBAL = {"solo.io/service-scope": "global"}
 PROBLEM = "peering.peerd.io/Problem"
 REACHABLE = "peering.peerd.io/Reachable"
 NOBODY = SimpleNamespace(name="west", peer_port=1, gateway_port=0)

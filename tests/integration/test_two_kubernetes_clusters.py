@@ -7,12 +7,11 @@ from functools import partial
 import pytest
 
 from peerd.demo.ztunnel import Ztunnel
-from tests.support.builders.kube_objects import kube_object
+from tests.support.builders.kube_objects import GLOBAL, kube_object
 from tests.support.fakes.istiod_stand_in import generated
 from tests.support.oracles import rbac
 from tests.support.rigs.kube_cluster import SYSTEM, Tree
 
-GLOBAL = {"solo.io/service-scope": "global"}
 UNLABEL = {"metadata": {"labels": {"solo.io/service-scope": None}}}
 LABEL = {"metadata": {"labels": GLOBAL}}
 REVIEWS = "shop/reviews.shop.mesh.internal"

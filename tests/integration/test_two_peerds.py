@@ -76,10 +76,7 @@ async def test_ztunnel_gets_all_fields_of_a_service_that_only_a_peer_has(cluster
     assert not [uid for uid in client.workloads if uid.startswith("west//Pod")]
     assert east.peerd.problems.present() == ()
 
-
-async def test_ztunnel_gets_the_identity_of_the_peers_gateway(clusters):
-    """Before ztunnel sends data, it checks the outer tunnel's identity against the gateway's Workload."""
-    _, _, client = await peered(clusters)
+    # Before ztunnel sends data, it checks the outer tunnel's identity against the gateway's Workload.
     gateways = [each for each in client.workloads.values() if each.addresses == (bytes((127, 0, 0, 1)),)]
     assert {(each.network, each.namespace, each.service_account) for each in gateways} == {
         ("west-net", "istio-system", "istio-eastwest")

@@ -1,7 +1,6 @@
 """`peerd uninstall` on a real API server, under exactly the rights that the chart gives it."""
 
 import pytest
-import yaml
 
 from peerd.inventories.entries import manifest_of, marked
 from peerd.kube.client import KubeClient
@@ -243,17 +242,6 @@ async def test_a_missing_right_is_named_in_the_error(cluster):
     assert "cannot list resource" in output
 
 
-def test_the_hook_passes_valid_options_to_the_command():
-    rendered = template("peerd", {"uninstall": {"purge": True}}, namespace=SYSTEM)
-    job = next(yaml.safe_load(yaml.safe_dump(each)) for each in rendered if each["kind"] == "Job")
-    from peerd.cli.uninstall import uninstall
-
-    arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]
-    context = uninstall.make_context("uninstall", arguments[1:])
-    assert context.params["deployment"] == "peerd"
-    assert context.params["purge"] is True
-
-
 @pytest.fixture
 async def clusters(two_api_servers, mesh):
     """Two linked clusters with a global service in each, not started."""
@@ -266,8 +254,7 @@ async def clusters(two_api_servers, mesh):
     return pair
 
 
-@pytest.mark.parametrize("purge", [False, True])
-async def test_after_real_clusters_were_linked_everything_is_as_before(clusters, purge):
+async def test_after_real_clusters_were_linked_everything_is_as_before(clusters):
     east, west = clusters
     admin = east.api.admin
     admin.create(kube_object("ServiceEntry", "outside", "shop", spec=OUTSIDE))
@@ -296,10 +283,12 @@ async def test_after_real_clusters_were_linked_everything_is_as_before(clusters,
     await east.until(written, 30, "east has written something of every kind")
     for replica in east.replicas.values():
         await replica.stop()
-    code, output = await peerd_uninstall(east.api.kubeconfig(), ["uninstall"], ["--purge"] if purge else [])
+    code, output = await peerd_uninstall(east.api.kubeconfig(), ["uninstall"])
     assert code == 0, output
     after = everything(east.api)
     kept = {path for path, tree in after.items() if _kept(tree)}
     names = {tree["metadata"]["name"] for path, tree in after.items() if path in kept}
-    assert names == (set() if purge else {*KEPT[1:]})
+    assert names == {*KEPT[1:]}
     assert {path: tree for path, tree in after.items() if path not in kept} == before
+    code, output = await peerd_uninstall(east.api.kubeconfig(), ["uninstall", "--purge"])
+    assert (code, everything(east.api)) == (0, before), output

@@ -4,6 +4,7 @@ from peerd.model.kube.attached import ATTACHED_KINDS
 from peerd.model.kube.kinds import KINDS
 
 SYSTEM = "istio-system"
+GLOBAL = {"solo.io/service-scope": "global"}
 NODE = "node-1"
 HTTP = {"name": "http", "port": 80, "targetPort": 8080}
 _VERSIONS = {

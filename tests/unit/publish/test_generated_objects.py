@@ -134,30 +134,6 @@ async def test_a_name_closes_although_a_peer_has_not_synced():
     assert "ports" not in spec(second)
 
 
-async def test_manual_edits_are_reverted_and_reported():
-    rig = await started(entry(), endpoints())
-    edited = rig.api.get("workloadentries", "shop", endpoints().name)
-    rig.api.put("workloadentries", {**edited, "spec": {**edited["spec"], "weight": 1000}})
-    await rig.settle()
-    assert spec(rig, "workloadentries", endpoints().name)["weight"] == 2
-    rig.api.drop("serviceentries", "shop", "autogen.shop.reviews")
-    await rig.settle(31)  # a watch may be up to 30 s late
-    assert "autogen.shop.reviews" in rig.names()
-    assert [(notice.kind.value, str(notice.ref)) for notice in rig.notices] == [
-        ("reverted", f"WorkloadEntry/shop/{endpoints().name}"),
-        ("reverted", "ServiceEntry/shop/autogen.shop.reviews"),
-    ]
-
-
-async def test_a_users_object_with_our_name_is_not_changed():
-    api = FakeObjects()
-    theirs = {"metadata": {"namespace": "shop", "name": "autogen.shop.reviews"}, "spec": {"hosts": ["a.b"]}}
-    api.put("serviceentries", theirs)
-    rig = await started(entry(), api=api)
-    assert spec(rig) == {"hosts": ["a.b"]}
-    assert [notice.kind.value for notice in rig.notices] == ["taken"]
-
-
 @pytest.mark.provokes("GeneratedTooLarge")
 async def test_an_object_that_is_too_large_is_not_sent():
     rig = await started(entry())

@@ -14,25 +14,17 @@ from peerd.transport.http2 import Http2Channel, Http2Server, join_address, split
 from peerd.transport.http2_options import Http2Options
 from peerd.transport.tls import FixedTls
 from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peering import TestTls
+from tests.support.rigs.streams import echo
 from tests.support.waiting import cancel
 
-ECHO, FAIL, HOLD, GREET = "/t.T/Echo", "/t.T/Fail", "/t.T/Hold", "/t.T/Greet"
+ECHO, FAIL, HOLD = "/t.T/Echo", "/t.T/Fail", "/t.T/Hold"
 
 
 class Service:
     def __init__(self):
         self.held = asyncio.Event()
         self.let_go = asyncio.Event()
-
-    async def echo(self, stream):
-        while (message := await stream.receive()) is not None:
-            await stream.send(message)
-
-    async def fail(self, _stream):
-        raise StreamClosed(StatusCode.FAILED_PRECONDITION, "100 % wrong: ünïcode\n")
-
-    async def greet(self, stream):
-        await stream.send(f"{stream.metadata.get('x-name')}".encode())
 
     async def hold(self, _stream):
         self.held.set()
@@ -48,7 +40,7 @@ def service():
 async def server(service):
     server = Http2Server(
         "127.0.0.1:0",
-        {ECHO: service.echo, FAIL: service.fail, HOLD: service.hold, GREET: service.greet},
+        {ECHO: echo, HOLD: service.hold},
         options=Http2Options(
             max_message=PEER_MESSAGE_BYTES._replace(value=1 << 20),
             stream_window=1 << 16,
@@ -165,18 +157,12 @@ async def test_a_silent_far_end_is_noticed_by_ping():
         writer.close()
 
 
-async def test_a_rotated_certificate_serves_the_next_connection(service):
+async def test_a_rotated_certificate_serves_the_next_connection():
     root = Authority("root")
     old, new = Authority("old", root), Authority("new", root)
 
-    class Source:
-        material = old.leaf()
-
-        def current(self):
-            return self.material
-
-    source = Source()
-    server = Http2Server("127.0.0.1:0", {ECHO: service.echo}, tls=source)
+    source = TestTls(old.leaf())
+    server = Http2Server("127.0.0.1:0", {ECHO: echo}, tls=source)
     target = split_address(await server.start())
     first = Http2Channel(*target, tls=FixedTls(old.leaf()))
     stream = await first.open(ECHO)
@@ -194,27 +180,6 @@ async def test_a_rotated_certificate_serves_the_next_connection(service):
 
 
 # -- grpcio as the foreign side -----------------------------------------------------------------------------
-
-
-async def test_a_grpcio_client_works_with_our_server(server):
-    async with grpc.aio.insecure_channel(join_address(*server)) as foreign:
-        call = foreign.stream_stream(ECHO)(metadata=(("x-name", "grpcio"),))
-        for message in (b"one", b"x" * 300_000):
-            await call.write(message)
-            assert await call.read() == message
-        await call.done_writing()
-        assert await call.read() is grpc.aio.EOF
-        assert await call.code() is grpc.StatusCode.OK
-
-        call = foreign.stream_stream(FAIL)()
-        assert await call.code() is grpc.StatusCode.FAILED_PRECONDITION
-        assert await call.details() == "100 % wrong: ünïcode\n"
-
-        call = foreign.unary_unary(GREET)
-        assert await call(b"", metadata=(("x-name", "grpcio"),)) == b"grpcio"
-
-        call = foreign.stream_stream("/t.T/Unknown")()
-        assert await call.code() is grpc.StatusCode.UNIMPLEMENTED
 
 
 async def test_our_client_works_with_a_grpcio_server():

@@ -9,11 +9,8 @@ from dataclasses import replace
 import grpc
 import pytest
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from cryptography.x509.oid import NameOID
 
+from peerd.identity import pem, x509_builder
 from peerd.limits import COMPRESSED_BYTES, REQUEST_BYTES, TOKEN_BYTES, hits
 from peerd.transport.address import split_address
 from peerd.transport.base import StatusCode, StreamClosed
@@ -22,6 +19,7 @@ from peerd.transport.http2 import Http2Server
 from peerd.transport.http2_options import FOR_ZTUNNELS
 from peerd.transport.tls import TlsMaterial
 from tests.support.builders.mesh_certs import Authority
+from tests.support.rigs.peering import TestTls
 from tests.support.rigs.streams import echo
 
 METHOD = "/peerd.test.Service/Method"
@@ -78,33 +76,11 @@ async def test_the_transport_accepts_the_longest_token_and_never_logs_it(caplog)
     await server.close(0)
 
 
-class Rotating:
-    def __init__(self, material):
-        self.material = material
-
-    def current(self):
-        return self.material
-
-
 def server_leaf(authority):
-    key = ec.generate_private_key(ec.SECP256R1())
-    now = dt.datetime.now(dt.UTC)
-    certificate = (
-        x509.CertificateBuilder()
-        .subject_name(x509.Name([]))
-        .issuer_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, authority.name)]))
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(now - dt.timedelta(minutes=5))
-        .not_valid_after(now + dt.timedelta(hours=1))
-        .public_key(key.public_key())
-        .add_extension(x509.SubjectAlternativeName([x509.DNSName("localhost")]), critical=True)
-        .sign(authority.key, hashes.SHA256())
-    )
-    return TlsMaterial(
-        certificate.public_bytes(Encoding.PEM),
-        key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()),
-        authority.pem,
-    )
+    key, now = pem.new_key(), dt.datetime.now(dt.UTC)
+    names, end = [x509.DNSName("localhost")], now + dt.timedelta(hours=1)
+    leaf = x509_builder.sign_leaf(authority.issuer, key.public_key(), names, now, end)
+    return TlsMaterial(pem.write_certificates(leaf), pem.write_key(key), authority.pem)
 
 
 @pytest.fixture
@@ -124,7 +100,7 @@ async def says(address, roots):
 
 async def test_a_rotated_certificate_serves_new_connections_and_open_streams_continue(authorities):
     one, two = authorities
-    source = Rotating(server_leaf(one))
+    source = TestTls(server_leaf(one))
     server = echo_server(source)
     address = await server.start()
     channel = GrpcChannel(address, roots=one.pem, server_name="localhost")
@@ -144,7 +120,7 @@ async def test_a_rotated_certificate_serves_new_connections_and_open_streams_con
 
 
 async def test_a_client_may_use_tls_1_2(authorities):
-    server = echo_server(Rotating(server_leaf(authorities[0])))
+    server = echo_server(TestTls(server_leaf(authorities[0])))
     context = ssl.create_default_context(cadata=authorities[0].pem.decode())
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.maximum_version = ssl.TLSVersion.TLSv1_2

@@ -6,6 +6,7 @@ from itertools import pairwise
 import pytest
 from structlog.testing import capture_logs
 
+from peerd.api.envoy import discovery_pb2 as discovery
 from peerd.identity.authorisation import Authorisation
 from peerd.limits import UNENTITLED_STREAMS, hits
 from peerd.model.identity import Caller, CallerKind, SpiffeId
@@ -13,6 +14,7 @@ from peerd.model.resource import (
     ADDRESS,
     AUTHORIZATION,
     DEBUG,
+    DEBUG_CONFIG_DUMP,
     DEBUG_SYNCZ,
     FEDERATED_SERVICE,
     STATE_OF_THE_WORLD_METHOD,
@@ -31,14 +33,19 @@ from tests.unit.xds.serving import LOOPBACK, response, running
 ZTUNNEL = Caller(CallerKind.WORKLOAD, SpiffeId("cluster.local", "istio-system", "ztunnel"))
 
 
-async def test_a_window_closes_by_itself_and_merges_what_came_while_it_was_open():
-    async with running() as service:
-        stream, client = await service.ztunnel()
-        service.store.commit([put("a")])
-        service.store.commit([put("b")])
-        pushed = await response(stream)
-        assert names(pushed) == ["a", "b"]
-        await stream.send(client.accept(pushed))
+@pytest.fixture
+async def service():
+    async with running() as started:
+        yield started
+
+
+async def test_a_window_closes_by_itself_and_merges_what_came_while_it_was_open(service):
+    stream, client = await service.ztunnel()
+    service.store.commit([put("a")])
+    service.store.commit([put("b")])
+    pushed = await response(stream)
+    assert names(pushed) == ["a", "b"]
+    await stream.send(client.accept(pushed))
 
 
 async def test_a_caller_that_loses_its_right_loses_its_stream():
@@ -111,10 +118,9 @@ async def test_while_not_ready_streams_are_refused_with_the_reason():
         Node("ztunnel~nowhere~a.b~b.svc", "", {"INSTANCE_IPS": "x,y"}),
     ],
 )
-async def test_the_first_request_must_name_the_node(node):
-    async with running() as service:
-        stream = await service.open(delta_request(ADDRESS, node=node))
-        assert (await ending(stream)).code is StatusCode.INVALID_ARGUMENT
+async def test_the_first_request_must_name_the_node(service, node):
+    stream = await service.open(delta_request(ADDRESS, node=node))
+    assert (await ending(stream)).code is StatusCode.INVALID_ARGUMENT
 
 
 async def test_one_valid_address_in_instance_ips_is_enough():
@@ -168,94 +174,88 @@ async def test_a_stream_ended_by_an_internal_error_is_counted(monkeypatch):
         assert service.registry.ended["INTERNAL"] == 1
 
 
-async def test_bytes_that_are_no_request_end_that_stream_and_no_other():
-    async with running() as service:
-        good, _client = await service.ztunnel()
-        bad = await service.open(b"\xff\xff\xff")
-        assert (await ending(bad)).code is StatusCode.INVALID_ARGUMENT
-        service.publish(put("a"))
-        assert names(await response(good)) == ["a"]
+async def test_bytes_that_are_no_request_end_that_stream_and_no_other(service):
+    good, _client = await service.ztunnel()
+    bad = await service.open(b"\xff\xff\xff")
+    assert (await ending(bad)).code is StatusCode.INVALID_ARGUMENT
+    service.publish(put("a"))
+    assert names(await response(good)) == ["a"]
 
 
-async def test_the_registry_shows_how_far_each_stream_has_got():
-    async with running() as service:
-        stream, client = await service.ztunnel()
-        (connection,) = service.registry
-        assert connection.proxy == "ztunnel-1.istio-system"
-        assert connection.connected_at == service.clock.time()
-        service.publish(put("a"), policy("ns/p"))
-        await stream.send(client.accept(await response(stream)))
-        refused = await response(stream)
-        await stream.send(client.reject(refused, {"a": "no"}))
-        await until(lambda: service.registry.rejects[ADDRESS] == 1, pause=0)
-        policies, addresses = connection.views()
-        assert policies.sent == policies.acked != ""
-        assert policies.sent_at == service.clock.time()
-        assert (addresses.sent, addresses.error, addresses.rejected) == (
-            refused.nonce,
-            "a: no",
-            (("a", "no"),),
-        )
-        assert service.registry.pushes == {ADDRESS: 2, AUTHORIZATION: 2}
-        for views in (service.registry.push_sizes, service.registry.push_times):
-            assert {url: view.count for url, view in views.items()} == {ADDRESS: 2, AUTHORIZATION: 2}
-        assert service.registry.push_sizes[ADDRESS].sum == service.registry.pushed_bytes[ADDRESS] > 0
-        await stream.half_close()
-        assert await stream.receive() is None
-        await until(lambda: len(service.registry) == 0, pause=0)
+async def test_the_registry_shows_how_far_each_stream_has_got(service):
+    stream, client = await service.ztunnel()
+    (connection,) = service.registry
+    assert connection.proxy == "ztunnel-1.istio-system"
+    assert connection.connected_at == service.clock.time()
+    service.publish(put("a"), policy("ns/p"))
+    await stream.send(client.accept(await response(stream)))
+    refused = await response(stream)
+    await stream.send(client.reject(refused, {"a": "no"}))
+    await until(lambda: service.registry.rejects[ADDRESS] == 1, pause=0)
+    policies, addresses = connection.views()
+    assert policies.sent == policies.acked != ""
+    assert policies.sent_at == service.clock.time()
+    assert (addresses.sent, addresses.error, addresses.rejected) == (
+        refused.nonce,
+        "a: no",
+        (("a", "no"),),
+    )
+    assert service.registry.pushes == {ADDRESS: 2, AUTHORIZATION: 2}
+    for views in (service.registry.push_sizes, service.registry.push_times):
+        assert {url: view.count for url, view in views.items()} == {ADDRESS: 2, AUTHORIZATION: 2}
+    assert service.registry.push_sizes[ADDRESS].sum == service.registry.pushed_bytes[ADDRESS] > 0
+    await stream.half_close()
+    assert await stream.receive() is None
+    await until(lambda: len(service.registry) == 0, pause=0)
 
 
-async def test_a_refusal_is_counted_once_for_each_response():
+async def test_a_refusal_is_counted_once_for_each_response(service):
     """A NACK is not counted if it is a repeat or refers to an unsent response. So it cannot fill the log."""
-    async with running() as service:
-        stream, client = await service.ztunnel()
-        service.publish(put("a"))
-        refusal = client.reject(await response(stream), {"a": "no"})
-        for message in (refusal, refusal, delta_request(ADDRESS, nonce="never", error="no"), refusal):
-            await stream.send(message)
-        await until(lambda: service.registry.stale_nonces == 3, pause=0)
-        assert service.registry.rejects == {ADDRESS: 1}
+    stream, client = await service.ztunnel()
+    service.publish(put("a"))
+    refusal = client.reject(await response(stream), {"a": "no"})
+    for message in (refusal, refusal, delta_request(ADDRESS, nonce="never", error="no"), refusal):
+        await stream.send(message)
+    await until(lambda: service.registry.stale_nonces == 3, pause=0)
+    assert service.registry.rejects == {ADDRESS: 1}
 
 
-async def test_an_overdue_ack_ends_the_stream():
-    async with running() as service:
-        stream = await service.open(*DeltaClient((AUTHORIZATION,), NODE).start())
-        await response(stream)
-        await until(lambda: service.registry.pushes[AUTHORIZATION] == 1, pause=0)
-        service.clock.now += 31
-        closed = await ending(stream)
-        assert closed.code is StatusCode.ABORTED, "ABORTED makes ztunnel back off"
-        assert "no ACK" in closed.message
+async def test_an_overdue_ack_ends_the_stream(service):
+    stream = await service.open(*DeltaClient((AUTHORIZATION,), NODE).start())
+    await response(stream)
+    await until(lambda: service.registry.pushes[AUTHORIZATION] == 1, pause=0)
+    service.clock.now += 31
+    closed = await ending(stream)
+    assert closed.code is StatusCode.ABORTED, "ABORTED makes ztunnel back off"
+    assert "no ACK" in closed.message
 
 
-async def test_a_client_that_stops_reading_gets_merged_updates_later():
-    async with running() as service:
-        slow, client = await service.ztunnel()
-        other, other_client = await service.ztunnel()
-        for index in range(5):
-            service.publish(put("a", b"%d" % index))
-            pushed = await response(other)
-            assert names(pushed) == ["a"]
-            await other.send(other_client.accept(pushed))
-        # The in-memory transport holds one response. The server waits for the ACK and queues nothing.
-        stream = next(iter(service.ads._streams))
-        assert all(not each.queue for each in stream.machine._ordered)
-        pushed = await response(slow)
-        await slow.send(client.accept(pushed))
-        merged = await response(slow)
-        assert merged.resources[0].payload == b"4"
+async def test_a_client_that_stops_reading_gets_merged_updates_later(service):
+    slow, client = await service.ztunnel()
+    other, other_client = await service.ztunnel()
+    for index in range(5):
+        service.publish(put("a", b"%d" % index))
+        pushed = await response(other)
+        assert names(pushed) == ["a"]
+        await other.send(other_client.accept(pushed))
+    # The in-memory transport holds one response. The server waits for the ACK and queues nothing.
+    stream = next(iter(service.ads._streams))
+    assert all(not each.queue for each in stream.machine._ordered)
+    pushed = await response(slow)
+    await slow.send(client.accept(pushed))
+    merged = await response(slow)
+    assert merged.resources[0].payload == b"4"
 
 
-async def test_a_response_that_is_never_read_ends_the_stream():
-    async with running() as service:
-        stream = await service.open(*DeltaClient((ADDRESS, AUTHORIZATION), NODE).start())
-        # One response waits in the transport, the next one is being written.
-        await until(lambda: service.registry.pushes[AUTHORIZATION] == 1, pause=0)
-        for _ in range(10):
-            await asyncio.sleep(0)
-        service.clock.now += 61
-        await until(lambda: len(service.registry) == 0, pause=0)
-        await stream.cancel()
+async def test_a_response_that_is_never_read_ends_the_stream(service):
+    stream = await service.open(*DeltaClient((ADDRESS, AUTHORIZATION), NODE).start())
+    # One response waits in the transport, the next one is being written.
+    await until(lambda: service.registry.pushes[AUTHORIZATION] == 1, pause=0)
+    for _ in range(10):
+        await asyncio.sleep(0)
+    service.clock.now += 61
+    await until(lambda: len(service.registry) == 0, pause=0)
+    await stream.cancel()
 
 
 async def test_a_large_resume_does_not_delay_other_streams():
@@ -275,21 +275,18 @@ async def test_a_large_resume_does_not_delay_other_streams():
         await small.cancel()
 
 
-async def test_draining_refuses_new_streams_and_ends_the_open_ones_unavailable():
+async def test_draining_refuses_new_streams_and_ends_the_open_ones_unavailable(service):
     """If the stream ended with status OK, ztunnel would reconnect without a pause (wire-contract §1.4)."""
-    async with running() as service:
-        streams = [(await service.ztunnel())[0] for _ in range(3)]
-        draining = asyncio.ensure_future(service.ads.drain(0.03))
-        codes = [(await ending(stream)).code for stream in streams]
-        assert codes == [StatusCode.UNAVAILABLE] * 3
-        assert (await ending(await service.open())).message.startswith("draining")
-        await draining
+    streams = [(await service.ztunnel())[0] for _ in range(3)]
+    draining = asyncio.ensure_future(service.ads.drain(0.03))
+    codes = [(await ending(stream)).code for stream in streams]
+    assert codes == [StatusCode.UNAVAILABLE] * 3
+    assert (await ending(await service.open())).message.startswith("draining")
+    await draining
 
 
 async def test_control_characters_of_clients_are_escaped_for_istioctl():
     """istioctl prints its table without escaping."""
-    from peerd.api.envoy import discovery_pb2 as discovery
-
     metadata = {"CLUSTER_ID": "x\x1b[2J", "ISTIO_VERSION": "\x9b31m"}
     node = Node("ztunnel~10.0.0.1~evil\x1b[2J.ns~ns.svc.x", "", metadata)
     async with running() as service:
@@ -348,53 +345,48 @@ async def test_other_work_runs_between_the_checks_of_streams(monkeypatch):
     assert ("check", "check") not in pairwise(steps)
 
 
-async def test_a_client_that_is_too_far_behind_is_disconnected_alone():
+async def test_a_client_that_is_too_far_behind_is_disconnected_alone(service):
     """The change log no longer has the client's revision."""
-    async with running() as service:
-        service.store.collection(ADDRESS).log._limit = 2
-        behind, client = await service.ztunnel()
-        service.publish(put("a"))
-        outstanding = await response(behind)
-        for index in range(4):
-            service.publish(put(f"b{index}"))
-        await behind.send(client.accept(outstanding))
-        closed = await ending(behind)
-        assert closed.code is StatusCode.UNAVAILABLE
-        assert "horizon" in closed.message
-        fresh, _client = await service.ztunnel()
-        service.publish(drop("a"))
-        assert (await response(fresh)).removed == ("a",)
+    service.store.collection(ADDRESS).log._limit = 2
+    behind, client = await service.ztunnel()
+    service.publish(put("a"))
+    outstanding = await response(behind)
+    for index in range(4):
+        service.publish(put(f"b{index}"))
+    await behind.send(client.accept(outstanding))
+    closed = await ending(behind)
+    assert closed.code is StatusCode.UNAVAILABLE
+    assert "horizon" in closed.message
+    fresh, _client = await service.ztunnel()
+    service.publish(drop("a"))
+    assert (await response(fresh)).removed == ("a",)
 
 
 @pytest.mark.parametrize("where", ["answering", "pushing"])
-async def test_a_bug_while_writing_ends_the_stream_and_no_other(where, monkeypatch):
+async def test_a_bug_while_writing_ends_the_stream_and_no_other(service, where, monkeypatch):
     """The stream ends with INTERNAL and the error is logged. It must not stay open and silent."""
-    async with running() as service:
-        stream, _ = await service.ztunnel()
-        (machine,) = [each.machine for each in service.ads._streams]
+    stream, _ = await service.ztunnel()
+    (machine,) = [each.machine for each in service.ads._streams]
 
-        step = "written" if where == "answering" else "next"
-        sound = getattr(DeltaServer, step)
+    step = "written" if where == "answering" else "next"
+    sound = getattr(DeltaServer, step)
 
-        def broken(each, now):
-            if each is machine:
-                raise KeyError("a bug")
-            return sound(each, now)
+    def broken(each, now):
+        if each is machine:
+            raise KeyError("a bug")
+        return sound(each, now)
 
-        with capture_logs() as logs:
-            monkeypatch.setattr(DeltaServer, step, broken)
-            other, _ = await service.ztunnel()
-            service.publish(put("a"))
-            closed = await ending(stream)
-        assert (closed.code, closed.message) == (StatusCode.INTERNAL, "internal error")
-        assert [entry["event"] for entry in logs if entry["log_level"] == "error"] == ["stream_failed"]
-        assert names(await response(other)) == ["a"]
+    with capture_logs() as logs:
+        monkeypatch.setattr(DeltaServer, step, broken)
+        other, _ = await service.ztunnel()
+        service.publish(put("a"))
+        closed = await ending(stream)
+    assert (closed.code, closed.message) == (StatusCode.INTERNAL, "internal error")
+    assert [entry["event"] for entry in logs if entry["log_level"] == "error"] == ["stream_failed"]
+    assert names(await response(other)) == ["a"]
 
 
 async def test_debug_types_are_served_to_operators_only():
-    from peerd.api.envoy import discovery_pb2 as discovery
-    from peerd.model.resource import DEBUG_CONFIG_DUMP
-
     async def ask(service, type_url, *argument):
         request = discovery.DiscoveryRequest(type_url=type_url, resource_names=argument)
         stream = await service.open(request.SerializeToString(), method=STATE_OF_THE_WORLD_METHOD)

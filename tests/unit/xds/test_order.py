@@ -68,10 +68,7 @@ def test_policies_asked_for_within_that_second_still_go_first():
 
 
 def test_plain_rules_send_removals_with_the_changes_they_belong_to():
-    driver = Driver(ztunnel_store(), rules={ADDRESS: TypeRules()}, types=(ADDRESS,))
-    driver.publish(put("a"))
-    driver.open()
-    driver.settle()
+    driver = connected(put("a"), rules={ADDRESS: TypeRules()}, types=(ADDRESS,))
     driver.publish(drop("a"), put("b"))
     response = driver.step()
     assert (names(response), response.removed) == (["b"], ("a",))

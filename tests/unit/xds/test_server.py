@@ -195,16 +195,10 @@ def test_a_removal_is_withheld_while_a_missing_peer_may_have_the_name():
     assert [each.removed for each in driver.settle()] == [("s",)]
 
 
-def resumed(missing, *there, **options):
+def resumed(missing, *there):
     """Return a client that resumed with old versions of `s` and `w`. The store has the names in *there*."""
-    driver = Driver(
-        ztunnel_store(), rules=ztunnel_rules(missing), held={ADDRESS: {"s": "1", "w": "1"}}, **options
-    )
-    driver.publish(*(put(name, b"2") for name in there))
-    driver.open()
-    driver.settle()
-    driver.log.clear()
-    return driver
+    changes = (put(name, b"2") for name in there)
+    return connected(*changes, rules=ztunnel_rules(missing), held={ADDRESS: {"s": "1", "w": "1"}})
 
 
 def test_a_resource_stays_withheld_until_all_its_peers_have_synced():
