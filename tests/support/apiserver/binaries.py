@@ -32,7 +32,7 @@ def find() -> Binaries:
     build_directory = built()
     crds = Path(os.environ["PEERD_CRDS"]) if os.environ.get("PEERD_CRDS") else build_directory / "crds"
     if assets := os.environ.get("KUBEBUILDER_ASSETS"):
-        names = [str(Path(assets) / name) for name in ("etcd", "kube-apiserver")]
+        names = [str(Path(assets).absolute() / name) for name in ("etcd", "kube-apiserver")]
         if missing := [name for name in names if not os.access(name, os.X_OK)]:
             raise MissingError(f"KUBEBUILDER_ASSETS is set, but {missing[0]} cannot be run")
         if not crds.is_dir() and shutil.which("go") and not os.environ.get("PEERD_CRDS"):

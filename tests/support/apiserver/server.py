@@ -176,7 +176,7 @@ class ApiServer:
         nobody = "http://127.0.0.1:0"  # etcd has no other members, so this URL is unused
         flags = {
             "data-dir": f"{self.root}/etcd",
-            "listen-client-urls": f"unix://{self._etcd_socket}",
+            "listen-client-urls": f"unix://{self._etcd_socket.name}",  # etcd 3.4 takes no absolute path
             "advertise-client-urls": nobody,
             "listen-peer-urls": nobody,
             "log-level": "error",
@@ -234,6 +234,7 @@ class ApiServer:
                 # The child must end when this process ends. A paused child cannot notice that its stdin has
                 # closed, so the kernel must kill it.
                 ["setpriv", "--pdeathsig=KILL", *command, *(f"--{k}={v}" for k, v in flags.items()), *more],
+                cwd=self.root,
                 stdin=subprocess.PIPE,
                 stdout=output,
                 stderr=output,
