@@ -1,7 +1,8 @@
 """Links and unlinks clusters that have joined."""
 
 from peerd.kube.base import NOT_FOUND
-from peerd.kube.resources import GATEWAY
+from peerd.kube.resources import GATEWAY, ROOTS_KEY
+from peerd.model.keys import ISSUER
 from peerd.operate import link
 from peerd.operate.control_plane import PageError
 from peerd.operate.describe import describe
@@ -11,6 +12,8 @@ from peerd.operate.install.running_istio import argument
 from peerd.operate.join.site import Plan, Site, manager_of
 from peerd.operate.links import Link, find_links, read_side
 from peerd.operate.overview import read_overview
+from peerd.operate.trees import annotation
+from peerd.transport.tls import public_key_sha256
 
 
 def _namespaces(site: Site) -> set[str]:
@@ -27,8 +30,18 @@ async def read_links(site: Site) -> list[Link]:
     return [each for trees in lists for each in find_links(trees, {}) if each.cluster]
 
 
+def _issuer(site: Site) -> str:
+    """Return the key of the CA to pin, or "" if a program may replace that CA at any time.
+
+    Requests skip the second of two waypoints only if the link is pinned.
+    """
+    return public_key_sha256(site.ca.bundle.certificate) if site.ca and ROOTS_KEY in site.ca.files else ""
+
+
 async def plan_link(plan: Plan, site: Site, other: Site) -> None:
-    if site.peer(other).linked and any(each.cluster == other.name for each in await read_links(site)):
+    issuer = _issuer(other)
+    links = [each.tree for each in await read_links(site) if each.cluster == other.name]
+    if site.peer(other).linked and any(issuer in annotation(tree, ISSUER.name) for tree in links):
         return
     # Here that namespace may be a tenant's, so only the operator can allow links in it.
     if other.istio.namespace not in _namespaces(site):
@@ -46,17 +59,17 @@ async def plan_link(plan: Plan, site: Site, other: Site) -> None:
     effect = f"global Services get the endpoints in {other}; other Services stay as they are"
     if site.journal.network == other.journal.network:
         effect += f". Both are on network {site.journal.network}, so their Pods must reach each other"
-    plan.add(site, f"Link to {other}", effect, run)
+    plan.add(site, f"Link to {other}" + (", and accept only its current CA" if issuer else ""), effect, run)
 
 
 async def make_link(site: Site, other: Site) -> None:
-    planned = []
+    planned, wanted = [], link.Wanted(pin=bool(_issuer(other)))
 
     async def obstacle() -> str:
         """A peerd needs a moment to learn a new root, or the address of its gateway."""
         try:
             card = await describe(other.cluster, await read_overview(other.cluster))
-            planned.append(await link.plan(await read_side(site.cluster), card, link.Wanted()))
+            planned.append(await link.plan(await read_side(site.cluster), card, wanted))
         except (NotDoneError, PageError) as error:
             return str(error)
         return ""

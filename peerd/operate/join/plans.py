@@ -56,7 +56,7 @@ async def plan_join(sites: Sequence[Site]) -> Plan:
     for site, other in permutations(sites, 2):
         await linking.plan_link(plan, site, other)
     for site, other in permutations(sites, 2):
-        remote_secrets.plan_removal(plan, site, other)
+        await remote_secrets.plan_removal(plan, site, other)
     return plan
 
 

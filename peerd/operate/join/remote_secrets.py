@@ -18,7 +18,7 @@ from peerd.operate.apply import MANAGER
 from peerd.operate.control_plane import read_from_pod
 from peerd.operate.errors import NotDoneError
 from peerd.operate.join.journal import NAME, read_secret, write_secret
-from peerd.operate.join.replacement import unreplaced_services
+from peerd.operate.join.replacement import blocking_problems, unreplaced_services
 from peerd.operate.join.site import Plan, Site, manager_of
 from peerd.operate.trees import Tree, is_ready, key_of
 
@@ -35,11 +35,15 @@ def _copy_name(site: Site) -> str:
     return f"{NAME}-{sha256(site.name.encode()).hexdigest()[:10]}"
 
 
-def plan_removal(plan: Plan, site: Site, other: Site) -> None:
+async def plan_removal(plan: Plan, site: Site, other: Site) -> None:
     secret = _secret_for(site, other)
     if secret is None or site.cluster.context in site.options.keep_secrets:
         return
     effect = f"none fails, because each global Service of {other} must first have endpoints from peerd"
+    if site.options.force:
+        effect = f"some may FAIL, because --force skips the checks; sidecars lose Services of {other}"
+    elif sidecars := await _sidecars(site, other):  # no refusal, or a tenant could keep peerd out
+        plan.notes.append(f"{site}: the command will stop before it removes the remote secret. {sidecars}")
     if manager := manager_of(secret):
         title = f"Check that peerd replaces the remote secret {key_of(secret)}. Then remove it in {manager}"
         plan.add(site, title, effect, partial(_await_replacement, site, other))
@@ -74,13 +78,19 @@ async def _remove(site: Site, other: Site, secret: Tree) -> None:
 
 async def _await_replacement(site: Site, other: Site) -> None:
     if not site.options.force:
-        if sidecars := await site.cluster.client.list(POD, labels="security.istio.io/tlsMode=istio"):
-            raise NotDoneError(
-                f"{site.cluster}: Pods with a sidecar, such as {key_of(sidecars[0])}, reach every Service of"
-                f" {other} through the remote secret; move them to ambient, {_ANYWAY}"
-            )
+        if sidecars := await _sidecars(site, other):
+            raise NotDoneError(f"{site.cluster}: {sidecars}")
         await site.until(partial(_losses, site, other))
     await asyncio.sleep(_PUSH_SECONDS)
+
+
+async def _sidecars(site: Site, other: Site) -> str:
+    for pod in await site.cluster.client.list(POD, labels="security.istio.io/tlsMode=istio"):
+        return (
+            f"Pods with a sidecar, such as {key_of(pod)}, reach every Service of {other} through the remote"
+            f" secret; move them to ambient, {_ANYWAY}"
+        )
+    return ""
 
 
 async def _losses(site: Site, other: Site) -> str:
@@ -89,6 +99,9 @@ async def _losses(site: Site, other: Site) -> str:
             f"without the remote secret, {some(missing)} would lose the endpoints in {other}; correct what"
             f" the status of these Services says in both clusters, {_ANYWAY}"
         )
+    for each in (site, other):
+        for problem in await blocking_problems(each):
+            return f"in {each}, {problem.object}: {problem.message}; {problem.fix}, {_ANYWAY}"
     return ""
 
 

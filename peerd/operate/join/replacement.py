@@ -2,13 +2,26 @@
 
 from collections import defaultdict
 
+import msgspec
+
 from peerd.derive.names.scope import is_global_by_rule
 from peerd.kube.resources import SERVICE, WORKLOAD_ENTRY, resource_of
 from peerd.model import keys
+from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.kube import kinds
-from peerd.operate.control_plane import read_names, running_replicas
+from peerd.model.problems.addon import AddonProblem
+from peerd.operate.control_plane import read_names, read_page, running_replicas
 from peerd.operate.join.site import Site
 from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of, label
+
+_DIFFERENCES = {
+    each.code
+    for each in (
+        AddonProblem.ClustersShareNetwork,
+        AddonProblem.RouteStaysHere,
+        AddonProblem.WaypointsInSeries,
+    )
+}
 
 
 async def unreplaced_services(site: Site, other: Site) -> list[str]:
@@ -31,6 +44,21 @@ async def unreplaced_services(site: Site, other: Site) -> list[str]:
         )
 
     return sorted(key for key in here.keys() & there.keys() & await _ready(other) if not is_replaced(key))
+
+
+async def blocking_problems(site: Site) -> list[Diagnostic]:
+    """Return what peerd reports that would make calls fail, or take another way than with remote secrets."""
+    services = {f"Service/{key}" for key in await _global_services(site)}
+    return [
+        each
+        for each in await problems_of(site)
+        if each.code in _DIFFERENCES or (each.object in services and each.severity is Level.ERROR)
+    ]
+
+
+async def problems_of(site: Site) -> list[Diagnostic]:
+    page = await read_page(site.cluster, (await running_replicas(site.cluster))[0], "diagnostics")
+    return msgspec.convert(page, list[Diagnostic])
 
 
 async def imported_hosts(site: Site, other: Site) -> set[str]:

@@ -93,7 +93,9 @@ async def _restart_gateways(site: Site) -> None:
     restarted = []
     for tree in await site.cluster.client.list(DEPLOYMENT):
         is_injected = annotation(tree["spec"]["template"], "inject.istio.io/templates") == "gateway"
-        if is_injected or label(tree, keys.GATEWAY_MANAGED).startswith("istio.io-"):
+        is_managed = label(tree, keys.GATEWAY_MANAGED).startswith("istio.io-")
+        # peerd's own gateway follows the roots while it runs.
+        if (is_injected or is_managed) and not label(tree, keys.GENERATED_LABEL):
             try:
                 await _restart(site, DEPLOYMENT, tree)
             except ApiError as error:

@@ -21,7 +21,9 @@ from peerd.identity import pem
 from peerd.identity.ca_create import make_cluster_ca, make_root
 from peerd.kube.base import ApiUnreachableError
 from peerd.kube.client import KubeClient
+from peerd.model.keys import ISSUER
 from peerd.operate.clusters import Cluster
+from peerd.transport.tls import public_key_sha256
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.fake_apiserver.storage import Definition
 
@@ -69,9 +71,9 @@ def tree_of(api_version, kind, name, namespace=SYSTEM, **metadata):
     }
 
 
-def recorded(name, **replacements):
+def recorded(name, replacements=()):
     text = (_RECORDINGS / f"{name}.json").read_text()
-    for old, new in replacements.items():
+    for old, new in dict(replacements).items():
         text = text.replace(old, new)
     return json.loads(text)
 
@@ -83,6 +85,7 @@ class IstioCluster(Cluster):
         self.context, self.system_namespaces, self.client = context, (), KubeClient(self)
         self.api, self._meshes = kinds.cluster(), meshes
         self.releases, self.restarts, self._templates = {}, [], {}
+        self.problems = []
         self.namespace = next(each["metadata"]["namespace"] for each in trees if each["kind"] == "Deployment")
         for each in _KINDS:
             self.api.define(each)
@@ -151,6 +154,7 @@ class Meshes:
             "operate.join.linking.make_link": self._link,
             "operate.join.remote_secrets.read_from_pod": self._clusterz,
             "operate.join.replacement.imported_hosts": self._imported,
+            "operate.join.replacement.problems_of": self._problems,
             "operate.join.remote_secrets._PUSH_SECONDS": 0,
         }.items():
             monkeypatch.setattr(f"peerd.{name}", value)
@@ -192,10 +196,15 @@ class Meshes:
 
     async def _link(self, site, other):
         self.before_write()
-        site.cluster.api.put(kinds.remote_gateway(other.name, "203.0.113.1"))
+        link = kinds.remote_gateway(other.name, "203.0.113.1")
+        link["metadata"]["annotations"] = {ISSUER.name: public_key_sha256(other.ca.bundle.certificate)}
+        site.cluster.api.put(link)
 
     async def _imported(self, *_):
         return self.imported
+
+    async def _problems(self, site):
+        return site.cluster.problems
 
     async def _clusterz(self, cluster, *_):
         secrets = cluster.api.objects("Secret").values()
