@@ -270,15 +270,13 @@ class Story:
             )
         # Wait long enough for any change to reach the ztunnel.
         await asyncio.sleep(0.5)
-        pushed = [each for each in east.messages[seen:] if each.type_url == ADDRESS]
-        if pushed:
-            total = sum(each.resources + each.removed for each in pushed)
-            raise DemoError(
-                f"east: its ztunnel received {total} resources again although nothing had changed"
-            )
+        pushed = [name for each in east.messages[seen:] if each.type_url == ADDRESS for name in each.names]
+        # East serves the catalog too. Its calls rightly leave a west that is away for long, and then return.
+        if again := [name for name in pushed if "catalog" not in name]:
+            raise DemoError(f"east: its ztunnel received {again[0]} again although nothing had changed")
         self._show.done(
             f"the resync moved no data: {moved} bytes of overhead (the first sync: {self._first_sync}), "
-            "0 messages to east's ztunnel"
+            f"{len(pushed)} updates for east's ztunnel"
         )
 
     async def _peer(

@@ -27,6 +27,7 @@ class Message(NamedTuple):
     size: int
     resources: int
     removed: int
+    names: tuple[str, ...]  # of both
 
 
 class Ztunnel:
@@ -124,6 +125,7 @@ class Ztunnel:
                         len(raw),
                         len(response.resources),
                         len(response.removed),
+                        (*(each.name for each in response.resources), *response.removed),
                     )
                 )
                 async with self._changed:
