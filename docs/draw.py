@@ -3,11 +3,11 @@
 import os
 import re
 import shutil
-import signal
 import subprocess
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from urllib.request import urlopen
 
 _IMAGES = Path(__file__).resolve().parent / "images"
 _BROWSER_FLAGS = (
@@ -25,20 +25,30 @@ def _draw_diagrams() -> None:
         subprocess.run([_program("dot"), "-Tsvg", source, "-o", source.with_suffix(".svg")], check=True)
 
 
+def _dashboard() -> bytes:
+    """Return the page of the demo's first cluster. It needs no other files."""
+    command = [Path(sys.executable).with_name("peerd"), "demo", "--keep", "--patience=120"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as demo:
+        try:
+            for line in demo.stdout or ():
+                if found := re.search(r"http://127\.0\.0\.1:(\d+)/\s", line):
+                    with urlopen(f"http://127.0.0.1:{found[1]}/") as answer:
+                        return answer.read()
+        finally:
+            demo.terminate()
+            demo.communicate()
+    sys.exit("the demo has failed; run `make demo` to see why")
+
+
 def _photograph_dashboard() -> None:
-    """Take the picture from the demo's first cluster."""
-    browser = [_program("chromium"), *_BROWSER_FLAGS, f"--screenshot={_IMAGES / 'dashboard.png'}"]
+    browser = [_program("chromium"), *_BROWSER_FLAGS]
     if os.geteuid() == 0:
         browser.append("--no-sandbox")  # Chromium does not start as root otherwise
-    command = [Path(sys.executable).with_name("peerd"), "demo", "--keep", "--patience=120"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as demo, TemporaryDirectory() as home:
-        try:
-            urls = (url for line in demo.stdout or () for url in re.findall(r"http://[\d.:]+/(?=\s)", line))
-            url = next(urls, "") or sys.exit("the demo has failed; run `make demo` to see why")
-            subprocess.run([*browser, f"--user-data-dir={home}", url], check=True, capture_output=True)
-        finally:
-            demo.send_signal(signal.SIGTERM)
-            demo.communicate()
+    with TemporaryDirectory() as home:
+        page, picture = Path(home, "page.html"), Path(home, "dashboard.png")
+        page.write_bytes(_dashboard())
+        subprocess.run([*browser, f"--user-data-dir={home}", f"--screenshot={picture}", page], check=True)
+        shutil.copy(picture, _IMAGES)
 
 
 if __name__ == "__main__":

@@ -8,23 +8,12 @@ import shlex
 import subprocess
 from pathlib import Path
 
+import yaml
+
 ROOT = Path(__file__).parents[3]
-PAGES = (
-    "README.md",
-    "docs/start/tutorial.md",
-    "docs/start/add-to-istio.md",
-    "docs/start/replace-remote-secrets.md",
-    "docs/platform/install.md",
-    "docs/platform/upgrade.md",
-    "docs/platform/certificates.md",
-    "docs/internals/by-hand.md",
-    "docs/platform/link.md",
-    "docs/apps/explain.md",
-    "docs/platform/test.md",
-    "docs/optional/machines.md",
-    "docs/platform/migration.md",
-    "docs/reference/modes.md",
-)
+_GUIDES = ("start/*.md", "apps/*.md", "platform/*.md", "optional/*.md", "internals/by-hand.md")
+PAGES = ("README.md", *(str(page.relative_to(ROOT)) for each in _GUIDES for page in ROOT.glob(f"docs/{each}")))
+_NO_COMMANDS = {"yaml", "text", "ini", "toml", "python", "json"}
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 _TUTORIAL = (
     "Install the command", "Install the clusters", "Link them", "Test the links", "Run the application",
@@ -41,7 +30,6 @@ RUN_BY = {
     ("docs/start/replace-remote-secrets.md", "Move the first cluster"): "tests/real/test_join.py",
     ("docs/start/replace-remote-secrets.md", "Move the next cluster"): "tests/real/test_join.py",
     ("docs/start/replace-remote-secrets.md", "Go back"): "tests/real/test_join.py",
-    ("docs/platform/install.md", "Get peerd"): "tests/integration/test_documented_commands.py",
     ("docs/platform/install.md", "Install with helm alone"): "tests/e2e/test_installed.py",
     ("docs/platform/install.md", "Install"): "tests/e2e/test_installed.py",
     ("docs/platform/upgrade.md", "Upgrade and roll back"): "tests/e2e/test_installed.py",
@@ -49,14 +37,31 @@ RUN_BY = {
     ("docs/platform/certificates.md", "Rotate certificates"): "tests/integration/test_root_rotation.py",
     ("docs/platform/upgrade.md", "Uninstall"): "tests/e2e/test_installed.py",
     ("docs/platform/migration.md", "Uninstall istiod"): "tests/e2e/test_installed.py",
-    ("docs/platform/link.md", "Link two clusters"): "tests/e2e/test_commands_page.py",
-    ("docs/platform/link.md", "Link a cluster that you have no access to"): "tests/e2e/test_commands_page.py",
-    ("docs/platform/link.md", "Links in Helm, Argo CD or Flux"): "tests/e2e/test_commands_page.py",
-    ("docs/platform/link.md", "See who is up to date"): "tests/e2e/test_commands_page.py",
-    ("docs/platform/link.md", "Take a cluster out for maintenance"): "tests/e2e/test_commands_page.py",
-    ("docs/platform/link.md", "Unlink clusters"): "tests/e2e/test_commands_page.py",
+    ("docs/apps/share-a-service.md", "Make a service global"): "tests/e2e/test_guides.py",
+("docs/apps/share-a-service.md", "See the result"): "tests/e2e/test_guides.py",
+("docs/apps/stateful-services.md", "The name of a cluster"): "tests/e2e/test_guides.py",
+("docs/apps/steering.md", "Move a share of the calls"): "tests/e2e/test_guides.py",
+("docs/apps/steering.md", "Set an order of fail-over"): "tests/e2e/test_guides.py",
+("docs/apps/waypoints.md", "Accept a gap"): "tests/e2e/test_guides.py",
+("docs/optional/local-hop.md", "Turn it on"): "tests/e2e/test_guides.py",
+("docs/optional/restricted-exports.md", "Export to chosen clusters"): "tests/e2e/test_guides.py",
+("docs/optional/restricted-exports.md", "One-way links"): "tests/e2e/test_guides.py",
+("docs/optional/sidecars.md", "Ask for a bridge"): "tests/e2e/test_guides.py",
+("docs/platform/certificates.md", "Make the certificates"): "tests/e2e/test_guides.py",
+("docs/platform/drain.md", "Bring it back"): "tests/e2e/test_guides.py",
+("docs/platform/drain.md", "Take it out"): "tests/e2e/test_guides.py",
+("docs/platform/link.md", "Link a cluster that you have no access to"): "tests/e2e/test_guides.py",
+("docs/platform/link.md", "Link two clusters"): "tests/e2e/test_guides.py",
+("docs/platform/link.md", "Links in Helm, Argo CD or Flux"): "tests/e2e/test_guides.py",
+("docs/platform/link.md", "Unlink clusters"): "tests/e2e/test_guides.py",
+("docs/platform/monitor.md", "See who is up to date"): "tests/e2e/test_guides.py",
+("docs/platform/monitor.md", "The dashboard"): "tests/e2e/test_guides.py",
+("docs/platform/troubleshooting.md", "Check the clusters"): "tests/e2e/test_guides.py",
+("docs/platform/gitops.md", "Generate the objects"): "tests/integration/test_gitops.py",
+("docs/optional/trust-domains.md", "Add a trust domain later"): "tests/real/test_trust_domains.py",
+("docs/optional/trust-domains.md", "A root for each cluster"): "tests/e2e/test_real_trust_domains.py",
     ("docs/apps/explain.md", "Follow a call"): "tests/integration/test_explain.py",
-    ("docs/platform/test.md", "Run it"): "tests/real/test_multicluster_test.py",
+    ("docs/platform/link.md", "Test the links"): "tests/real/test_multicluster_test.py",
     ("docs/optional/machines.md", "Connect a machine"): "tests/e2e/test_machines_page.py",
     ("docs/optional/machines.md", "Tokens"): "tests/e2e/test_machines_page.py",
     ("docs/optional/machines.md", "List and remove machines"): "tests/e2e/test_machines_page.py",
@@ -70,9 +75,7 @@ def with_commands():
         for part in re.split(r"^(?=## )", (ROOT / page).read_text("utf-8"), flags=re.MULTILINE):
             heading = part.partition("\n")[0].lstrip("# ")
             for language, text in BLOCK.findall(part):
-                if language in {"", "bash", "sh"} and re.search(
-                    r"^(?![A-Z_]+=)\w[\w.-]* ", text, re.MULTILINE
-                ):
+                if language not in _NO_COMMANDS:
                     yield page, heading, text
 
 
@@ -106,6 +109,18 @@ def comparable(output):
 
 def blocks(page):
     return BLOCK.findall((ROOT / page).read_text("utf-8"))
+
+
+def cluster_role(name):
+    """Return a ClusterRole of the manual."""
+    trees = (yaml.safe_load(text) for _, text in blocks("docs/reference/commands.md"))
+    return next(tree for tree in trees if tree.get("metadata") == {"name": name})
+
+
+def anchors(path):
+    text = BLOCK.sub("", path.read_text("utf-8"))
+    headings = re.findall(r"^#+ (.+)$", text, re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 def command_lines(page):
