@@ -18,6 +18,7 @@ import yaml
 _ROOT = Path(__file__).resolve().parents[1]
 _FILES = ("*.md", "docs/**/*.md", "docs/images/*", "api/**/*.md", "examples/*/*.md", "tests/simulation/*.md")
 _LINK = re.compile(r'\[([^][]+)\]\((?!https?:)([^)#\s]+)(?: "(\w+)")?\)')
+_DEFINITION = re.compile(r"^\[(\w+)\]: (.+)$", re.MULTILINE)
 _REDIRECT = """<!doctype html><title>peerd</title>
 <script>location.replace({anchors}[location.hash] || "{page}" + location.hash)</script>
 <a href="{page}">Continue to the page</a>
@@ -64,7 +65,10 @@ def _with_source_links(page: Path, files: set[Path]) -> str:
             return f'[{text}]({url}/{path} "{title}")'
         return f'<abbr title="{title}">{text}</abbr>'
 
-    return _LINK.sub(replace, (_ROOT / page).read_text("utf-8"))
+    text = (_ROOT / page).read_text("utf-8")
+    for label, target in _DEFINITION.findall(text):
+        text = text.replace(f"][{label}]", f"]({target})")
+    return _LINK.sub(replace, _DEFINITION.sub("", text))
 
 
 def _navigation() -> list[object]:

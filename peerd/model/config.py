@@ -1,7 +1,7 @@
 """The settings of `peerd serve`: each annotated field of `ServeConfig` is one setting.
 
 A field and its `Setting` define the flag, the variable `PEERD_...`, the key in the configuration file, the
-text of `--help` and the row in docs/settings.md (`make docs`). peerd/cli/config.py reads the values.
+text of `--help` and the row in docs/reference/settings.md. peerd/cli/config.py reads the values.
 """
 
 from typing import Annotated, Literal

@@ -146,18 +146,20 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
     files(install, shell)
     description = shell.directory / "east.yaml"
     description.write_text(description.read_text() + "repository: {url: istio}\n")
-    shell.run(commands(install))
+    shell.run(commands(WITH_HELM[0] + install))
     assert east.ready("peerd")
     assert east.ready("istio-eastwest")
     ztunnel = shell.run("kubectl get configmap ztunnel --namespace istio-system --output yaml")
     assert "clusterName: east" in ztunnel
 
+    files(WITH_HELM[2], shell)
+    shell.run(f"helm upgrade peering manifests/charts/peering -n {SYSTEM} --reuse-values --values links.yaml")
     description.write_text(description.read_text() + "scalingProfile: Demo\n")
     output = shell.run("peerd install east.yaml")
     assert output.endswith("Cluster east is ready\n")
     east.until(partial(replicas, east, "istio-eastwest", 1), "the gateway has one replica")
     link = "gateways.gateway.networking.k8s.io istio-remote-peer-west --namespace istio-system"
-    assert "eastwest.west.example.com" in shell.run(f"kubectl get {link} --output yaml"), "links stay"
+    assert ADDRESSES["west"] in shell.run(f"kubectl get {link} --output yaml"), "links stay"
 
     description.write_text(description.read_text() + "mode: split\n")
     output = shell.run("! peerd install east.yaml")

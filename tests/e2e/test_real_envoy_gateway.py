@@ -1,4 +1,4 @@
-"""Tests the Envoy Gateway recipe in docs/reference/names.md with a real Envoy Gateway, Envoy and ztunnel.
+"""Tests the Envoy Gateway recipe in docs/apps/ingress.md with a real Envoy Gateway, Envoy and ztunnel.
 
     make test-envoy-gateway ZTUNNEL=/path/to/ztunnel ENVOY_GATEWAY=/path/to/checkout
 
@@ -105,7 +105,7 @@ def _call(meshes, installed):
 
     recipe = next(
         words
-        for _, words in BLOCK.findall(section("docs/apps/ingress.md", "Ingress"))
+        for _, words in BLOCK.findall(section("docs/apps/ingress.md", "Another ingress"))
         if "EnvoyProxy" in words
     )
     pod = "pod: {labels: {istio.io/dataplane-mode: ambient}"

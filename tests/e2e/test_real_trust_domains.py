@@ -15,6 +15,7 @@ from tests.e2e.installing import ADDRESSES, clusters, is_well
 from tests.e2e.istiods import BEHIND_WAYPOINT, GLOBAL, ISTIO, ISTIOCTL, ZTUNNEL, apply, definitions
 from tests.e2e.trust_domains import SYSTEM, at_once, common_root, expect, install, link, two_sides
 from tests.support.builders.kube_objects import HTTP, kube_object
+from tests.support.rigs.documented import commands
 from tests.support.rigs.installed import outside
 from tests.support.rigs.installed.istiod import Istio
 from tests.support.waiting import eventually, eventually_equal
@@ -38,7 +39,10 @@ async def test_clusters_without_a_common_root_call_each_other_once_both_approve(
     def approve(side, other):
         refusal = link(side, other, "|| true")
         assert f'cluster "{side.name}" does not trust the root of cluster "{other.name}"' in refusal
-        return link(side, other, re.search(r"--approve-root [0-9a-f]{64}", refusal)[0])
+        send, approval = commands("docs/optional/trust-domains.md", "A root for each cluster")
+        other.shell.run(f"{send}mv peer.yaml {side.shell.directory}/{other.name}.yaml")
+        root = re.search(r"--approve-root ([0-9a-f]{64})", refusal)[1]
+        return side.shell.run(f"ROOT_SHA256={root}\n{approval.replace('peer.yaml', f'{other.name}.yaml')}")
 
     def call():
         in_east, in_west = start(east), start(west)

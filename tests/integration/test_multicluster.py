@@ -14,7 +14,7 @@ from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.balancer import Balancer
 from tests.support.helm import helm
 from tests.support.oracles import rbac
-from tests.support.rigs.documented import BLOCK
+from tests.support.rigs.documented import cluster_role
 from tests.support.rigs.operated import ROOT, peerd, running, write_kubeconfig
 from tests.support.rigs.ports import unused_ports
 
@@ -253,9 +253,8 @@ async def test_gateway_behind_node_ports_is_linked_by_nodes_and_ports(pair, tmp_
 
 
 async def test_the_documented_rights_are_enough_and_all_needed(pair, tmp_path):
-    """The commands run under an account that has only the ClusterRole from docs/commands.md."""
-    page = (ROOT / "docs" / "commands.md").read_text("utf-8")
-    (role,) = (yaml.safe_load(text) for kind, text in BLOCK.findall(page) if kind == "yaml")
+    """The commands run under an account that has only the ClusterRole of the manual."""
+    role = cluster_role("peerd-operator")
     tokens = {}
     for cluster in pair:
         cluster.api.admin.create(role)

@@ -11,7 +11,6 @@ from types import SimpleNamespace
 
 import pytest
 import pytest_asyncio
-import yaml
 
 from peerd.operate.clusters import open_clusters
 from peerd.operate.connectivity.plan import read_member
@@ -20,7 +19,7 @@ from tests.support.apiserver import kubeconfig
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes.called_mesh import SILENT, CalledMesh
 from tests.support.oracles import rbac
-from tests.support.rigs.documented import blocks
+from tests.support.rigs.documented import cluster_role
 from tests.support.rigs.operated import peerd, running
 from tests.support.rigs.ports import unused_ports
 from tests.support.rigs.stand_in_node import stand_in_node
@@ -39,7 +38,7 @@ async def linked(running, tmp_path_factory):
     """East has a link to west, but not the other way round. The operator has the documented rights."""
     east, west = running
     east.link(west)
-    (role,) = (yaml.safe_load(text) for kind, text in blocks("docs/platform/test.md") if kind == "yaml")
+    role = cluster_role("peerd-tester")
     contexts = {"away": ({"server": f"https://127.0.0.1:{unused_ports(1)[0]}"}, {"token": "unused"})}
     for cluster in running:
         cluster.api.admin.create(role)

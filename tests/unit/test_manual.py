@@ -52,14 +52,15 @@ def test_source_and_charts_name_present_pages_and_headings():
 
 
 def test_each_cell_of_what_works_with_what_names_a_test_or_says_that_it_has_none():
-    table = COMPATIBILITY.read_text("utf-8").partition("| feature |")[2].partition("\n\n")[0]
+    page = COMPATIBILITY.read_text("utf-8")
+    tests = re.findall(r'^\[(\d+)\]: (\S+) "(test_\w+)"$', page, re.MULTILINE)
+    for _, file, name in tests:
+        assert f"def {name}(" in (COMPATIBILITY.parent / file).read_text("utf-8"), f"{file} lacks {name}"
+    table = page.partition("| feature |")[2].partition("\n\n")[0]
     cells = [cell.strip() for row in table.splitlines()[2:] for cell in row.split("|")[2:-1]]
     assert cells
     for cell in cells:
-        if link := re.fullmatch(r'\[.+\]\((\S+) "(test_\w+)"\)', cell):
-            assert f"def {link[2]}(" in (COMPATIBILITY.parent / link[1]).read_text("utf-8"), cell
-        else:
-            assert cell == "–" or cell.endswith("(untested)")
+        assert cell == "–" or cell.endswith(("(untested)", *(f"][{number}]" for number, *_ in tests)))
 
 
 def test_the_scheduled_workflow_has_each_supported_istio():

@@ -36,7 +36,7 @@ class Flag(Record, frozen=True):
 
 
 def needed_flags(mode: RunMode) -> Iterator[Flag]:
-    """`peerd install` sets these flags, and peerd checks them. docs/beside-istiod.md has the reasons."""
+    """`peerd install` sets these flags, and peerd checks them. docs/reference/modes.md has the reasons."""
     yield Flag("PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES", needed=mode.services_select_entries, default=True)
     # Envoys need this flag to learn host names and gateways. With it, ztunnels get endpoints in other
     # networks only for Services, not for ServiceEntries.

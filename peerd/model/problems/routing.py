@@ -46,7 +46,7 @@ class SteeringProblem(Area):
     )
     SteeringBehindWaypoint = Warn[()](
         "takes no calls from ready Pods of this cluster, because the Service has a waypoint here",
-        "steer from clusters that only call the service, or remove the waypoint",
+        "split the requests with an HTTPRoute instead (docs/apps/steering.md#with-a-waypoint)",
     )
     AllClustersDrained = Warn[str](
         "all clusters that serve {name} are drained, so they still get new connections",

@@ -247,6 +247,7 @@ def test_on_a_flat_network_only_calls_through_a_gateway_take_the_hop():
 @pytest.mark.provokes("HopBesideIstiod", "HopEnvoyTooOld", "HopPortTaken")
 def test_a_hop_that_cannot_work_is_refused():
     for mesh, code in (
+        (Mesh(hop(), mode=RunMode.ADDON), "HopBesideIstiod"),
         (Mesh(hop(), mode=RunMode.BESIDE), "HopBesideIstiod"),
         (Mesh(hop(), envoy_image="envoy:distroless-v1.36-latest"), "HopEnvoyTooOld"),
         (Mesh([*hop(), gateway(port=15007)]), "HopPortTaken"),

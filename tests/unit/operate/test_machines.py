@@ -8,6 +8,7 @@ import yaml
 
 from peerd.model.address import Workload
 from peerd.model.mesh import Settings
+from peerd.model.mode import RunMode
 from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
 from peerd.operate.machines.folder import Access, files_of
@@ -149,7 +150,17 @@ async def test_a_load_balancer_for_the_ztunnel_port_is_found(
             await work.find_entrance(cluster, overview)
 
 
-async def test_a_cluster_with_an_external_ca_takes_no_machine(monkeypatch):
-    monkeypatch.setattr(work, "read_overview", AsyncMock(return_value=overview(ca_address="ca:443")))
-    with pytest.raises(NotDoneError, match="the CA at ca:443 signs in this cluster"):
+@pytest.mark.parametrize(
+    ("facts", "why"),
+    [
+        ({"ca_address": "ca:443"}, "the CA at ca:443 signs in this cluster"),
+        ({"ca_address": "ca:443", "mode": RunMode.SPLIT}, "the CA at ca:443 signs in this cluster"),
+        ({"mode": RunMode.ADDON}, "--mode standalone"),
+        ({"mode": RunMode.BESIDE}, "--mode standalone"),
+    ],
+)
+async def test_a_cluster_with_an_external_ca_takes_no_machine(monkeypatch, facts, why):
+    """In the modes addon and beside, istiod is that CA."""
+    monkeypatch.setattr(work, "read_overview", AsyncMock(return_value=overview(**facts)))
+    with pytest.raises(NotDoneError, match=why):
         await work.plan(SimpleNamespace(context="east"), None)

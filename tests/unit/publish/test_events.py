@@ -221,7 +221,8 @@ async def test_an_event_is_not_written_after_the_lease_is_lost():
 def test_every_event_is_in_the_documentation():
     page = (Path(__file__).parents[3] / "docs/reference/status.md").read_text("utf-8")
     table = page[page.index("| Event | type |") :].split("\n\n")[0]
-    listed = dict(re.findall(r"^\| `(\w+)` \| (\w+) \|", table, re.MULTILINE))
+    rows = re.findall(r"^\| `(.+?)` \| (\w+) \|", table, re.MULTILINE)
+    listed = {reason: kind for reasons, kind in rows for reason in reasons.split("`, `")}
     types = {each.reason: each.type for each in TRANSITION_REASONS.values()}
     types |= dict.fromkeys(NOTICE_REASONS.values(), WARNING) | {"RemoteSecretLeftover": WARNING}
     assert listed == types
