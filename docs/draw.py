@@ -28,16 +28,14 @@ def _draw_diagrams() -> None:
 def _dashboard() -> bytes:
     """Return the page of the demo's first cluster. It needs no other files."""
     command = [Path(sys.executable).with_name("peerd"), "demo", "--keep", "--patience=120"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as demo:
-        try:
-            for line in demo.stdout or ():
-                if found := re.search(r"http://127\.0\.0\.1:(\d+)/\s", line):
-                    with urlopen(f"http://127.0.0.1:{found[1]}/") as answer:
-                        return answer.read()
-        finally:
-            demo.terminate()
-            demo.communicate()
-    sys.exit("the demo has failed; run `make demo` to see why")
+    output = subprocess.check_output(command, text=True)
+    (stop,) = re.findall(r"kill [\d ]+&& rm -r \S+", output)  # the clusters outlive the command
+    try:
+        port = re.findall(r"http://127\.0\.0\.1:(\d+)/\s", output)[0]
+        with urlopen(f"http://127.0.0.1:{port}/") as answer:
+            return answer.read()
+    finally:
+        subprocess.run(["/bin/sh", "-c", stop], check=False)
 
 
 def _photograph_dashboard() -> None:
