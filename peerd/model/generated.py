@@ -23,6 +23,9 @@ LINK_PREFIX = "istio-remote-peer-"
 GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport", "Service", "Gateway")
 """The kinds that derivation generates."""
 
+ACCOUNT_PREFIX = f"{GENERATED_PREFIX}account"
+"""The name prefix of WorkloadEntries that only make a Service accept a peer's service account."""
+
 DETOUR_PREFIX = f"{GENERATED_PREFIX}-"
 DETOUR_CLASS = "peerd-detour"
 """No controller knows this class, so none starts a proxy for such a Gateway."""

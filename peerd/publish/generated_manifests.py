@@ -9,6 +9,7 @@ from peerd.kube.resources import GATEWAY, SERVICE, SERVICE_ENTRY, SERVICE_IMPORT
 from peerd.model.address import AppProtocol
 from peerd.model.federation import FederatedPort, Takeover
 from peerd.model.generated import (
+    ACCOUNT_PREFIX,
     DETOUR_CLASS,
     GENERATED_VALUE,
     DetourGateway,
@@ -53,8 +54,8 @@ def ref_of(key: str) -> Ref:
 
 
 def order_of(ref: Ref) -> int:
-    """A ServiceEntry is written before the WorkloadEntries that it selects."""
-    return 0 if ref.resource is SERVICE_ENTRY else 1
+    """An endpoint is written after the objects that make callers accept its identity."""
+    return 0 if ref.resource is SERVICE_ENTRY or ref.name.startswith(ACCOUNT_PREFIX) else 1
 
 
 def manifest(generated: Generated, takeover: Takeover | None = None, clusters: str = "") -> dict[str, Any]:

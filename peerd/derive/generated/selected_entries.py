@@ -24,7 +24,7 @@ from peerd.derive.routing.decision import Routing
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import DetourService, GeneratedWorkloadEntry
+from peerd.model.generated import ACCOUNT_PREFIX, DetourService, GeneratedWorkloadEntry
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import USE_WAYPOINT
 from peerd.model.problems.addon import AddonProblem
@@ -97,7 +97,9 @@ class SelectedEntries:
                 problems.append(replace(problem, clusters=(imported.origin.cluster,)))
             is_for_envoys = shown is not None and not imported.refusal_of_envoys
             is_usable = not problem or (has_waypoint and is_for_envoys)
-            if weight and is_usable and all(self._can_share(ctx, imported, each) for each in sharing):
+            if not all(self._can_share(ctx, imported, each) for each in sharing):
+                weight = 0
+            if is_usable:
                 entries += _of_import(name, imported, selector, weight, shown if is_for_envoys else None)
         if info is not None and entries:
             problems += self._check_steering(ctx, info, sharing)
@@ -191,8 +193,10 @@ def _of_import(
     origin, identities = imported.origin, map(parse_spiffe_id, imported.service.identities)
     accounts = sorted({each.service_account for each in identities if each.namespace == name.namespace})
 
-    def named(purpose: str) -> str:
-        return selected_entry_name(origin.cluster, name.namespace, name.name, f"{name.host} {purpose}")
+    def named(purpose: str, prefix: str = "autogensvc") -> str:
+        return selected_entry_name(
+            prefix, origin.cluster, name.namespace, name.name, f"{name.host} {purpose}"
+        )
 
     entry = GeneratedWorkloadEntry(
         namespace=name.namespace,
@@ -204,16 +208,19 @@ def _of_import(
         address=_HIDDEN,
         service_account=min(accounts, default="default"),
     )
-    if shown is None:
+    if weight and shown is None:
         yield replace(entry, weight=weight)
-    else:
+    elif weight and shown is not None:
         # It has another name, because Envoys keep an entry whose address changes to a host name.
         ports = tuple(
             (target, shown.service.ports[0].service_port) for _, target in shown.port_names if target
         )
         yield replace(entry, name=named("shown"), address="", weight=weight, ports=ports)
+    # These stay while the peer gets no calls, so that calls leave it and return with one write.
     for account in accounts[: SELECTED_ACCOUNTS.value] if len(accounts) > 1 else ():
-        yield replace(entry, name=named(f"as {account}"), network=_NO_NETWORK, service_account=account)
+        yield replace(
+            entry, name=named(account, ACCOUNT_PREFIX), network=_NO_NETWORK, service_account=account
+        )
 
 
 def _problems(_ctx: Context, _key: str, offer: _Offer) -> dict[str, Diagnostic]:

@@ -59,9 +59,9 @@ def workload_entry_name(uid: str, cluster: str, namespace: str, name: str) -> st
     return _with_hash(parts, uid)
 
 
-def selected_entry_name(cluster: str, namespace: str, name: str, purpose: str) -> str:
-    """Return `autogensvc.<cluster>.<ns>.<svc>.<hash>`, for a WorkloadEntry that a Service selects."""
-    return _with_hash(["autogensvc", cluster, namespace, name], f"{cluster}\0{purpose}")
+def selected_entry_name(prefix: str, cluster: str, namespace: str, name: str, purpose: str) -> str:
+    """Return `<prefix>.<cluster>.<ns>.<svc>.<hash>`, for a WorkloadEntry that a Service selects."""
+    return _with_hash([prefix, cluster, namespace, name], f"{cluster}\0{purpose}")
 
 
 def detour_name(host: str) -> str:

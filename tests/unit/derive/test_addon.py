@@ -100,6 +100,8 @@ def test_each_account_of_a_peer_is_accepted_and_adds_no_weight(host):
     offered = set(mesh.peers["west"].exports["shop/reviews"].identities)
     assert [set(each.identities) for each in mesh.targets(host)] == [offered] * 2
     assert mesh.percent(host) == PEERS
+    mesh.probed("west", FAILING)
+    assert [set(each.identities) for each in mesh.targets(host)] == [offered]
 
 
 @pytest.mark.provokes("TooManyAccounts")
