@@ -2,12 +2,14 @@
 
 from collections import Counter
 
-from peerd.model.address import ip_text, parse_ip
+from peerd.model.address import ip_text
 from peerd.model.changes import IstiodChange, ObjectChange
-from peerd.model.generated import GeneratedServiceEntry, GeneratedWorkloadEntry
+from peerd.model.generated import GeneratedWorkloadEntry
+from peerd.model.keys import ENTRY_CLUSTER
 from peerd.model.mode import RunMode
-from tests.support.oracles.beside import SAFE, sent_by_istiod
+from tests.support.oracles.beside import SAFE, objects, sent_by_istiod
 from tests.support.oracles.istiod_model import Flags
+from tests.support.oracles.istiod_model.multi_network import entries_for_envoys
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.clusters import namespace
 from tests.support.rigs.routing import Mesh
@@ -29,21 +31,11 @@ def for_ztunnels(cluster):
 
 
 def for_envoys(cluster, host):
-    """Return the weight of each peer. Envoys get all selected entries, unless a host name hides them."""
-    name, space = host.split(".")[:2]
-    generated = [each for each in cluster.generated.values() if each.namespace == space]
-    selectors = [
-        each.selector for each in generated if isinstance(each, GeneratedServiceEntry) and host in each.hosts
-    ]
-    for (kind, key), each in of_users(cluster).items():
-        if (kind, str(key)) == ("Service", f"{space}/{name}") and ".svc." in host:
-            selectors.append(each.spec.selector.items())
+    """Return the weight of each peer."""
     weights = Counter()
-    for each in generated:
-        if isinstance(each, GeneratedWorkloadEntry) and (not each.address or parse_ip(each.address)):
-            matches = sum(set(selector) <= set(each.labels) for selector in selectors if selector)
-            weights[each.cluster] += each.weight * matches
-    return +weights
+    for each in entries_for_envoys([*of_users(cluster).values(), *objects(cluster.generated)], host):
+        weights[each.metadata.annotations[ENTRY_CLUSTER]] += each.spec.weight
+    return weights
 
 
 class Addon(Mesh):

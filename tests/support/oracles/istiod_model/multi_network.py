@@ -4,8 +4,9 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from peerd.model.address import ServicePorts, TunnelProtocol, Workload
+from peerd.model.address import ServicePorts, TunnelProtocol, Workload, parse_ip
 from peerd.model.kube.core import Service
+from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
 
 
 def merged_by_network(records, held, networks, domain):
@@ -41,3 +42,18 @@ def merged_by_network(records, held, networks, domain):
                 capacity=weights[network],
             )
     return merged
+
+
+def entries_for_envoys(objects, host):
+    """Yield an entry for each object with *host* that selects it. A host name as its address hides it."""
+    entries = [each for each in objects if isinstance(each, WorkloadEntry)]
+    shown = [each for each in entries if not each.spec.address or parse_ip(each.spec.address)]
+    for owner in objects:
+        meta, selector = owner.metadata, None
+        if isinstance(owner, Service) and host.startswith(f"{meta.name}.{meta.namespace}.svc."):
+            selector = owner.spec.selector
+        elif isinstance(owner, ServiceEntry) and host in owner.spec.hosts:
+            selector = owner.spec.workload_selector.labels
+        for each in shown if selector else ():
+            if each.metadata.namespace == meta.namespace and selector.items() <= each.metadata.labels.items():
+                yield each
