@@ -9,7 +9,7 @@ local BAD_RECORD = ("\0"):rep(2 ^ 15) -- longer than the rest of any record that
 local function may_pass_waypoint(handle, rules, authority)
   local identity = handle:streamInfo():downstreamSslConnection():uriSanPeerCertificate()[1]
   local issuers = identity and rules[PAST_WAYPOINT .. authority .. "/" .. identity]
-  return issuers and issuers:find(issuer_of(handle), 1, true)
+  return issuers ~= nil and issuers:find(issuer_of(handle), 1, true) ~= nil
 end
 
 local function reason_to_end(handle, tunnel, now)
@@ -21,7 +21,10 @@ local function reason_to_end(handle, tunnel, now)
   if rules["withdrawn/" .. tunnel.authority] then return "not-exported" end
   local issuers = rules[rules["chosen/" .. tunnel.authority] or "importers"]
   if issuers and not issuers:find(issuer_of(handle), 1, true) then return "cluster-not-chosen" end
-  if tunnel.past_waypoint and not may_pass_waypoint(handle, rules, tunnel.authority) then return "needs-waypoint" end
+  -- A waypoint reuses its tunnel, so the old way would last. For other callers, past_waypoint is nil.
+  if tunnel.past_waypoint ~= nil and tunnel.past_waypoint ~= may_pass_waypoint(handle, rules, tunnel.authority) then
+    return "waypoint-changed"
+  end
   if is_drained(rules, tunnel.opened, now) then return "drained" end
 end
 
@@ -32,9 +35,10 @@ function envoy_on_request(handle)
   if age then -- the tunnels of a pool should not all end at once
     headers:replace("x-envoy-upstream-stream-duration-ms", ("%.0f"):format(age * math.random(800, 1000)))
   end
-  local is_of_waypoint = DIRECTION == "inbound" and headers:get("x-istio-source") == "waypoint"
-  if is_of_waypoint and may_pass_waypoint(handle, current_rules(opened), tunnel.authority) then
-    tunnel.past_waypoint = true
+  if DIRECTION == "inbound" and headers:get("x-istio-source") == "waypoint" then
+    tunnel.past_waypoint = may_pass_waypoint(handle, current_rules(opened), tunnel.authority)
+  end
+  if tunnel.past_waypoint then
     handle:streamInfo():dynamicMetadata():set(NAMESPACE, "past_waypoint", true)
     headers:replace(CLUSTER_HEADER, PAST_WAYPOINT .. tunnel.authority) -- Envoy then chooses the route again
   end

@@ -63,8 +63,19 @@ def _in_both(pair, name, labels=EVERYWHERE):
         yield
 
 
+@pytest.fixture(scope="module")
+def door(pair):
+    """An ingress gateway in east. On a busy machine, istiod sometimes gives a new Pod no listener."""
+    east, _ = pair
+    east.apply(shop.gateway("door", "istio", name="http", port=80, protocol="HTTP"))
+    deployment = until(lambda: east.get("deployment", "door-istio"), "istiod makes the gateway")
+    east.settle(deployment)
+    if 0 in _answers(east, "door-istio", 1):
+        east.roll_out(deployment)
+
+
 def _ingress(*hosts):
-    """Return an ingress gateway that sends a request to the host in its header `to`."""
+    """Return a route by which the ingress gateway sends a request to the host in its header `to`."""
 
     def backend(host):
         name = host.partition(".")[0]
@@ -81,10 +92,9 @@ def _ingress(*hosts):
         }
         for host in hosts
     ]
-    route = named(f"{GATEWAY_API}/v1", "HTTPRoute", "door") | {
+    return named(f"{GATEWAY_API}/v1", "HTTPRoute", "door") | {
         "spec": {"parentRefs": [{"name": "door"}], "rules": rules}
     }
-    return shop.gateway("door", "istio", name="http", port=80, protocol="HTTP"), route
 
 
 def _peerd(*words):
@@ -99,6 +109,7 @@ def _peerd(*words):
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.usefixtures("door")
 def test_who_reaches_whom(pair):
     """The table of docs/reference/modes.md, by both names."""
     east, west = pair
@@ -130,7 +141,7 @@ def test_who_reaches_whom(pair):
         west.applied(*services, *(_server(west, *each) for each in kinds.items())),
         east.applied(
             *(shop.service(each, EVERYWHERE) for each in kinds),
-            *_ingress(*hosts),
+            _ingress(*hosts),
             _server(east, "legacy", SIDECAR),
         ),
     ):
@@ -187,6 +198,7 @@ def test_a_users_workload_entry_stays_in_its_service(pair):
             _until_answered(east, ordinary("mixed"), ["machine", west.context])
 
 
+@pytest.mark.usefixtures("door")
 def test_a_peer_joins_no_other_service_and_may_have_named_ports_and_several_accounts(pair):
     east, west = pair
     services = [shop.service(each, EVERYWHERE) for each in ("shared", "unnamed")]
@@ -198,7 +210,7 @@ def test_a_peer_joins_no_other_service_and_may_have_named_ports_and_several_acco
     expected = {ordinary("shared"): everybody, ordinary("unnamed"): everybody, ordinary("twin"): ["here"]}
     with (
         west.applied(*services, *pods[1:]),
-        east.applied(*services, pods[0], shop.service("twin", {}, {"shared": "yes"}), *_ingress(*expected)),
+        east.applied(*services, pods[0], shop.service("twin", {}, {"shared": "yes"}), _ingress(*expected)),
     ):
         for host, answers in expected.items():
             _until_answered(east, host, answers)
