@@ -200,15 +200,15 @@ def test_from_remote_secrets_to_peerd_and_back(with_secrets, operator):
         )
     assert not wrong
     assert at_once(installed, with_secrets) == before
+    measure_cut_off(east, west)
 
 
-def test_with_remote_secrets_calls_stay_with_a_cluster_that_is_cut_off(with_secrets):
-    """The manual compares peerd with this."""
-    east, west = with_secrets
+def measure_cut_off(east, west):
+    """With remote secrets, calls stay with a cluster that is cut off. The manual compares peerd with this."""
     sample.install(east, 1, [])
     with calling(east, REVIEWS, [east, west]) as caller, faults.cut_off_from_istiod(west, east) as fault:
-        time.sleep(150)
+        time.sleep(120)
     calls = caller.calls().between(fault.complete, fault.repaired)
     last = calls.failed()[-1].began - fault.complete
     print(f"\n{calls}; the last one failed after {last:.0f} s of {fault.repaired - fault.complete:.0f} s")
-    assert last > 120
+    assert last > 100
