@@ -81,17 +81,14 @@ async def make_link(site: Site, other: Site) -> None:
     await link.wait(planned, site.options.patience, lambda line: site.options.say(f"  {line}"))
 
 
-def plan_unlink(plan: Plan, site: Site, gone: Link) -> None:
+def plan_unlink(plan: Plan, site: Site, gone: Link, *, has_secret: bool) -> None:
     if manager := "automatic linking" if gone.automatic else manager_of(gone.tree):
         plan.refuse(site, f"Gateway {gone} belongs to {manager}, which would make it again; remove it there")
 
     async def run() -> None:
         await site.cluster.client.delete(GATEWAY, gone.namespace, gone.name)
 
-    peer = site.journal.peers.get(gone.cluster)
-    if (peer and peer.secret_key) or any(
-        gone.cluster in each.get("data", ()) for each in site.remote_secrets
-    ):
+    if has_secret:
         effect = "none to a Service's cluster-local name fails, because the remote secret takes over"
     else:
         effect = f"none goes to {gone.cluster} any more; calls to Services that run only there FAIL"

@@ -64,6 +64,11 @@ def _check(plan: Plan, site: Site) -> None:
     istio = site.istio
     if site.peerd and (mode := argument(site.peerd, "--mode")) != RunMode.ADDON:
         plan.refuse(site, f"peerd runs there in mode {mode}; link it with `peerd multicluster link`")
+    if shared := variable(istio.istiods[0], "SHARED_MESH_CONFIG"):
+        plan.notes.append(
+            f"{site}: peerd does not read ConfigMap {shared}; if that has serviceScopeConfigs or"
+            " discoverySelectors, move them to istiod's meshConfig"
+        )
     if not istio.ztunnels:
         plan.refuse(site, "it has no ztunnel; install Istio's ambient mode first")
     for tree in (*istio.istiods, *istio.ztunnels):
@@ -134,13 +139,14 @@ async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site]) -> Plan:
                 f"it is linked with {', '.join(sorted(absent))}; name the contexts of clusters that stay with"
                 " --peers, or use --force if you cannot reach them",
             )
+    secrets = set()
     for site, other in permutations(sites, 2):
-        if other.name in gone[site]:
-            remote_secrets.plan_return(plan, site, other)
+        if other.name in gone[site] and remote_secrets.plan_return(plan, site, other):
+            secrets.add((site, other.name))
     for site in sites:
         for link in links[site]:
             if link.cluster in gone[site]:
-                linking.plan_unlink(plan, site, link)
+                linking.plan_unlink(plan, site, link, has_secret=(site, link.cluster) in secrets)
     for site in leaving:
         releases.plan_uninstall(plan, site)
     for site in reversed(sites):  # a leaving cluster keeps its name until the others have forgotten it
@@ -152,7 +158,9 @@ def _plan_undoing(plan: Plan, site: Site, gone: set[str], *, leaves: bool) -> No
     roots.plan_distrust(plan, site, gone)
     if leaves:
         istiod.plan_no_network(plan, site)
-    restarts.plan_istiod(plan, site, istiod.former_flags(site) if leaves else {})
+    if flags := istiod.former_flags(site) if leaves else {}:
+        plan.notes.append(f"{site}: if you added istiod's flags to your own values, remove them there too")
+    restarts.plan_istiod(plan, site, flags)
     restarts.plan_proxies(plan, site, adds_trust=False)
     if leaves:
         plan.add(site, f"Delete Secret {NAME}", NO_EFFECT, partial(_delete_journal, site))

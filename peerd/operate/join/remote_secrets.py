@@ -105,10 +105,13 @@ async def _losses(site: Site, other: Site) -> str:
     return ""
 
 
-def plan_return(plan: Plan, site: Site, other: Site) -> None:
+def plan_return(plan: Plan, site: Site, other: Site) -> bool:
+    """Return whether *site* then has a remote secret for *other*."""
     if other.name in site.journal.peers and site.peer(other).secret_key:
         title = f"Restore the remote secret for {other}, and wait until istiod has read that cluster"
         plan.add(site, title, "none fails", partial(_restore, site, other))
+        return True
+    return _secret_for(site, other) is not None
 
 
 async def _restore(site: Site, other: Site) -> None:
