@@ -100,7 +100,7 @@ def plan_uninstall(plan: Plan, site: Site) -> None:
         cleaner = Uninstall(site.cluster.client, site.istio.namespace, lambda _: None)
         deployment = site.peerd["metadata"]["name"] if site.peerd else ""
         try:
-            await cleaner.run(deployment, purge=False, patience=site.options.patience)
+            await cleaner.run(deployment, purge=False, patience=max(1, site.options.patience))
         except StillRunningError as error:
             raise NotDoneError(f"{site.cluster}: {error}") from error
         for name in reversed(NAMES):
