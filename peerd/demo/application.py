@@ -1,10 +1,12 @@
 """Writes the demo's manifests with the ports of this run, and edits them as a user would."""
 
 import string
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from importlib.resources import files
 from importlib.resources.abc import Traversable
 from pathlib import Path
+
+from peerd.model.documents import read_yaml
 
 SERVICE = "reviews"
 NAMESPACE = "books"
@@ -33,6 +35,18 @@ def _copy(source: Traversable, target: Path, ports: Mapping[str, int], addresses
             for old, new in addresses.items():
                 text = text.replace(old, new)
             (target / entry.name).write_text(text, "utf-8")
+
+
+def pods(manifests: Path) -> Iterator[tuple[str, str, str]]:
+    """Yield namespace, account and address of each application Pod. Its Service has the account's name."""
+    for path in sorted(manifests.glob("*/*.yaml")):
+        for tree in read_yaml(path.read_bytes()):
+            if tree["kind"] == "Pod":
+                yield (
+                    tree["metadata"]["namespace"],
+                    tree["spec"]["serviceAccountName"],
+                    tree["status"]["podIP"],
+                )
 
 
 def replicas(manifests: Path) -> int:

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from random import SystemRandom
 
+from peerd.demo.application import pods
 from peerd.demo.cluster import Cluster, last_words
 from peerd.demo.hbone import Application, Caller, Receiver
 from peerd.demo.pipes import HboneError
@@ -30,10 +31,7 @@ from peerd.transport.tls import TlsMaterial
 _HBONE_PORT = 15008
 _GATEWAY = "istio-system/istio-eastwest"
 _STOP_SECONDS = 10.0
-
-# The service that answers in each cluster: (namespace, name, prefix of the Pod addresses in the manifests,
-# number of Pods).
-_SERVICES = {"west": ("books", "reviews", "10.244.5.1", 4), "east": ("sales", "orders", "10.244.3.1", 2)}
+_CLUSTERS = ("west", "east")
 
 
 class Traffic:
@@ -43,9 +41,9 @@ class Traffic:
         self._envoy = find_envoy()
         self._processes: list[subprocess.Popen[bytes]] = []
         self._receivers: list[Receiver] = []
-        blocks = SystemRandom().sample(range(200 << 8, 250 << 8), len(_SERVICES))
+        blocks = SystemRandom().sample(range(200 << 8, 250 << 8), len(_CLUSTERS))
         self._blocks = {
-            name: f"127.{block >> 8}.{block & 255}" for name, block in zip(_SERVICES, blocks, strict=True)
+            name: f"127.{block >> 8}.{block & 255}" for name, block in zip(_CLUSTERS, blocks, strict=True)
         }
         self.missing = self._look()
 
@@ -61,8 +59,8 @@ class Traffic:
         return ""
 
     def addresses(self, name: str) -> Mapping[str, str]:
-        """Return a map from the manifests' Pod address prefix to the loopback prefix that replaces it."""
-        return {} if self.missing else {_SERVICES[name][2]: f"{self._blocks[name]}.1"}
+        """Map the address prefixes of all application Pods to loopback, because probes reach every Pod."""
+        return {} if self.missing else {f"10.244.{n}.1": f"{self._blocks[name]}.{n}" for n in range(1, 10)}
 
     async def start(self, clusters: Mapping[str, Cluster], root: Path, patience: float) -> None:
         """Start gateways and Pods, and wait until they are ready. Raises DemoError."""
@@ -114,13 +112,9 @@ class Traffic:
         self._receivers.clear()
 
     async def _start_pods(self, name: str, cluster: Cluster) -> None:
-        namespace, service, _, count = _SERVICES[name]
-        material = _material(cluster, SpiffeId("cluster.local", namespace, service))
-        names = tuple(
-            f"{service}.{namespace}.{domain}:80" for domain in ("mesh.internal", "svc.cluster.local")
-        )
-        for number in range(1, count + 1):
-            address = f"{self._blocks[name]}.1{number}"
+        for namespace, service, address in pods(cluster.manifests):
+            material = _material(cluster, SpiffeId("cluster.local", namespace, service))
+            names = [f"{service}.{namespace}.{each}:80" for each in ("mesh.internal", "svc.cluster.local")]
             says = f"{service} at {address} in {name}"
             receiver = Receiver((address, _HBONE_PORT), material, names, _answering(says))
             try:
