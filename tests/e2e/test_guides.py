@@ -95,7 +95,7 @@ def _link_and_look(reader, both):
     )
     assert "links/west.yaml" in reader.follow("docs/platform/link.md", "Links in Helm, Argo CD or Flux")
     reader.follow("docs/apps/share-a-service.md", "Make a service global")
-    reader.sees("Federated=True.*east, west")
+    reader.sees("Routed=True.*go to this cluster, west")
     assert "Problem" not in reader.follow("docs/apps/share-a-service.md", "See the result")
     reader.follow("docs/platform/troubleshooting.md", "Check the clusters")
     reader.follow("docs/platform/monitor.md", "See who is up to date")
@@ -108,12 +108,12 @@ def _link_and_look(reader, both):
 
 def _steer(reader):
     reader.follow("docs/apps/steering.md", "Move a share of the calls")
-    reader.sees("Routed=.*east.*90 ?%.*west.*10 ?%")
+    reader.sees("Routed=.*west gets 10 %")
     reader.follow("docs/platform/drain.md", "Take it out")
-    reader.sees("Routed=.*drained")
+    reader.sees("Routed=.*west is drained")
     reader.follow("docs/platform/drain.md", "Bring it back")
     reader.follow("docs/apps/steering.md", "Set an order of fail-over")
-    reader.sees("Routed=.*east.*57 ?%")  # both have too few Pods: east keeps 1/4, and west 1/4 of the rest
+    reader.sees("Routed=.*this cluster has fewer ready Pods than min-ready")
     reader.follow("docs/apps/stateful-services.md", "The name of a cluster")
     reader.sees("west.db.data.mesh.internal", "kubectl --context east get serviceentries -A -o yaml")
 
