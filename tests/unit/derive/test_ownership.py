@@ -150,7 +150,7 @@ def test_only_a_ready_pod_keeps_its_address_against_a_peers_ready_pod(home, stat
     tree["metadata"] |= {"deletionTimestamp": NEW} if state == "terminating" else {}
     mesh = Neighbours()
     mesh.apply(home, [*exported("slice", OUTSIDE), put("Pod", tree)])
-    assert len(mesh.east.workloads_of(RATES)) == (state != "ready")
+    assert any(each.cluster_id == "near" for each in mesh.east.workloads_of(RATES)) == (state != "ready")
 
 
 @pytest.mark.parametrize("address", [OUTSIDE, "198.51.100.20"], ids=["our newer machine", "a gateway"])
