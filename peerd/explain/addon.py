@@ -10,7 +10,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.addon import AddonProblem as Addon
 from peerd.model.problems.waypoints import WaypointProblem
 
-_OF_BOTH = {Addon.WaypointInOtherNamespace.code, Addon.TooManyAccounts.code}
+_OF_BOTH = {Addon.WaypointInOtherNamespace.code, Addon.BridgeNeedsWaypoint.code, Addon.TooManyAccounts.code}
 _OF_ORDINARY = _OF_BOTH | {
     Addon.NotGlobalToIstiod.code,
     Addon.SelectorNeeded.code,

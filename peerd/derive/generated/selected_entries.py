@@ -23,6 +23,7 @@ from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import Workload
+from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import ACCOUNT_PREFIX, DetourService, GeneratedWorkloadEntry
 from peerd.model.identity import parse_spiffe_id
@@ -139,6 +140,8 @@ class SelectedEntries:
         about = name.host, imported.origin.cluster
         if _has_foreign_waypoint(imported):
             return AddonProblem.WaypointInOtherNamespace(where, "metadata.labels", *about, waypoint)
+        if imported.bridged is Way.TO_SIDECARS:
+            return AddonProblem.BridgeNeedsWaypoint(where, "metadata.labels", *about)
         if len(imported.service.identities) > SELECTED_ACCOUNTS.value:
             return AddonProblem.TooManyAccounts(where, "spec.selector", *about, SELECTED_ACCOUNTS.value)
         for info in sharing:
@@ -149,7 +152,8 @@ class SelectedEntries:
         return None
 
     def _takes_all_calls(self, ctx: Context, imported: Import, info: ServiceInfo) -> bool:
-        refuses = imported.is_closed(info.key) or imported.refusal or _has_foreign_waypoint(imported)
+        is_foreign = _has_foreign_waypoint(imported) or imported.bridged is Way.TO_SIDECARS
+        refuses = is_foreign or imported.is_closed(info.key) or imported.refusal
         return not refuses and not self._routing.lacks_our_ports(ctx, imported)
 
     def _can_share(self, ctx: Context, imported: Import, info: ServiceInfo) -> bool:

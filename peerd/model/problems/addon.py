@@ -25,6 +25,10 @@ class AddonProblem(Area):
         " another namespace",
         "use a waypoint for the Service in this cluster too, or one of its own namespace there",
     )
+    BridgeNeedsWaypoint = Error[str, str](
+        "ambient Pods do not reach {host} in cluster {cluster}: istiod does not accept its bridge's identity",
+        "use a waypoint for the Service in either cluster, or move its Pods to ambient",
+    )
     TooManyAccounts = Error[str, str, int](
         "{host} does not reach cluster {cluster}: more than {limit} service accounts serve it there",
         "use fewer accounts, or a waypoint for the Service in this cluster",

@@ -118,6 +118,10 @@ def test_who_reaches_whom(pair):
         shop.service(each, EVERYWHERE | (BEHIND_WAYPOINT if each == "guarded" else {})) for each in kinds
     ]
     hosts = [name(each) for each in kinds for name in NAMES]
+    legacy = _server(east, "legacy", SIDECAR)
+    legacy["metadata"]["annotations"] = {
+        "proxy.istio.io/config": "proxyMetadata: {ISTIO_META_DNS_CAPTURE: 'true'}"
+    }
 
     def row(caller, *reached, pod=shop.CLIENT):
         requests = [("door-istio" if caller == "ingress" else host, "/", {"to": host}) for host in hosts]
@@ -130,7 +134,7 @@ def test_who_reaches_whom(pair):
     def rows(*, is_bridged):
         all_meshed = ("ambient", "guarded", "sidecar")
         by_hbone = all_meshed if is_bridged else all_meshed[:2]
-        row("ztunnel", *by_hbone)
+        row("ztunnel", *all_meshed[:2])  # istiod gives it no way to accept the bridge's identity
         row("ingress", *all_meshed)
         row("sidecar", *(all_meshed if is_bridged else ["sidecar"]), pod="legacy")
         east.kubectl("label", "service", *kinds, f"istio.io/use-waypoint={shop.WAYPOINT}")
@@ -142,7 +146,7 @@ def test_who_reaches_whom(pair):
         east.applied(
             *(shop.service(each, EVERYWHERE) for each in kinds),
             _ingress(*hosts),
-            _server(east, "legacy", SIDECAR),
+            legacy,
         ),
     ):
         shop.ready(west, *kinds)

@@ -10,7 +10,17 @@ from peerd.model.generated import DetourService
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.beside import UNSAFE
 from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
-from tests.support.rigs.clusters import config_map, gone, namespace, pod, put, remote_gateway, service, system
+from tests.support.rigs.clusters import (
+    config_map,
+    gone,
+    namespace,
+    pod,
+    put,
+    remote_gateway,
+    service,
+    sidecar,
+    system,
+)
 from tests.support.rigs.routing import (
     FAILING,
     HOST,
@@ -22,6 +32,7 @@ from tests.support.rigs.routing import (
     reviews,
     scale,
 )
+from tests.support.rigs.tenants import gateway_with_hop
 from tests.unit.derive.builders import GLOBAL
 
 HTTP = {"name": "http", "port": 80, "targetPort": 8080}
@@ -102,6 +113,18 @@ def test_each_account_of_a_peer_is_accepted_and_adds_no_weight(host):
     assert mesh.percent(host) == PEERS
     mesh.probed("west", FAILING)
     assert [set(each.identities) for each in mesh.targets(host)] == [offered]
+
+
+@pytest.mark.provokes("BridgeNeedsWaypoint")
+def test_ztunnels_get_no_peer_that_answers_with_the_identity_of_its_bridge():
+    mesh = mesh_of(ours())
+    bridged = (
+        ours(annotations=notes(bridge="*")),
+        *pods("west", ready=False),
+        sidecar("old", "reviews", "10.7.0.1"),
+    )
+    change(mesh, "west", *gateway_with_hop(), *bridged)
+    assert mesh.percent() == mesh.percent(HOST) == {"north": 100}
 
 
 @pytest.mark.provokes("TooManyAccounts")

@@ -4,7 +4,7 @@ import pytest
 
 from peerd.limits import GENERATED_BYTES, hits
 from peerd.model.federation import FederatedName
-from peerd.model.generated import GeneratedPort
+from peerd.model.generated import DetourGateway, DetourService, GeneratedPort
 from peerd.model.keys import ENTRY_CLUSTERS
 from tests.support.builders.generated_objects import (
     NOBODY,
@@ -57,6 +57,22 @@ async def test_service_entries_come_first_and_go_last():
     rig.kept.update([(key_of(entry()), None), (key_of(endpoints()), None)])
     await rig.settle()
     assert [plural for _, plural, *_ in rig.api.writes[2:]] == ["workloadentries", "serviceentries"]
+    assert rig.api.objects == {}
+
+
+async def test_a_detour_gets_its_address_while_a_peer_is_silent_and_is_deleted_later():
+    host = "autogen-reviews.shop.svc.cluster.local"
+    detour = (
+        DetourService("shop", "autogen-reviews", (), (("a", "b"),)),
+        DetourGateway("shop", "autogen-reviews", host),
+    )
+    rig = await started(*detour, unheard=frozenset({NORTH}))
+    await rig.settle(2)
+    status = rig.api.get("gateways", "shop", "autogen-reviews")["status"]
+    assert status["addresses"] == [{"type": "Hostname", "value": host}]
+    rig.kept.update((key_of(each), None) for each in detour)
+    rig.kept.start(NOBODY)
+    await rig.settle(2)
     assert rig.api.objects == {}
 
 
