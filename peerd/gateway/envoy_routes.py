@@ -9,7 +9,7 @@ from importlib import resources
 
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.struct_pb2 import Struct
-from google.protobuf.wrappers_pb2 import UInt32Value
+from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.envoy_packing import packed, resource
@@ -85,7 +85,8 @@ def bridge_routes(cluster: str, revoked: Iterable[str]) -> pb.RouteConfiguration
     forward = _forward("")
     forward.route.cluster = cluster
     host = pb.VirtualHost(name="bridge", domains=["*"], routes=[*first, forward, *last])
-    return pb.RouteConfiguration(virtual_hosts=[host])
+    # Otherwise Envoy refuses the whole listener for good, if the cluster still waits for its endpoints.
+    return pb.RouteConfiguration(virtual_hosts=[host], validate_clusters=BoolValue(value=False))
 
 
 def refusals(revoked: Iterable[str]) -> tuple[list[pb.Route], list[pb.Route]]:

@@ -144,9 +144,9 @@ async def test_an_old_connection_takes_no_new_tunnels(tmp_path, monkeypatch):
         await until(lambda: http.leaving)
 
 
-async def test_the_longest_trust_domain_fits_into_a_pattern(tmp_path):
+async def test_a_bridge_is_accepted_with_the_longest_trust_domain_and_before_its_cluster(tmp_path):
     gateway, domain = StaticEnvoy(tmp_path, {}), ".".join(["a" * 63] * 4)
-    gateway.bridges = [GatewayBridge(Way.FROM_SIDECARS, HOST, 80, domain, (Callers(ANY, ANY),))]
+    gateway.bridges = [GatewayBridge(way, HOST, 80, domain, (Callers(ANY, ANY),)) for way in Way]
     async with gateway.running():
         assert await gateway.counter("envoy_listener_manager_lds_update_success") == 1
 

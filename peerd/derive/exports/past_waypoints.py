@@ -91,9 +91,8 @@ class PastWaypoints:
             pods = (
                 pod for pod, each in served if alike and port.number in (p.service_port for p in each.ports)
             )
-            way.endpoints[name] = GatewayEndpoints(
-                name, places([Member.of(pod, export.ip_family) for pod in pods])
-            )
+            members = places([Member.of(pod, export.ip_family) for pod in pods])
+            way.endpoints[name] = GatewayEndpoints(name, members, hosts=export.open_hosts())
             for host in export.open_hosts():
                 authority = f"{PAST_WAYPOINT}{host}:{port.number}"
                 way.clusters[authority] = GatewayCluster(
