@@ -19,7 +19,11 @@ SOURCES, _ = read_install_file(f"cluster: any\nnetwork: any\n{PLACES}".encode())
 MULTI_NETWORK = {"AMBIENT_ENABLE_MULTI_NETWORK": "true", "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS": "true"}
 _GATEWAY = "istio-eastwestgateway"
 GATEWAY_PODS = f"gateway.networking.k8s.io/gateway-name={_GATEWAY}"
-_LITTLE = {"resources": {"requests": {"cpu": "50m", "memory": "100Mi"}}}
+
+
+def _cpu(amount):
+    """A node with two CPUs must also have room for the second ztunnel of a rollout."""
+    return {"resources": {"requests": {"cpu": amount, "memory": "100Mi"}}}
 
 
 def install(cluster, name="", network="", *, ca=None, env=None, revision="", proxy_env=None, helm=HELMS[0]):
@@ -37,9 +41,9 @@ def install(cluster, name="", network="", *, ca=None, env=None, revision="", pro
     shared = {"hub": SOURCES.hub or "docker.io/istio", "tag": SOURCES.version, "istioNamespace": SYSTEM}
     names = {"multiCluster": {"clusterName": name}} if name else {}
     names |= {"network": network} if network else {}
-    ambient = {"profile": "ambient", "revision": revision, "global": shared, **_LITTLE}
-    istiod = {"autoscaleEnabled": False, "env": env or {}, "global": {"waypoint": _LITTLE, **names}}
-    ztunnel = {"revision": revision, "resources": {"requests": {"cpu": "500m"}}, **shared, **names}
+    ambient = {"profile": "ambient", "revision": revision, "global": shared, **_cpu("100m")}
+    istiod = {"autoscaleEnabled": False, "env": env or {}, "global": {"waypoint": _cpu("400m"), **names}}
+    ztunnel = {"revision": revision, **_cpu("300m"), **shared, **names}
     mesh = {"meshConfig": {"defaultConfig": {"proxyMetadata": proxy_env or {}}}}
     for release, chart_name, values in (
         ("istio-base", "base", {"defaultRevision": revision or "default", "global": shared}),

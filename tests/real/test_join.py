@@ -22,6 +22,7 @@ SERVERS, GLOBAL = {"app": "server"}, {"istio.io/global": "true"}
 REVIEWS = shop.ordinary("reviews")
 REFUSED = SimpleNamespace(context="RBAC: access denied")
 OUR_GATEWAY = "gateway.networking.k8s.io/gateway-name=istio-eastwest"
+ONE_REPLICA = "{peerd: {replicas: 1}, peering: {eastwest: {deployment: {replicas: 1}}}}"
 CHECK = "peerd multicluster check --contexts east,west"
 
 
@@ -29,6 +30,7 @@ CHECK = "peerd multicluster check --contexts east,west"
 def operator(empty, tmp_path, request):
     operator = Operator(tmp_path / "folder", empty, getattr(request, "param", istio.HELMS[0]))
     (operator.folder / "venv").symlink_to(sys.prefix)
+    (operator.folder / "small.yaml").write_text(ONE_REPLICA)
     return operator
 
 
@@ -36,6 +38,7 @@ def follow(operator, page, heading, options=""):
     """Run the commands of a section, and answer its question with yes."""
     text = "".join(commands(page, heading)).replace("registry.example.com/peerd:0.1.0", NEW_IMAGE)
     text = text.replace("--namespace shop", f"--namespace {NAMESPACE}")
+    text = text.replace("--image", "--values small.yaml --image")  # test clusters may have one small node
     return operator.run(f"{text.rstrip()} {options} <<< y")
 
 

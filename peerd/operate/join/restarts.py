@@ -55,7 +55,8 @@ def plan_proxies(plan: Plan, site: Site, *, adds_trust: bool) -> None:
             if tree["spec"].get("updateStrategy", {}).get("type") == "OnDelete":
                 plan.refuse(site, f"DaemonSet {key_of(tree)} has the strategy OnDelete; use --no-restart")
         title = "Restart the ztunnels, so that they get the roots (--no-restart avoids this)"
-        plan.add(site, title, _CLOSES, partial(_restart_ztunnels, site))
+        room = "Each node needs room for a second ztunnel, or Kubernetes evicts other Pods"
+        plan.add(site, title, f"{_CLOSES}. {room}", partial(_restart_ztunnels, site))
         stale.add("gateways")
     if "gateways" in stale:
         plan.add(site, "Restart waypoints and ingress gateways", _CLOSES, partial(_restart_gateways, site))
