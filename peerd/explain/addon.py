@@ -17,7 +17,7 @@ _OF_ORDINARY = _OF_BOTH | {
     Addon.SelectorsOverlap.code,
 }
 _IN_SERIES = {Addon.WaypointsInSeries.code, Addon.WaypointHidesCallers.code}
-_OF_GLOBAL = _OF_BOTH | {Addon.NamespaceNeeded.code, Addon.NoGlobalScope.code}
+_OF_GLOBAL = _OF_BOTH | {Addon.NamespaceNeeded.code, Addon.NoGlobalScope.code, Addon.IstiosGatewayRuns.code}
 
 
 def obstacles(service: Service, home: View) -> list[Diagnostic]:

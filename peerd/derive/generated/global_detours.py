@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.generated_names import detour_name, private_selector
 from peerd.derive.names.istiod_scope import IstiodScope
@@ -20,6 +21,7 @@ from peerd.model import keys
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import DetourGateway, DetourService, Generated, GeneratedServiceEntry
+from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS, Gateway
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.routing import Reason
 
@@ -45,11 +47,25 @@ class GlobalDetours:
         self._names = given.global_services
         self._routing = routing
         self._scope = IstiodScope(given)
+        self._settings = given.settings
+        self._istios = engine.index("Istio's own east-west gateways", given.inputs.gateways, self._if_istios)
         self.near = engine.aggregate("names with peers on our network", (flat,), _served_names)
         self.by_name = engine.derive_many("detours of global names", entries, self._detour)
         self.entries = engine.derive("entries with their detours", entries, self._entry)
         self.table = engine.derive_many("objects of detours", self.by_name, self._objects)
         self.diagnostics = engine.derive_many("global names without a detour", entries, self._check)
+
+    def _if_istios(self, _key: str, gateway: Gateway) -> Iterable[str]:
+        is_istios = gateway.spec.gateway_class_name == ISTIOS_EAST_WEST_CLASS
+        return [ISTIOS_EAST_WEST_CLASS] if is_istios and not untrusted(gateway, self._settings) else []
+
+    def _is_asked_for(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
+        scoped = ctx.get(self._names.scoped, entry.service)
+        return scoped is not None and not scoped.reach.by_rule
+
+    def _is_withheld(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
+        """Istio's gateway ends all its open connections whenever a global Service comes or goes."""
+        return bool(ctx.find(self._istios, ISTIOS_EAST_WEST_CLASS)) and not self._is_asked_for(ctx, entry)
 
     def _is_idle(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
         return self._routing.own(ctx, entry.service, entry.name_key) is Reason.NO_ENDPOINTS
@@ -61,14 +77,11 @@ class GlobalDetours:
         if not self._is_idle(ctx, entry):
             # A detour that exists already takes over with one write. That is worth its objects only if the
             # owner has asked for the global name.
-            scoped, name = (
-                ctx.get(self._names.scoped, entry.service),
-                ctx.get(self._names.names, entry.name_key),
-            )
-            if scoped is None or scoped.reach.by_rule or name is None or not name.peers:
+            name = ctx.get(self._names.names, entry.name_key)
+            if not self._is_asked_for(ctx, entry) or name is None or not name.peers:
                 return {}
         scope = self._scope.global_labels(ctx, entry.namespace)
-        if scope is None:
+        if scope is None or self._is_withheld(ctx, entry):
             return {}
         detour = detour_name(entry.hosts[0])
         own = labels.freeze(dict((*scope, _NO_WAYPOINT)))
@@ -101,6 +114,8 @@ class GlobalDetours:
             )
         if _NO_WAYPOINT in entry.labels and self._scope.global_labels(ctx, namespace) is None:
             return keyed([AddonProblem.NoGlobalScope(where, "MeshConfig.serviceScopeConfigs", namespace)])
+        if _NO_WAYPOINT in entry.labels and self._is_withheld(ctx, entry):
+            return keyed([AddonProblem.IstiosGatewayRuns(where, "metadata.name", namespace)])
         return {}
 
 

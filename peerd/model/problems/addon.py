@@ -42,6 +42,11 @@ class AddonProblem(Area):
         " that namespace in this cluster",
         "create it, and let discoverySelectors select it",
     )
+    IstiosGatewayRuns = Warn[str](
+        "Pods do not reach the global names of namespace {namespace} in other networks: what peerd needs for"
+        " that would end all open connections through Istio's own east-west gateway",
+        "call the cluster-local names, or delete that gateway once no remote secret is left",
+    )
     NoGlobalScope = Error[str](
         "Pods do not reach the global names of namespace {namespace} in other networks: no rule of istiod"
         " can make a Service there global",

@@ -12,7 +12,7 @@ from peerd.operate.install import readiness, script, tools
 from peerd.operate.install.install_file import GATEWAY_API, InstallFile, InvalidInstallFileError
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import Release, releases, with_defaults
-from peerd.operate.join.site import NO_EFFECT, Plan, Site
+from peerd.operate.join.site import Plan, Site
 from peerd.operate.uninstall import StillRunningError, Uninstall
 
 NAMES = ("peerd", "peering")
@@ -62,7 +62,12 @@ async def plan_install(plan: Plan, site: Site) -> None:
             site, f"Upgrade {title}", "if the gateway's Pods change, open connections through it end", run
         )
     else:
-        plan.add(site, f"Install {title}", f"{NO_EFFECT}. By default the gateway gets a load balancer", run)
+        plan.add(
+            site,
+            f"Install {title}, by default with a load balancer",
+            "none fails; waypoints of global Services may drain their open connections",
+            run,
+        )
 
 
 def _install_file(site: Site) -> InstallFile:

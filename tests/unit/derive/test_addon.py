@@ -302,6 +302,19 @@ def test_what_istiod_cannot_do_is_reported(code, objects, place):
     assert code in mesh.east.codes(place)
 
 
+@pytest.mark.provokes("IstiosGatewayRuns")
+def test_istios_own_gateway_gets_no_global_service_that_nobody_asked_for():
+    """It would end its open connections. A tenant's Gateway of that class does not count."""
+    spec = {"gatewayClassName": "istio-east-west", "listeners": []}
+    mesh = mesh_of(ours(), put("Gateway", kube_object("Gateway", "istios", "shop", spec=spec)))
+    assert detours(mesh)
+    mesh.east.apply([put("Gateway", kube_object("Gateway", "istios", "istio-system", spec=spec))])
+    assert (detours(mesh), mesh.percent()) == ([], PEERS)
+    assert mesh.east.codes("Namespace/shop") == ["IstiosGatewayRuns"]
+    mesh.east.apply([ours(GLOBAL)])
+    assert mesh.percent(HOST) == PEERS
+
+
 @pytest.mark.provokes("ClustersShareNetwork")
 def test_two_peers_in_one_other_network_are_reported():
     mesh = mesh_of(ours())
