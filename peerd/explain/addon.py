@@ -16,7 +16,7 @@ _OF_ORDINARY = _OF_BOTH | {
     Addon.SelectorNeeded.code,
     Addon.SelectorsOverlap.code,
 }
-_IN_SERIES = {Addon.WaypointsInSeries.code, Addon.WaypointHidesCallers.code}
+_IN_SERIES = {Addon.WaypointsInSeries.code, Addon.WaypointTakenForCaller.code}
 _OF_GLOBAL = _OF_BOTH | {Addon.NamespaceNeeded.code, Addon.NoGlobalScope.code, Addon.IstiosGatewayRuns.code}
 
 

@@ -80,7 +80,7 @@ class PastWaypoints:
         way = _Passage({}, {}, {})
         if others := tuple(sorted({each.origin.cluster for each in imports}.difference(audience.names))):
             kind = (
-                AddonProblem.WaypointHidesCallers
+                AddonProblem.WaypointTakenForCaller
                 if own and own.names_callers
                 else AddonProblem.WaypointsInSeries
             )

@@ -68,7 +68,7 @@ class AddonProblem(Area):
         "requests from {clusters} pass a waypoint there and ours, so routes run twice",
         "give both waypoints the same name and policies, keep all Pods in ambient, and link with --pin",
     )
-    WaypointHidesCallers = Error[str](
+    WaypointTakenForCaller = Error[str](
         "requests from {clusters} pass a waypoint there, which our policies take for the caller",
         WaypointsInSeries.fix,
     )

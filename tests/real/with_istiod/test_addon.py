@@ -231,7 +231,7 @@ def test_of_two_equal_waypoints_only_the_callers_applies(pair):
         shop.expect(east, [(host, path, {}) for path in ("/", "/late", "/admin")], [200, 200, 403])
         assert shop.explain(pair, host, "/", {})["result"] == "ok"
         with west.applied(shop.policy("late", "DENY", shop.to_service("equal"), paths=["/late"])):
-            shop.in_status(west, "equal", "WaypointHidesCallers")
+            shop.in_status(west, "equal", "WaypointTakenForCaller")
             shop.expect(east, [(host, "/late", {})] * 10, [403] * 10)
             assert shop.explain(pair, host, "/late", {})["result"] == "failed"
         with east.applied(_server(east, "equal")):

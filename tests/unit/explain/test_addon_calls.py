@@ -67,7 +67,7 @@ def test_of_two_equal_waypoints_only_the_callers_judges():
     assert answering(mesh.explain(ORDINARY)) == {"west"}
 
 
-@pytest.mark.provokes("WaypointHidesCallers")
+@pytest.mark.provokes("WaypointTakenForCaller")
 @pytest.mark.parametrize(
     ("more", "ca"),
     [
