@@ -128,7 +128,14 @@ def _new_address(target: str) -> str:
 def _section(command: click.Command) -> str:
     summary = (command.help or "").partition("\n\n")[0]
     rows = (_option_row(command, option) for option in command.params if isinstance(option, click.Option))
-    return f"## `peerd {command.name}`\n\n{summary}\n\n{_table(rows)}"
+    return f"## `peerd {command.name}`\n\n{summary}\n\n" + "\n".join(map(_option, rows))
+
+
+def _option(row: dict[str, str]) -> str:
+    default = row["default"] if row["default"] in {"", "required"} else f"default: {row['default']}"
+    notes = "; ".join(filter(None, (row.get("variable"), default)))
+    text = f" ({notes}): {row['meaning']}" if notes else f": {row['meaning']}"
+    return f"- {row['flag']}{text}"
 
 
 def _option_row(command: click.Command, option: click.Option) -> dict[str, str]:

@@ -1,6 +1,7 @@
 # Zensical's configuration. build_site.py adds the navigation, from README.md in this folder.
 site_name: peerd
 docs_dir: pages
+extra_css: [docs/site.css]
 theme:
   font: false # the site loads nothing from other hosts
   features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight]
