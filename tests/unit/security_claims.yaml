@@ -366,6 +366,14 @@ approved-root-scope:
   - tests/unit/identity/test_trusted_domains.py::test_control_planes_accept_a_root_only_for_the_trust_domain_that_it_is_listed_for
   - tests/unit/gateway/test_envoy_secrets.py::test_each_trust_domain_is_admitted_under_its_own_roots_alone
 approved-root-gaps: says what is not protected
+join-tenants:
+  - tests/unit/operate/test_join.py::test_no_tenant_changes_the_plans_or_what_is_trusted
+join-roots:
+  - tests/unit/operate/test_join.py::test_a_peer_gets_trust_only_for_the_root_that_it_signs_with_and_only_with_consent
+  - tests/unit/operate/test_join.py::test_a_script_must_name_each_new_root
+join-secrets:
+  - tests/unit/operate/test_join.py::test_no_cluster_keeps_a_kubeconfig_or_can_change_the_one_that_returns
+join-gaps: says what is not protected
 no-signing-key:
   - tests/integration/test_charts.py::test_with_an_external_ca_peerd_has_no_right_on_secrets_or_roots
   - tests/integration/test_external_ca.py::test_peerd_signs_nothing_and_reports_a_ztunnel_that_asks

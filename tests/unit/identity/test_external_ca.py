@@ -76,7 +76,7 @@ async def istiod(tmp_path):
 
 
 @pytest.fixture
-def config(tmp_path, istiod):
+def config(tmp_path, istiod, request):
     (tmp_path / "token").write_text("a-token")
     (tmp_path / "roots.pem").write_bytes(istiod.bundle.roots_pem)
     return ServeConfig(
@@ -84,6 +84,7 @@ def config(tmp_path, istiod):
         state_dir=str(tmp_path),
         mode="beside",
         cluster_id="east",
+        ca_cluster_id=getattr(request, "param", ""),
         istiod_token_file=str(tmp_path / "token"),
         istiod_root_file=str(tmp_path / "roots.pem"),
     )
@@ -116,6 +117,12 @@ async def identity(config, istiod, monkeypatch):
     client.look, client.clock = look, clock
     yield client
     await cancel(task)
+
+
+@pytest.mark.parametrize("config", ["Kubernetes"], indirect=True)
+async def test_the_ca_may_know_the_cluster_by_another_name(identity, istiod):
+    await identity.look()
+    assert istiod.callers[0]["clusterid"] == "Kubernetes"
 
 
 async def test_certificate_is_asked_for_as_any_workload_does(identity, istiod):

@@ -10,6 +10,7 @@ from tests.support.builders.checked_facts import (
     NOW,
     ROOT,
     cluster,
+    east_west,
     link,
     mesh,
     metadata,
@@ -122,6 +123,19 @@ def test_a_cluster_alone_needs_no_network():
     here = cluster("east", replicas=(unnamed,), gateways=(), namespaces=bare)
     assert problems(networks.network(mesh(here))) == []
     assert len(problems(networks.network(mesh(here, precheck=True)))) == 1
+
+
+@pytest.mark.parametrize(("mode", "count"), [("addon", 0), ("split", 2)])
+def test_a_joined_istio_may_have_no_network_and_a_gateway_of_its_own(mode, count):
+    template = {"metadata": {"labels": {"app": "ztunnel"}}, "spec": {"containers": [{}]}}
+    here = cluster(
+        "east",
+        replicas=(replica("east", overview=overview("east", mode=mode)),),
+        namespaces=({"metadata": {"name": "istio-system"}},),
+        daemon_sets=({"metadata": metadata("ztunnel"), "spec": {"template": template}},),
+        gateways=(east_west("other") | {"spec": {"gatewayClassName": "istio-east-west"}},),
+    )
+    assert len(problems(networks.network(mesh(here)))) == count
 
 
 @pytest.mark.provokes("ZtunnelNetworkWrong", "LinkNetworkWrong")
