@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test quick test-newest test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
+.PHONY: help install demo test quick test-newest test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -59,6 +59,10 @@ layers: $(STAMP)
 test-newest: $(STAMP)  ## start what users install, on each Python here, with the newest versions that pip picks
 	PEERD_TEST_NEWEST=1 $(BIN)/pytest tests/e2e/test_packages.py
 
+GUIDES := tests/e2e/test_guides.py
+test-guides: $(STAMP) apiserver helm  ## run the guides' commands on two installed clusters; too slow for `make test`
+	$(BIN)/pytest $(GUIDES)
+
 test-ztunnel: $(STAMP) apiserver helm  ## call between two installed clusters through real ztunnels: ZTUNNEL=/path/to/ztunnel
 	PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) $(BIN)/pytest tests/e2e/test_real_ztunnel.py tests/e2e/test_machines_page.py \
 		tests/e2e/test_real_machine.py tests/e2e/test_real_older_ztunnel.py tests/e2e/test_real_trust_domains.py \
@@ -85,7 +89,7 @@ test-real: $(STAMP)  ## make faults in three real clusters: CONTEXTS=east,west,n
 
 # These tests mostly compute, so one process runs them. The other tests start programs and wait for them.
 ALONE := tests/unit tests/simulation tests/promises tests/fuzz
-CLUSTERS := $(addprefix --ignore=,$(ALONE))
+CLUSTERS := $(addprefix --ignore=,$(ALONE) $(GUIDES))
 
 # Compile the tests once. Otherwise each worker does it.
 collect: $(STAMP)

@@ -33,3 +33,4 @@ jobs:
       - run: make apiserver helm
       # Some tests make network namespaces, which needs root.
       - run: sudo env "PATH=$PATH" .ci/run
+      - run: sudo env "PATH=$PATH" PEERD_TEST_EVERYTHING=1 make test-guides
