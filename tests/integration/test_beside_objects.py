@@ -20,6 +20,12 @@ from tests.support.rigs.kube_read import connect
 CORPUS = sorted(path.stem for path in SCENARIOS.glob("*.yaml"))
 
 
+def stored(server, kind):
+    """Leave out the API server's own Service."""
+    trees = server.admin.items(RESOURCES[kind].api_version, kind)
+    return [tree for tree in trees if tree["metadata"]["name"] != "kubernetes"]
+
+
 class Written:
     """Writes the generated objects of one cluster in a scenario, using peerd's own writer."""
 
@@ -51,7 +57,7 @@ class Written:
         """Return the stored objects by `<Kind>/<namespace>/<name>`, with only the fields that peerd sets."""
         trees = {}
         for kind in RESOURCES:
-            for tree in self._server.admin.items(RESOURCES[kind].api_version, kind):
+            for tree in stored(self._server, kind):
                 meta = tree["metadata"]
                 kept = {part: meta[part] for part in ("namespace", "name", "labels", "annotations")}
                 trees[f"{kind}/{meta['namespace']}/{meta['name']}"] = {
@@ -103,7 +109,7 @@ async def test_restart_finds_its_objects_and_writes_nothing(api_server, transpor
     writer = Writer(KubeClient(transport), clock=SystemClock(), source=random.Random(1))
     objects = GeneratedObjects(writer)
     for kind in RESOURCES:
-        for tree in api_server.admin.items(RESOURCES[kind].api_version, kind):
+        for tree in stored(api_server, kind):
             meta = tree["metadata"]
             objects.observe([GeneratedChange(kind, ObjectKey(meta["namespace"], meta["name"]), tree)])
     objects.update(generated.items())
