@@ -171,8 +171,10 @@ def _worst(names: Iterable[FederatedName]) -> FederatedName | None:
 def _federated(
     cluster: str, names: Sequence[FederatedName], stale: Collection[str], *, external: bool
 ) -> Condition:
-    hosts = ", ".join(sorted({name.host for name in names}))
-    most = max(names, key=lambda name: (name.others, name.own))
+    """A closed name is left out while another one is open. A problem of its own reports it."""
+    shown = [name for name in names if _routed_reason(name) != CLOSED] or names
+    hosts = ", ".join(sorted({name.host for name in shown}))
+    most = max(shown, key=lambda name: (name.others, name.own))
     served = _served_by(hosts, most, cluster, stale)
     if not any(name.own for name in names):
         fix = (

@@ -246,6 +246,14 @@ def test_it_is_no_error_while_the_ordinary_name_spans_clusters():
     assert [each.reason for each in shown if each.type == ROUTED] == ["AsUsual"]
 
 
+def test_a_closed_global_name_does_not_make_the_open_name_look_unserved():
+    both = [*waypoint(), reviews("global-only"), SERVER, policy(TO_SERVICE)]
+    east, _ = clusters(*both, east=both)
+    federated, *_ = service_conditions("east", list(east.federation.values()), (), ())
+    assert federated.message.startswith(f"{ORDINARY} is served by clusters")
+    assert "closed" not in federated.message
+
+
 def _refusing(principal, *more, **options):
     return policy(TO_WAYPOINT, source={"principals": [principal, *more]}, **options)
 
