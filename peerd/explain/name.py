@@ -14,7 +14,7 @@ from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, pars
 from peerd.model.audience import EVERYBODY, NOBODY
 from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.key_values import split_list
-from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, SCOPE
+from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, ISTIO_GLOBAL, SCOPE
 from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.keys import KeyProblem
 from peerd.model.problems.names import NarrowNameProblem
@@ -231,6 +231,14 @@ def _exports(view: View) -> bool:
     return any(not share.link for share in view.served.shares)
 
 
+def not_offered(service: Service, home: View, far: View) -> _Cause | None:
+    """Say why *far* adds no endpoint to a name that should span clusters."""
+    call, own = Call(service.hostname, namespace=service.namespace), home.service_object(service)
+    if not home.served.shares and dig(own, "metadata", "labels", ISTIO_GLOBAL) != "true":
+        return None
+    return _not_imported(call, home, far) if _exports(far) else _not_chosen(call, home, far)
+
+
 def _not_imported(call: Call, home: View, far: View) -> _Cause:
     link = home.served.link(far.cluster)
     service = far.objects.get("Service", *service_of(call.host, call.namespace))
@@ -258,14 +266,15 @@ def _not_chosen(call: Call, home: View, far: View) -> _Cause | None:
     listed_there = split_list(EVERYBODY if text is None else text)
     is_listed = bool({home.cluster, EVERYBODY}.intersection(listed_there))
     chosen = far.served.exported_to
-    if is_listed and (chosen is None or home.cluster in chosen):
-        return None
+    is_left_out = is_listed and chosen is not None and home.cluster not in chosen
     if not far.from_objects:
         objects = (f"{kind}/{namespace}/{name}" for kind in ("Service", "ServiceEntry"))
         for problem in far.served.problems_of(*objects):
             is_mistake = problem.code == KeyProblem.UnreadableRestriction.code
-            if is_mistake or (is_listed and home.cluster in problem.clusters):
+            if is_mistake or (is_left_out and home.cluster in problem.clusters):
                 return f"{far.cluster} withholds it ({problem.field}: {problem.message})", problem.fix
+    if is_listed and not is_left_out:
+        return None
     fix = f"add {home.cluster} to the annotation {EXPORT_TO} there, on the Service or its Namespace"
     return f"{far.cluster} exports it only to {listed(listed_there) or NOBODY}", fix
 

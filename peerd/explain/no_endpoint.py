@@ -8,7 +8,7 @@ from peerd.explain.clusters import unseen
 from peerd.explain.facts import Share, Tree, condition, dig
 from peerd.explain.hops import Hop, Result, Step, failure
 from peerd.explain.hostnames import object_of
-from peerd.explain.name import closed
+from peerd.explain.name import closed, not_offered
 from peerd.explain.records import own_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service
@@ -57,6 +57,10 @@ def causes(
         or _inside(cluster, others.get(cluster), service, port, home)
         for cluster in (*peers, *exporters)
     ]
+    for cluster, far in others.items():
+        if cluster not in {*peers, *exporters} and (cause := not_offered(service, home, far)):
+            problem = CallProblem.NoPathToCluster.of(*cause)
+            ranked.append((_CLEAR, failure(problem).at(Step.CLUSTERS, cluster, Fraction())))
     is_ours = any(not each.link for each in home.served.shares) or home.service_object(service) is not None
     if is_ours or not ranked:
         missing = why_missing(service, port, home, from_afar=False)

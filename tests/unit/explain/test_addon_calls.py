@@ -24,6 +24,12 @@ def mesh_of(east, west=(PLAIN,), **options):
     return Mesh(mode=RunMode.ADDON, east=[CLIENT, *east], west=[*west, SERVER], **options)
 
 
+@pytest.mark.parametrize("host", [HOST, ORDINARY])
+def test_a_cluster_that_withholds_its_pods_is_named_before_our_lack_of_pods(host):
+    misspelt = service("reviews", BY_RULE, ports=[HTTP], annotations={"peering.peerd.io/exportto": "east"})
+    assert "west withholds it" in mesh_of([PLAIN], [misspelt]).explain(host).verdict
+
+
 def answering(explanation):
     assert explanation.decisive is None
     return {hop.cluster for hop in explanation.hops if hop.step == "pods"}
