@@ -127,7 +127,7 @@ def test_a_demo_that_is_interrupted_leaves_nothing_behind(tmp_path, sent, code):
     environment = {**os.environ, "TMPDIR": str(tmp_path), "COLUMNS": "200"}
     demo = subprocess.Popen(
         # A background process ignores SIGINT, and its children inherit that.
-        ["env", "--default-signal=INT", sys.executable, "-m", "peerd.cli.main", "demo"],
+        ["env", "--default-signal=INT", sys.executable, "-m", "peerd.cli.main", "demo", "--patience=60"],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
@@ -137,6 +137,8 @@ def test_a_demo_that_is_interrupted_leaves_nothing_behind(tmp_path, sent, code):
         for line in demo.stdout:
             if "sent its ztunnel" in line:
                 break
+        else:
+            pytest.fail(f"the demo ended early: {demo.stderr.read()}")
         children = Path(f"/proc/{demo.pid}/task/{demo.pid}/children").read_text().split()
         assert len(children) == 2
         demo.send_signal(sent)
