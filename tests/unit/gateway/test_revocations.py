@@ -104,7 +104,7 @@ def test_the_list_of_the_ca_counts_together_with_the_config_map():
     assert revocations.serials == ("08",)
 
 
-@pytest.mark.parametrize("damaged", [b"", GOOD[:100].encode()])
+@pytest.mark.parametrize("damaged", [b"", GOOD[:100].encode()], ids=["empty", "cut short"])
 def test_a_list_of_the_ca_that_is_damaged_at_the_start_revokes_what_it_did_before(tmp_path, damaged):
     Revocations("istio-system", table := Table(tmp_path / "revocations")).set_ca(ca(text=GOOD.encode()))
     table.close()
