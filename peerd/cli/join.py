@@ -7,6 +7,7 @@ import click
 import msgspec
 
 from peerd.cli.contexts import FINDINGS, Names, Session, contexts_option, with_session
+from peerd.cli.link import approve_root_option
 from peerd.cli.parameters import Duration, InputFile, Text
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
@@ -74,12 +75,7 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     type=InputFile("rb"),
     help="A file with Helm values below the keys peerd and peering. Later runs keep them.",
 )
-@click.option(
-    "--approve-root",
-    "roots",
-    multiple=True,
-    metavar="SHA256",
-    type=Text(forms.SHA256),
+@approve_root_option(
     help="With --yes: a root of the plan that the other clusters may trust. May be repeated.",
 )
 @click.option(

@@ -1,6 +1,7 @@
 """`peerd multicluster link`."""
 
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 from typing import IO
 
@@ -28,6 +29,9 @@ Examples:
   peerd multicluster link --contexts east,west --add-trust-domains
   peerd multicluster link --contexts east,west -o values --dir links
 """
+approve_root_option = partial(
+    click.option, "--approve-root", "roots", multiple=True, metavar="SHA256", type=Text(forms.SHA256)
+)
 
 
 @click.command(epilog=_EXAMPLES)
@@ -58,12 +62,7 @@ Examples:
     help="Let clusters with one root and different trust domains call each other. This changes what some"
     " policies mean: see docs/optional/trust-domains.md.",
 )
-@click.option(
-    "--approve-root",
-    "roots",
-    multiple=True,
-    metavar="SHA256",
-    type=Text(forms.SHA256),
+@approve_root_option(
     help="Trust the other cluster's root that has this key, as `peerd certs show` prints it. That root can"
     " then sign any identity that our ztunnels accept. May be repeated.",
 )
