@@ -75,8 +75,8 @@ class GlobalDetours:
         if not entry.ports or _NO_WAYPOINT not in entry.labels or _namespace(entry) != entry.namespace:
             return {}
         if not self._is_idle(ctx, entry):
-            # A detour that exists already takes over with one write. That is worth its objects only if the
-            # owner has asked for the global name.
+            # If the detour is created in advance, a fail-over needs only one write. It costs extra objects,
+            # so we do that only if the Service's owner has asked for the global name.
             name = ctx.get(self._names.names, entry.name_key)
             if not self._is_asked_for(ctx, entry) or name is None or not name.peers:
                 return {}

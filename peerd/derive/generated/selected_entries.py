@@ -164,7 +164,7 @@ class SelectedEntries:
         )
 
     def _entries(self, ctx: Context, _key: str, offer: _Offer) -> dict[str, GeneratedWorkloadEntry]:
-        """Istiod adds up all that a Service selects. So a hidden entry has only the missing weight."""
+        """Istiod sums the weights of all entries that a Service selects, so subtract the shared ones."""
         others = {
             each.selector: each.entries
             for each in ctx.same(self._of_others) or ()

@@ -68,13 +68,13 @@ def former_flags(site: Site) -> Flags:
 
 
 def envoy_network(site: Site) -> str:
-    """Return the network on which istiod's Envoys say they are."""
+    """Return the network name that waypoints and ingress gateways report to istiod."""
     variables = (site.proxy_config or {}).get("spec", {}).get("environmentVariables") or {}
     return str((site.istio.proxy_variables | variables).get(PROXY_NETWORK, ""))
 
 
 def plan_network(plan: Plan, site: Site) -> None:
-    """Istiod gives an Envoy without a network no remote endpoint.
+    """Give Envoys a network name. Without one, istiod sends them no remote endpoints.
 
     The mesh itself stays without a network name. After a change of the Namespace's label, each ztunnel would
     skip the waypoints of all Services, and so their policies, until it restarts.

@@ -36,7 +36,7 @@ def _version(workload: Tree) -> str:
 
 
 async def plan_join(sites: Sequence[Site]) -> Plan:
-    """Links come when all clusters trust each other, and remote secrets go when the links work."""
+    """First let the clusters trust each other, then link them, and only then remove remote secrets."""
     plan = Plan()
     for site in sites:
         _check(plan, site)
