@@ -356,6 +356,7 @@ class PeerView(Record, frozen=True):
     info: PeerInfo | None
     freshness: Freshness
     barred: bool = False  # its list of importers leaves us out, so its gateway refuses our calls
+    cut_off: bool = False  # it is still fresh, but this replica has no connection on which it answers
 
 
 class Allocation(Record, frozen=True):

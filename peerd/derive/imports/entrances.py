@@ -104,13 +104,13 @@ def find_entrances(
     *,
     home: str = "",
     beside_istiod: bool = False,
-    stale: bool = False,
+    cut_off: bool = False,
 ) -> Entrances:
     """Return the addresses of the peer's gateway for an istio-remote Gateway.
 
     *info* is the peer's description. An address in *info* is used only if *usable* returns true for its host.
-    *home* is our cluster id. If the peer is *stale*, another replica may have recorded newer addresses in the
-    Gateway's status.
+    *home* is our cluster id. If this replica is *cut_off* from the peer, another one may have recorded newer
+    addresses in the Gateway's status.
 
     An automatic link only repeats what clusters have announced. So its addresses count only while the peer
     itself announces them, and they never have the rank of addresses that an operator wrote.
@@ -121,8 +121,7 @@ def find_entrances(
     dialled = tuple(address.value for address in gateway.spec.addresses if address.value)
     cluster = gateway.metadata.labels.get(keys.CLUSTER)
     recorded = recorded_entrances(gateway)
-    is_old = info is None or (stale and not announced_places(info).isdisjoint(recorded.previous))
-    if recorded.current and is_old:
+    if recorded.current and (info is None or (cut_off and _is_newer(recorded, info, history))):
         info = info or PeerInfo(cluster or gateway.metadata.name, "", "", "")
         info = msgspec.structs.replace(info, addresses=recorded.current)
         history = recorded_history(recorded, dialled)
@@ -163,6 +162,13 @@ def find_entrances(
         outdated,
         record,
     )
+
+
+def _is_newer(record: GatewayRecord, info: PeerInfo, history: GatewayHistory) -> bool:
+    """Return whether *record* shows a move of the gateway that this replica has missed."""
+    announced = announced_places(info)
+    has_left = not announced.isdisjoint(record.previous)
+    return has_left or not announced.union(history.previous).issuperset(map(_place, record.current))
 
 
 def _place(address: DataPlaneAddress) -> HostPort:

@@ -241,7 +241,7 @@ class NetworkGateways:
             ctx.same(self._histories) or GatewayHistory(),
             home=self._settings.cluster_id,
             beside_istiod=self._beside_istiod,
-            stale=view is not None and view.freshness is Freshness.STALE,
+            cut_off=view is not None and (view.cut_off or view.freshness is Freshness.STALE),
         )
 
     def _find_gateways(self, ctx: Context, gateway: Gateway, *, spare: bool) -> tuple[NetworkGateway, ...]:

@@ -24,7 +24,7 @@ class GatewayHistories:
         self._held: dict[ObjectKey, GatewayHistory] = {}
 
     def begin(self, remote: RemotePeer, stored: GatewayHistory, *, valid: bool) -> list[Change]:
-        """Start a peer's history from *stored*, or else from its Gateway's status. Return the changes.
+        """Start a peer's history from *stored*, or its Gateway's status if that is newer. Return the changes.
 
         *valid* is false if the peer's stored data does not match its current Gateway.
         """
@@ -33,7 +33,10 @@ class GatewayHistories:
         if not valid and stored != _NOTHING:
             self._storage.set_history(key, _NOTHING)
             changes, stored = removed(key, stored), _NOTHING
-        history = stored if stored != _NOTHING else recorded_history(remote.record, remote.addresses)
+        recorded = recorded_history(remote.record, remote.addresses)
+        probed = {*stored.data.answering, *stored.data.silent}
+        is_current = probed >= {*recorded.data.answering} and {*stored.previous} >= {*recorded.previous}
+        history = stored if is_current else recorded
         self._held[key] = history
         return [*changes, *added(key, history)]
 

@@ -67,6 +67,7 @@ class _Peer:
     freshness: Freshness = Freshness.STALE
     reported: Freshness | None = None  # the freshness that was last passed to derivation
     connections: int = 0
+    answers: bool = False  # it has answered a heartbeat on a connection that is still open
     synced: bool = False  # the peer has synced since this process started
     complete: bool = False  # a full sync ended, and the imports were not withdrawn after that
     given_up: bool = False  # the peer expired without ever answering (see `unsynced`)
@@ -139,7 +140,8 @@ class Importer:
         for stored in self._restored.values():
             info, imports = restore_imports(stored, self._local)
             age = freshness(stored.last_heartbeat, now, 0, self._rules)
-            changes.append(PeerChange(stored.peer, PeerView(stored.peer, info, age)))
+            view = PeerView(stored.peer, info, age, cut_off=age is Freshness.FRESH)
+            changes.append(PeerChange(stored.peer, view))
             changes += added(stored.peer, stored.history)
             changes += imports.changes(stored.peer)
         return changes
@@ -226,6 +228,7 @@ class Importer:
             peer.connections -= 1
             if self._peers.get(key) is peer:
                 self.update_freshness(key, now)
+                self._set_answers(peer, answers=peer.answers and peer.connections > 0)
 
         return closed
 
@@ -343,6 +346,7 @@ class Importer:
         peer = self._peers[key]
         peer.last_heartbeat = now
         self._storage.set_heartbeat(key, now)
+        self._set_answers(peer, answers=True)
         self._set_freshness(peer, Freshness.FRESH)
 
     def ageing(self, now: float) -> list[ObjectKey]:
@@ -489,6 +493,11 @@ class Importer:
             changes = withdrawals(key, peer.imports.pop(len(peer.imports)))
             self._send([*changes, PeerChange(key, None), *self.histories.end(key)])
 
+    def _set_answers(self, peer: _Peer, *, answers: bool) -> None:
+        before, peer.answers = peer.answers, answers
+        if before != answers and peer.freshness is Freshness.FRESH:
+            self._send([self._view(peer)])
+
     def _set_freshness(self, peer: _Peer, now: Freshness) -> None:
         if peer.freshness is now:
             return
@@ -519,7 +528,8 @@ class Importer:
     def _view(self, peer: _Peer) -> PeerChange:
         self._domains = None
         peer.reported = Freshness.STALE if peer.withdrawing else peer.freshness
-        return PeerChange(peer.remote.key, PeerView(peer.remote.key, peer.info, peer.reported, peer.barred))
+        key, cut_off = peer.remote.key, peer.reported is Freshness.FRESH and not peer.answers
+        return PeerChange(key, PeerView(key, peer.info, peer.reported, peer.barred, cut_off))
 
     def _send(self, changes: Sequence[Change]) -> None:
         if changes:

@@ -8,18 +8,33 @@ import pytest
 from peerd.limits import TOLD_NODES
 from peerd.model.address import NamespacedHostname, NetworkAddress, ip_text
 from peerd.model.changes import GatewayHistoryChange, ImportChange, PeerChange
-from peerd.model.federation import Answers, DataPlaneAddress, Freshness, GatewayHistory, PeerInfo, PeerView
+from peerd.model.federation import (
+    Answers,
+    DataPlaneAddress,
+    Freshness,
+    GatewayHistory,
+    GatewayRecord,
+    PeerInfo,
+    PeerView,
+)
 from peerd.model.gateway_history import announced_places, remember
 from peerd.model.gateway_record import recorded_history, write_record
 from peerd.model.kube.gateway import GatewayAddressField
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
+from peerd.model.resource import PEER_INFO
+from peerd.peering.core.importer import Importer
+from peerd.peering.core.resources import PEER_INFO_NAME, encode_peer_info, peer_info_payload
+from peerd.peering.core.storage import StoredPeer, StoredResource
 from tests.support.rigs.clusters import Cluster, pod, put, remote_gateway, service, system
 from tests.support.rigs.peering import service as exported
 from tests.unit.derive.builders import NAME
+from tests.unit.peering.west import EAST, received
 
 WEST = ObjectKey("istio-system", "west")
 OLD, NEW = "203.0.113.7", "203.0.113.9"
+THIRD = "203.0.113.11"
+NOW = 1_000_000.0
 LABEL = {"topology.istio.io/cluster": "west"}
 BY_NODE_PORT = {"peering.solo.io/preferred-data-plane-service-type": "NodePort"}
 MOVED = f"the gateway of cluster west is no longer at {OLD} but at {NEW}"
@@ -270,3 +285,52 @@ def test_a_replica_with_an_outdated_peer_info_finds_the_new_address_in_the_statu
     other.apply([peer_change(info(OLD), Freshness.STALE)])
     assert other.used == {f"{NEW}:15008"}
     assert (other.peer.announced, other.peer.record) == (moved.peer.announced, moved.peer.record)
+
+
+class Replica(Cluster):
+    """A new Pod of east. It restores a snapshot of five seconds ago, in which west was at *address*."""
+
+    def __init__(self, address, record):
+        super().__init__("east", [system("east"), link_with_record(OLD, record)])
+        self.importer = Importer(EAST, self.apply)
+        resource = StoredResource(WEST, PEER_INFO, PEER_INFO_NAME, "", peer_info_payload(info(address)))
+        history = GatewayHistory((OLD,), data=Answers(((address, 15008),)))
+        self.importer.restore([StoredPeer(WEST, NOW - 5, (resource,), True, history)])
+        self.importer.configure(WEST, self.peers[str(WEST)], NOW)
+
+    def connect(self, address):
+        closed = self.importer.connection_opened(WEST)
+        self.importer.put(WEST, PEER_INFO, [received(encode_peer_info(info(address)))])
+        self.importer.heartbeat(WEST, NOW)
+        return closed
+
+    @property
+    def calls_and_dials(self):
+        dialled = [host for host, _ in self.peers[str(WEST)].announced]
+        return [way.value for way in self.paths.values() if not way.spare], dialled
+
+
+@pytest.mark.parametrize("stored", [OLD, THIRD, NEW])
+def test_a_fresh_snapshot_from_before_a_move_does_not_undo_it(moved, stored):
+    """The status is written at once, but a snapshot may wait for half a minute."""
+    replica = Replica(stored, moved.peer.record)
+    assert replica.calls_and_dials == ([NEW], [NEW])
+    assert replica.peers[str(WEST)].record == moved.peer.record
+    replica.connect(NEW)
+    assert replica.calls_and_dials == ([NEW], [NEW])
+
+
+def test_a_replica_follows_the_status_as_soon_as_it_loses_the_peer(moved):
+    """It may become the leader before the peer is stale, and would then erase the new address."""
+    replica = Replica(OLD, GatewayRecord())
+    closed = replica.connect(OLD)
+    replica.apply([link_with_record(OLD, moved.peer.record)])
+    assert replica.calls_and_dials == ([OLD], [])
+    closed(NOW)
+    assert replica.calls_and_dials == ([NEW], [NEW])
+
+
+def test_a_move_that_the_status_does_not_show_yet_outlasts_the_connection(moved):
+    replica = Replica(NEW, moved.peer.record)
+    replica.connect(THIRD)(NOW)
+    assert replica.peers[str(WEST)].announced == ((THIRD, 15012),)

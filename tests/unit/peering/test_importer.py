@@ -178,8 +178,9 @@ def test_imports_do_not_expire_while_a_connection_is_open(world):
     world.importer.update_freshness(KEY, NOW + 90_000)
     assert world.changes() == [PeerChange(KEY, PeerView(KEY, INFO, Freshness.STALE))]
     world.importer.heartbeat(KEY, NOW + 90_000)
-    closed(NOW + 90_001)
     assert world.changes() == [PeerChange(KEY, PeerView(KEY, INFO, Freshness.FRESH))]
+    closed(NOW + 90_001)
+    assert world.changes() == [PeerChange(KEY, PeerView(KEY, INFO, Freshness.FRESH, cut_off=True))]
 
 
 def test_an_expired_peer_stays_so_until_it_answers(world):
@@ -346,7 +347,7 @@ def test_saved_imports_are_the_first_derivations_input_and_stay_when_their_gatew
     world.importer.restore([stored(NOW - 10, service("a"))])
     first = world.importer.restored_changes(NOW)
     assert first == [
-        PeerChange(KEY, PeerView(KEY, INFO, Freshness.FRESH)),
+        PeerChange(KEY, PeerView(KEY, INFO, Freshness.FRESH, cut_off=True)),
         ImportChange(KEY, "shop/a", service("a")),
     ]
     world.importer.configure(KEY, REMOTE, NOW)
@@ -393,7 +394,7 @@ def test_saved_imports_are_checked_against_the_present_gateway(edit):
     world.importer.restore([kept])
     world.importer.configure(KEY, msgspec.structs.replace(REMOTE, **edit), NOW)
     assert world.changes() == [
-        PeerChange(KEY, PeerView(KEY, None, Freshness.FRESH)),
+        PeerChange(KEY, PeerView(KEY, None, Freshness.FRESH, cut_off=True)),
         ImportChange(KEY, "shop/a", None),
     ]
     assert world.importer.resume_state(KEY) == ResumeState("", {}), "the peer must send a full sync"
@@ -450,4 +451,5 @@ def test_services_kept_without_a_peer_info_that_can_be_read_are_not_served():
     world = World()
     kept = stored(NOW - 10, service("a"))
     world.importer.restore([msgspec.structs.replace(kept, resources=kept.resources[1:])])
-    assert world.importer.restored_changes(NOW) == [PeerChange(KEY, PeerView(KEY, None, Freshness.FRESH))]
+    unknown = PeerView(KEY, None, Freshness.FRESH, cut_off=True)
+    assert world.importer.restored_changes(NOW) == [PeerChange(KEY, unknown)]
