@@ -70,12 +70,14 @@ def _service(
             continue
         level = _LEVELS.get(condition["reason"], Level.ERROR)
         found = [*map(finding_of, problems.get((name, kind), ()))]
+        # A further problem does not change the condition's time, so only the oldest of them began then.
+        since = condition["lastTransitionTime"] if len(found) <= 1 else ""
         for each in found or [Finding(level, f"{name}: {condition['message']}", name)]:
             level, fix = Level.UNKNOWN if condition["reason"] == WAITING else each.level, each.fix
             if each.code == ReachProblem.NamespaceOutsideMesh.code:
                 ambient = tree["metadata"]["namespace"], "istio.io/dataplane-mode=ambient"
                 fix = here.kubectl("label", "namespace", *ambient)
-            yield replace(each, level=level, since=condition["lastTransitionTime"], works=works, fix=fix)
+            yield replace(each, level=level, since=since, works=works, fix=fix)
 
 
 def exported(here: ClusterFacts) -> list[Tree]:

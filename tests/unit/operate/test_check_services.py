@@ -50,6 +50,12 @@ def test_a_problem_gets_its_age_from_the_condition_and_a_command():
     assert problem.fix.endswith("label namespace shop istio.io/dataplane-mode=ambient")
 
 
+def test_problems_that_share_a_condition_have_no_age():
+    both = [ReachProblem.NamespaceOutsideMesh("Service/shop/reviews", "spec.selector", each) for each in "ab"]
+    bad = condition("peering.peerd.io/Reachable", "False", "m", "OutsideMesh")
+    assert [each.since for each in problems(checked("services", *both, services=(service(bad),)))] == ["", ""]
+
+
 @pytest.mark.parametrize(
     ("conditions", "level"),
     [
