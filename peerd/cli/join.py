@@ -12,6 +12,7 @@ from peerd.cli.parameters import Duration, InputFile, Text
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
 from peerd.model.documents import UnreadableFileError, read_settings
+from peerd.model.key_values import sha256
 from peerd.operate.clusters import Cluster
 from peerd.operate.join import releases
 from peerd.operate.join.plans import findings, plan_join, plan_leave
@@ -128,7 +129,7 @@ async def join(
     for site in sites:
         _say_lines("\n".join((f"Found in {site}:", *findings(site))))
     plan = await plan_join(sites)
-    unapproved = plan.new_roots - {each.replace(":", "").lower() for each in roots}
+    unapproved = plan.new_roots - set(map(sha256, roots))
     if yes and unapproved:
         words = " ".join(f"--approve-root {each}" for each in sorted(unapproved))
         plan.problems.append(f"--yes: does not approve a new root; compare it, and add {words}")

@@ -12,6 +12,7 @@ from peerd.cli.manifests import directory_option, show_file, wait_option
 from peerd.cli.parameters import InputFile, Text, choice
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
+from peerd.model.key_values import sha256
 from peerd.model.keys import IMPORTERS
 from peerd.operate.card import Card, read_card
 from peerd.operate.files import files
@@ -116,7 +117,7 @@ async def link(
         fail(
             "-o values: prints links only; write trust domains and roots in trustedDomains of the chart peerd"
         )
-    consent = Consent(add_trust_domains, frozenset(each.replace(":", "").lower() for each in roots))
+    consent = Consent(add_trust_domains, frozenset(map(sha256, roots)))
     clusters = await session.open(contexts)
     wanted = Wanted(tuple(pairs), _read_cards(peers), namespace, pin or one_way, consent)
     links = await plan_links(clusters, wanted, session.attempt)

@@ -1,11 +1,10 @@
 """The Gateways that link clusters, as the chart `peering` writes them."""
 
-import re
 from collections.abc import Mapping
 from typing import Any
 
 from peerd.derive.imports.entrances import XDS_PORT
-from peerd.model import keys
+from peerd.model import forms, keys
 from peerd.model.federation import DataPlaneAddress, Member
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import (
@@ -57,7 +56,7 @@ def remote_gateway(name: str, where: str, card: Card, here: Overview, *, pin: bo
 
     Values that are the same in both clusters, or that peerd learns from the peer, are left out.
     """
-    if pin and not re.fullmatch(r"[0-9a-f]{64}", card.certificates.issuer.replace(":", "").lower()):
+    if pin and not forms.fits(forms.SHA256, card.certificates.issuer):
         raise NotDoneError(
             f'the link to cluster "{card.cluster}" cannot be pinned: certificates.issuer in its peer file'
             " is not the SHA-256 of a CA; make the file again when that cluster's peerd has its certificate"
