@@ -174,6 +174,23 @@ def test_operations_installs_upgrades_and_uninstalls(api_server, clusters):
     eventually_equal(lambda: ours(api_server), {"configmaps/istio-ca-root-cert"}, east.trouble)
 
 
+def test_a_generated_script_stops_at_an_istio_that_it_did_not_install(api_server, clusters):
+    _, shell = clusters.add("east", api_server)
+    files(section("docs/platform/install.md", "Install"), shell)
+    shell.run(
+        "kubectl create namespace istio-system\n"
+        "kubectl create deployment istiod --image istiod --replicas 0 --namespace istio-system\n"
+        # The first step is enough: it sets the network.
+        "peerd install east.yaml --generate | sed '/^# The Gateway API/,$d' > east.sh"
+    )
+    labels = partial(shell.run, "kubectl get namespace istio-system --show-labels")
+    assert "use `peerd join`" in shell.run("! sh east.sh")
+    assert "topology.istio.io/network" not in labels()
+    shell.run("over_istio=yes sh east.sh")
+    assert "topology.istio.io/network" in labels()
+    assert "peerd join" not in shell.run("sh east.sh"), "the installation is now peerd's"
+
+
 def test_the_manifests_install_and_uninstall_without_helm(api_server, clusters):
     """Apply `manifests/crds` and `manifests/base` unchanged, then uninstall as the manual says."""
     cluster, shell = clusters.add("east", api_server)

@@ -13,11 +13,9 @@ from peerd.operate.clusters import Cluster, open_clusters
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.running_istio import Istio, NoIstiodError, read_istio
-from peerd.operate.install.script import MANAGER
+from peerd.operate.install.script import ISTIODS, MANAGER
 from peerd.operate.install.tools import Tools, ask
 from peerd.operate.trees import NAMESPACE
-
-_ISTIODS = "--all-namespaces --selector 'app=istiod,app.kubernetes.io/name!=peerd'"
 
 
 def foreign_mesh(wanted: InstallFile, tools: Tools) -> list[str]:
@@ -28,7 +26,7 @@ def foreign_mesh(wanted: InstallFile, tools: Tools) -> list[str]:
             return await refusals(wanted, cluster)
 
     try:
-        return asyncio.run(look()) if ask(f"{tools.kubectl} get deployment {_ISTIODS} --output name") else []
+        return asyncio.run(look()) if ask(f"{tools.kubectl} get deployment {ISTIODS} --output name") else []
     except (ApiError, ApiUnreachableError, BundleError, CredentialsError) as error:
         raise NotDoneError(str(error)) from error
 

@@ -44,6 +44,7 @@ def _header(wanted: InstallFile, planned: Sequence[Release]) -> Iterator[str]:
     """Name what the objects leave out: a key must not be committed, and the rest is shared with others."""
     namespace = wanted.namespace
     yield f"Cluster {wanted.cluster}: peerd {__version__} in mode {wanted.mode}, Istio {wanted.version}"
+    yield "If the cluster already runs an Istio that peerd did not install, use `peerd join` instead."
     yield "Written by `peerd install --generate`. The cluster needs these first, unless it has them:"
     yield f"  kubectl apply --server-side --filename {shlex.quote(wanted.gateway_api)}"
     for name in sorted({each.namespace for each in planned} - {"kube-system"}):

@@ -14,6 +14,7 @@ from peerd.operate.install.tools import Tools
 
 GATEWAYS = "gateways.gateway.networking.k8s.io"
 MANAGER = "peerd-install"
+ISTIODS = "--all-namespaces --selector 'app=istiod,app.kubernetes.io/name!=peerd'"
 NO_CA = (
     "There is no Secret cacerts, so this cluster gets a root of its own, and other clusters do not trust it."
     " See `peerd certs cluster --help`."
@@ -48,6 +49,7 @@ def script(wanted: InstallFile, kubeconfig: str = "", context: str = "") -> str:
         "# Needs kubectl and helm. Run it again to upgrade.\n"
         + PREAMBLE
         + ("" if wanted.charts else "charts=${charts:-$(peerd charts)}\n"),
+        _istio_guard(wanted, tools),
         mode_guard(wanted, tools),
     ]
     for step in steps(wanted, tools):
@@ -97,6 +99,21 @@ def mode_guard(wanted: InstallFile, tools: Tools) -> str:
         "  *) echo 'peerd runs in another mode here; first follow docs/platform/migration.md' >&2\n"
         "     exit 1 ;;\n"
         "esac\n"
+    )
+
+
+def _istio_guard(wanted: InstallFile, tools: Tools) -> str:
+    """A script cannot compare roots and names as foreign.py does, so it stops at every foreign Istio."""
+    return (
+        f"istiods=$({tools.kubectl} get deployments {ISTIODS} --output name)\n"
+        'if [ -n "$istiods" ] && [ "${over_istio:-}" != yes ] &&\n'
+        f"  ! {tools.kubectl} get namespace {wanted.namespace} --ignore-not-found \\\n"
+        f"    --output 'jsonpath={{.metadata.managedFields[*].manager}}' | grep -qw {MANAGER}\n"
+        "then\n"
+        "  echo 'Istio runs here, and peerd did not install it; use `peerd join`.' >&2\n"
+        "  echo 'If this script keeps its root, trust domain, cluster and network, set over_istio=yes.' >&2\n"
+        "  exit 1\n"
+        "fi\n"
     )
 
 
