@@ -106,9 +106,9 @@ class Prober:
         services_of, endpoints_of = _by_link(services), _by_link(endpoints)
         for link in dict.fromkeys((*services_of, *endpoints_of)):
             key = ObjectKey.parse(link)
-            self._links.setdefault(key, LinkResults())
-            self._workloads.update(key, services_of[link], endpoints_of[link])
-            self._updated(key)
+            results = self._links.setdefault(key, LinkResults())
+            if self._workloads.update(key, services_of[link], endpoints_of[link]) or results.is_empty:
+                self._updated(key)
 
     def _updated(self, key: ObjectKey) -> None:
         if self._links[key].is_empty:

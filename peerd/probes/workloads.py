@@ -86,8 +86,11 @@ class WorkloadProber:
         key: ObjectKey,
         services: Iterable[tuple[str, ProbedService | None]],
         endpoints: Iterable[tuple[str, Workload | None]],
-    ) -> None:
-        """Receive the changes of one link."""
+    ) -> bool:
+        """Receive the changes of one link, and return whether they may have changed its results.
+
+        Results cover all services of a peer. A sync must not compute them again for every few new ones.
+        """
         link = self._results(key)
         touched: dict[str, Target] = {}
 
@@ -104,10 +107,13 @@ class WorkloadProber:
                 touch(name).put_endpoint(uid, endpoint)
             if endpoint is not None:
                 link.endpoints[uid] = endpoint
+        before = _healths(link)
+        has_results = any(target.checks is not None for target in touched.values())
         for target in touched.values():
             self._place(key, link, target)
         for group in list(link.groups.values()):
             self._start_or_stop(link, group)
+        return has_results or _healths(link) != before or not {None, Health.GOOD}.issuperset(before.values())
 
     def _place(self, key: ObjectKey, link: LinkResults, target: Target) -> None:
         kind, is_shared = target.find_kind(), target.service is not None and target.service.is_shared
@@ -254,6 +260,10 @@ class WorkloadProber:
                 event, gateway=str(group.link), **what, problem=failure, health=checks.health.name.lower()
             )
             self._changed(group.link)
+
+
+def _healths(link: LinkResults) -> dict[Group, Health | None]:
+    return {group: group.checks.health for group in link.groups.values()}
 
 
 def _attempts(group: Group) -> int:

@@ -81,6 +81,23 @@ async def test_one_bad_pod_of_two_drops_nothing(rig, fault):
 
 
 @with_rig
+async def test_services_that_come_and_go_are_reported_only_if_they_change_a_result(rig):
+    broken, other = await with_services(rig, 2)
+    rig.workloads[broken] = [REFUSE]
+    await rig.seconds_until(lambda: rig.faults)
+    rig.changed.clear()
+    rig.add_services("shop/web")
+    assert rig.changed == []
+    rig.prober.workloads([((str(WEST), broken), None)], ())
+    assert rig.faults == {}
+
+    rig.workloads = {other: [REFUSE], "shop/web": [REFUSE]}
+    await rig.seconds_until(lambda: rig.path is Path.WORKLOADS_UNREACHABLE)
+    rig.add_services("shop/late")
+    assert "shop/late" in rig.faults
+
+
+@with_rig
 async def test_a_port_without_pods_drops_nothing(rig):
     await rig.watch(path())
     rig.add_services("shop/web", ports=(79, 80))

@@ -58,6 +58,7 @@ class Rig:
         self.workloads = {}  # the same for each Pod of a service behind a gateway; None is a good Pod
         self.takes_tunnels = self.keeps_connections = True
         self.tunnels = []
+        self.faults = {}  # as last reported
         self.ever_faulty = set()
         self.delay = lambda: 0.01
         self._random = Random(3)
@@ -71,6 +72,8 @@ class Rig:
 
     def _changed(self, key):
         self.changed.append(key)
+        probed = self.results.probed()
+        self.faults = {} if probed is None else probed.services
         self.ever_faulty.update(self.faults)
 
     async def _resolve(self, host):
@@ -137,11 +140,6 @@ class Rig:
             [((str(WEST), service), ProbedService(is_shared=True))], [((str(WEST), uid), pod)]
         )
         return ip
-
-    @property
-    def faults(self):
-        probed = self.results.probed()
-        return {} if probed is None else probed.services
 
     @property
     def results(self):
