@@ -40,6 +40,7 @@ spec:
     - from: [{source: {principals: [cluster.local/ns/web/sa/front]}}]
       to: [{operation: {paths: [PATH]}}]
 """
+DELETE_WAYPOINT_POLICY = "kubectl delete authorizationpolicy waypoint --namespace shop"
 INGRESS = """
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway

@@ -333,8 +333,11 @@ def test_an_ingress_cannot_call_a_global_name_through_our_waypoint_and_the_servi
     eventually(lambda: "ingress gateways cannot call" in status(), "the Service has the warning")
 
 
-@pytest.mark.parametrize("name", ["guarded", "circle"])
-def test_only_the_route_keeps_two_waypoints_from_passing_a_request_back_and_forth(mesh, name):
+@pytest.mark.parametrize(
+    ("name", "expected"), [("guarded", "west 200"), ("circle", "no healthy upstream 503")]
+)
+def test_two_waypoints_never_pass_a_request_back_and_forth(mesh, name, expected):
+    """Both have ejected their Pod. Without the manual's route, neither gets the other as an endpoint."""
     pods = mesh.serve(name, "east", "west", waypoints=("east", "west"))
     east, west = mesh.waypoints["east"], mesh.waypoints["west"]
     for cluster, proxy in mesh.waypoints.items():
@@ -343,16 +346,11 @@ def test_only_the_route_keeps_two_waypoints_from_passing_a_request_back_and_fort
         if name == "guarded":
             mesh.apply_route(name, cluster)
     for cluster, proxy in mesh.waypoints.items():
+        mesh.wait_for_hosts(name, 2 if name == "guarded" else 1, [proxy])
         pods[cluster].answer_with(503)
         while not any(host["health_status"].get("failed_outlier_check") for host in proxy.hosts(name)):
             proxy.call(name)
         pods[cluster].answer_with(200)
     before = west.requests(name)
     (answer,) = east.call(name, seconds=5)
-    passed_back = west.requests(name) - before
-    print(f"west's waypoint passed the request back {passed_back} times")
-    if name == "guarded":
-        assert (answer, passed_back) == ("west 200", 0)
-    else:
-        assert answer == " 000"  # curl got no answer
-        assert passed_back > 1
+    assert (answer, west.requests(name) - before) == (expected, 0)

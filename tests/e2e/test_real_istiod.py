@@ -16,6 +16,7 @@ import pytest
 from tests.e2e.installing import clusters, section
 from tests.e2e.istiods import (
     BEHIND_WAYPOINT,
+    DELETE_WAYPOINT_POLICY,
     GLOBAL,
     INGRESS,
     ISTIOCTL,
@@ -138,13 +139,16 @@ def _call(mode, meshes, installed):
     callers = {"ztunnel": by_name, "ingress": by_ingress, "sidecar": by_sidecar}
     for caller in (*callers, "ztunnel"):  # the results must be the same after a while
         check(caller, callers[caller], documented[caller])
-    reasons = {name: condition(there, name) for name in NAMES}
     reached = "InMesh" if mode == "split" else "Waypoint"
     expected = {"plain": "InMesh", "reviews": reached, "side": "Sidecars", "old": "Sidecars"}
-    assert reasons == {**expected, "bare": "OutsideMesh"}
+    for name, reason in {**expected, "bare": "OutsideMesh"}.items():
+        eventually_equal(partial(condition, there, name), reason, f"the status of {name}")
 
     apply(in_east, waypoint(), *(WITHOUT_PODS.replace("NAME", name) for name in NAMES))
     east.until(partial(east.ready, "waypoint", "shop"), "the waypoint is ready")
+    # With a policy for callers, west's waypoint would replace ours.
+    for shell in (in_east, there):
+        shell.run(DELETE_WAYPOINT_POLICY)
     for name in NAMES:
         eventually(
             partial(goes_through_waypoint, in_the_east, by_name, name), f"{name} has the caller's waypoint"
@@ -214,6 +218,7 @@ def _weigh(mode, meshes, installed):
 def _check_policies(there, west, front):
     """Check that a waypoint's policy and a canary waypoint's weight apply to calls from another cluster."""
     url = "http://reviews.shop.mesh.internal"
+    apply(there, waypoint())
     eventually(lambda: "403" in front.get(f"{url}/admin"), "the waypoint denies what its policy says")
     apply(there, waypoint("canary", "/new"))
     west.until(partial(west.ready, "canary", "shop"), "the new waypoint is ready")

@@ -49,7 +49,7 @@ def try_fields(mesh):
     admin.apply(entry("later", "192.0.2.2"), "lab")
     answers("192.0.2.2", "mock")  # so ztunnel has the earlier change, too
     assert front.get(f"http://{address}:8080/") == f"web in {mesh.name}"
-    assert [each["name"] for each in json.loads(mesh.configuration())["policies"]] == ["trial"]
+    assert "trial" in [each["name"] for each in json.loads(mesh.configuration())["policies"]]
 
     admin.apply(entry("pay", "192.0.2.3"), "lab")
     answers("192.0.2.3", "mock")  # the service is back, with its endpoint

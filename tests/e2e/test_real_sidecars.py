@@ -11,6 +11,7 @@ from peerd.model.keys import BRIDGE
 from tests.e2e.installing import clusters, section
 from tests.e2e.istiods import (
     BEHIND_WAYPOINT,
+    DELETE_WAYPOINT_POLICY,
     GLOBAL,
     INGRESS,
     ISTIOCTL,
@@ -54,14 +55,14 @@ spec:
 NOT_THE_GATEWAY = """
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
-metadata: {name: at-pods, namespace: shop, labels: {deny: gateway}}
+metadata: {name: at-pods, namespace: shop}
 spec:
   action: DENY
   rules: [{from: [{source: {principals: [cluster.local/ns/istio-system/sa/istio-eastwest]}}]}]
 ---
 apiVersion: security.istio.io/v1
 kind: AuthorizationPolicy
-metadata: {name: at-waypoint, namespace: shop, labels: {deny: gateway}}
+metadata: {name: at-waypoint, namespace: shop}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: waypoint}]
   action: DENY
@@ -123,6 +124,11 @@ def _mix(network, mode, meshes, installed):
     callers += [("sidecar", partial(by_name, each)) for each in sidecars]
     _expect(callers, documented, {"own"}, "the bridge is for another caller")
     there.run(annotate + "'web/front,shop/*'")
+    if documented["sidecar"]["reviews"] == "bridge":
+        status = partial(there.run, "kubectl get service reviews --namespace shop --output json")
+        eventually(lambda: "BridgePastPolicy" in status(), "the waypoint's DENY for front closes the bridge")
+        assert "503" in by_name(sidecars[0], "reviews")
+    there.run(DELETE_WAYPOINT_POLICY)
     _expect(callers, documented, {"own", "bridge"}, "the bridge is for these callers")
     eventually(partial(_have_reason, there, "Bridged"), "the Services say that they have a bridge")
     if documented["sidecar"]["reviews"] == "bridge":
@@ -136,10 +142,13 @@ def _mix(network, mode, meshes, installed):
     )
     apply(in_east, waypoint(), *(WITHOUT_PODS.replace("NAME", name) for name in MIXED))
     east.until(partial(east.ready, "waypoint", "shop"), "the waypoint is ready")
+    # With a policy for callers, west's waypoint would replace ours.
+    in_east.run(DELETE_WAYPOINT_POLICY)
+    there.run("kubectl delete authorizationpolicy at-waypoint --namespace shop")
     for name in MIXED:
         eventually(partial(goes_through_waypoint, in_the_east, by_ztunnel, name), f"{name} has our waypoint")
     _expect([("waypoint", by_ztunnel)], documented, {"own"}, "policies deny the gateway")
-    there.run("kubectl delete authorizationpolicy --namespace shop --selector deny=gateway")
+    there.run("kubectl delete authorizationpolicy at-pods --namespace shop")
     _expect([("waypoint", by_ztunnel)], documented, {"own", "bridge"}, "the bridge is for the waypoint")
     if (mode, network) == ("split", ""):
         _check_that_sidecars_need_the_bridge(there, front, side, in_the_east.enter(ingress))

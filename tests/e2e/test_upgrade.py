@@ -157,6 +157,8 @@ async def test_a_cluster_with_placeholders_calls_an_earlier_one(
         new = {"image": {"repository": _NEW}, "trustedDomains": ["cluster.local", "north.example"]}
         roots = [{"pem": (certificates / "root-cert.pem").read_text(), "trustDomains": ["east.example"]}]
         old = {"charts": f"{before}/manifests/charts", "meshConfig": {"caCertificates": roots}}
+        if "trustedDomains" in (before / "manifests/charts/peerd/values.yaml").read_text():
+            old["trustedDomains"] = ["east.example"]
         await at_once(
             partial(install, east, domain, certificates=certificates, **new),
             partial(install, west, "cluster.local", certificates=certificates, **old),
