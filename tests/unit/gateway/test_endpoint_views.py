@@ -1,7 +1,5 @@
 """How peerd learns the location of a gateway replica, and which endpoints the replica gets there (D26)."""
 
-import gc
-
 import pytest
 from envoy.config.endpoint.v3 import endpoint_pb2
 
@@ -102,7 +100,6 @@ def test_places_without_gateways_are_forgotten():
     held = [views.view(replica(place=f"r1/{number}")) for number in range(20)]
     assert len(views) == 20
     del held[1:]
-    gc.collect()
     assert len(views) == 1
 
 
