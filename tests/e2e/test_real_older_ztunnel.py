@@ -49,7 +49,8 @@ def try_fields(mesh):
     admin.apply(entry("later", "192.0.2.2"), "lab")
     answers("192.0.2.2", "mock")  # so ztunnel has the earlier change, too
     assert front.get(f"http://{address}:8080/") == f"web in {mesh.name}"
-    assert "trial" in [each["name"] for each in json.loads(mesh.configuration())["policies"]]
+    policies = sorted(each["name"] for each in json.loads(mesh.configuration())["policies"])
+    assert policies == ["peerd_unlisted_trust_domains", "trial"]
 
     admin.apply(entry("pay", "192.0.2.3"), "lab")
     answers("192.0.2.3", "mock")  # the service is back, with its endpoint
