@@ -347,6 +347,12 @@ PLACES = Limit("places", 64, "places",
 SELECTED_ACCOUNTS = Limit("selected_accounts", 16, "service accounts",
     "Callers without a waypoint do not reach the service in that peer. Its status says so.",
     "In mode addon, each account that serves a service in a peer needs a WorkloadEntry.")
+MIRROR_WEIGHT = Limit("mirror_weight", 5_000, "Pods",
+    "All peers of the Service count as fewer Pods, in the same proportion. Our own Pods get more calls.",
+    "In mode addon, each unit of a peer's weight is a Pod in istiod's memory.")
+MIRROR_PODS = Limit("mirror_pods", 50_000, "Pods",
+    "The peer's largest services count as fewer Pods, and get fewer calls. A problem names the link.",
+    "A peer only states how many Pods it has. That must not fill istiod's memory.")
 TOLD_GATEWAYS = Limit("told_gateways", 8, "addresses",
     "Only some addresses of the gateway are used.",
     "A peer with a NodePort gateway announces its nodes. Each service gets one endpoint for each address.")

@@ -21,6 +21,7 @@ from peerd.model.gateway_config import (
 )
 from peerd.model.generated import Generated
 from peerd.model.hop import HopCallers, HopRelay, HopRoute, HopTarget
+from peerd.model.mirror import Mirror, Mirrored, MirrorKey
 from peerd.model.record import Record
 from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService
 from peerd.model.trust_domains import Refusal
@@ -89,6 +90,12 @@ class Commit(Record, frozen=True):
     generated: tuple[tuple[str, Generated | None], ...] = ()
     # The clusters that serve a global name, by `<namespace>/<host>`. They appear in the Service's status.
     federation: tuple[tuple[str, FederatedName | None], ...] = ()
+
+    # -- for istiod, in mode addon -----------------------------------------------------------------------
+
+    # By the link's key.
+    mirrors: tuple[tuple[str, Mirror | None], ...] = ()
+    mirrored: tuple[tuple[MirrorKey, Mirrored | None], ...] = ()
 
     # -- for our east-west gateways ----------------------------------------------------------------------
 

@@ -303,7 +303,7 @@ class World:
         self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters, own.bridges.clusters)
         self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, bypasses.diagnostics)
-        if given.settings.mode.services_select_entries:
+        if given.settings.mode.has_mirrors:
             past = PastWaypoints(self.engine, given, exports)
             self._commit_as("gateway_clusters", past.clusters)
             self._commit_as("gateway_endpoints", past.endpoints)

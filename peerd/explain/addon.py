@@ -22,7 +22,7 @@ _OF_GLOBAL = _OF_BOTH | {Addon.NamespaceNeeded.code, Addon.NoGlobalScope.code, A
 
 def obstacles(service: Service, home: View) -> list[Diagnostic]:
     """Return the problems that keep peers out of a name. One without `clusters` concerns all peers."""
-    if not home.served.mode.services_select_entries:
+    if not home.served.mode.has_mirrors:
         return []
     codes = _OF_GLOBAL
     if name.is_ordinary(service.hostname, home):
@@ -32,7 +32,7 @@ def obstacles(service: Service, home: View) -> list[Diagnostic]:
 
 def given_by_istiod(service: Service, endpoints: list[Workload], home: View) -> list[Workload]:
     own = list(filter(home.owns, endpoints))
-    if own and home.served.mode.services_select_entries and not name.is_ordinary(service.hostname, home):
+    if own and home.served.mode.has_mirrors and not name.is_ordinary(service.hostname, home):
         return own
     for problem in obstacles(service, home):
         peers = problem.clusters
@@ -45,7 +45,7 @@ def passes_waypoint(caller: Caller, service: Service, home: View, far: View) -> 
     in_series = (each for each in _problems(service, far) if each.code in _IN_SERIES)
     pods = (pod for address in far.records.waypoints(service) for pod in waypoint.pods(far, None, address))
     return (
-        far.served.mode.services_select_entries
+        far.served.mode.has_mirrors
         and any(share.cluster == home.cluster for share in far.served.shares)
         and all(home.cluster not in each.clusters for each in in_series)
         and any(caller.identity == identity_of(pod) for pod in pods)

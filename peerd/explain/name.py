@@ -46,7 +46,7 @@ def resolve(call: Call, home: View) -> Service | list[Workload] | None:
 def _is_allocated_by_istiod(service: Service, home: View) -> bool:
     """In mode addon, peerd's records lack the addresses of ServiceEntries."""
     is_of_service = is_ordinary(service.hostname, home) and home.service_object(service) is not None
-    return home.served.mode.services_select_entries and not is_of_service
+    return home.served.mode.has_mirrors and not is_of_service
 
 
 def is_headless(service: Service, home: View) -> bool:

@@ -45,8 +45,8 @@ class RunMode(StrEnum):
         return self in {RunMode.ADDON, RunMode.SPLIT}
 
     @property
-    def services_select_entries(self) -> bool:
-        """Whether a WorkloadEntry is an endpoint of each Service whose selector matches it."""
+    def has_mirrors(self) -> bool:
+        """Whether istiod sees each peer as a cluster, and so adds its endpoints to our Services."""
         return self is RunMode.ADDON
 
     @property

@@ -74,7 +74,7 @@ class GlobalServices:
         protections: Protections,
     ) -> None:
         self._beside_istiod = not given.settings.mode.serves_ztunnels
-        self._istiod_balances = given.settings.mode.services_select_entries
+        self._istiod_balances = given.settings.mode.has_mirrors
         self._mesh = given.mesh
         self._hostnames = hostnames
         self._allocations = allocations

@@ -58,7 +58,7 @@ class Generation:
         targets = services.targets
         self.tables: list[Collection[str, Any]] = [imports.table]
         detours = None
-        if mode.services_select_entries:
+        if mode.has_mirrors:
             detours = GlobalDetours(engine, given, entries=entries, flat=flat, routing=routing)
             entries = detours.entries
         if mode.istiod_is_multi_network:
@@ -116,7 +116,7 @@ class Generation:
             )
             self.diagnostics += [services.diagnostics, weighted.diagnostics, flags]
         self.takeovers: Collection[str, Takeover] = given.global_services.takeovers
-        if not mode.serves_ztunnels and not mode.services_select_entries:
+        if not mode.serves_ztunnels and not mode.has_mirrors:
             # Beside istiod, a name is taken over only when its Service is gone. So the takeover request is
             # recorded even before a peer has the name.
             requested = engine.derive(

@@ -37,7 +37,7 @@ class Flag(Record, frozen=True):
 
 def needed_flags(mode: RunMode) -> Iterator[Flag]:
     """`peerd install` sets these flags, and peerd checks them. docs/reference/modes.md has the reasons."""
-    yield Flag("PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES", needed=mode.services_select_entries, default=True)
+    yield Flag("PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES", needed=mode.has_mirrors, default=True)
     # Envoys need this flag to learn host names and gateways. With it, ztunnels get endpoints in other
     # networks only for Services, not for ServiceEntries.
     yield Flag("AMBIENT_ENABLE_MULTI_NETWORK", needed=mode.istiod_is_multi_network, default=False)
@@ -96,7 +96,7 @@ def istiod_flags(
                 field = f"spec.template.spec.containers[{_CONTAINER}].env[{flag.name}]"
                 warnings.append(IstiodProblem.IstiodFlagUnsuitable(where, field, problem, flag.effect))
         # In mode addon, a peerd that starts during a rollout must not take peers out of all Services.
-        if not _is_rolled_out(deployment) and not mode.services_select_entries:
+        if not _is_rolled_out(deployment) and not mode.has_mirrors:
             problem = "its Pods are being replaced; older ones may have other flags"
             rollout = IstiodFlags(False, problem, where)
     was_safe = before is not None and before.safe

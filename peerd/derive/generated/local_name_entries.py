@@ -28,7 +28,7 @@ class LocalNameEntries:
 
     def __init__(self, engine: Engine, given: GivenNames, placement: Placement, routing: Routing) -> None:
         names, hostnames = given.global_services, given.hostnames
-        self._spreads = given.settings.mode.services_select_entries
+        self._spreads = given.settings.mode.has_mirrors
         self._objects = given.inputs.services
         self._hostnames = hostnames
         self._placement = placement

@@ -89,7 +89,7 @@ class Placement:
     def same_selector(self, ctx: Context, service: str) -> str:
         """Return another global Service that may share its WorkloadEntries with *service*, or empty."""
         own = ctx.get(self._selections, service)
-        if own is None or self._settings.mode.services_select_entries:
+        if own is None or self._settings.mode.has_mirrors:
             return ""
         others = self._by_selector.find(ctx, own.namespace, dict(own.selector))
         return min((each.key for each in others if each != own and each.selector == own.selector), default="")
@@ -110,7 +110,7 @@ class Placement:
     def shows_entries(self, ctx: Context, info: ServiceInfo) -> bool:
         """Return whether Envoys get peers by the Service's selector. An unnamed port has no other way."""
         is_unnamed = not all(name for name, _ in info.port_names)
-        return self._settings.mode.services_select_entries and is_unnamed and not self.rivals(ctx, info)
+        return self._settings.mode.has_mirrors and is_unnamed and not self.rivals(ctx, info)
 
     def _istiod_flags(self, ctx: Context) -> IstiodFlags:
         if not self._settings.mode.has_istiod:
@@ -139,7 +139,7 @@ class Placement:
 
     def _among_rivals(self, ctx: Context, selection: _Selection) -> Place:
         namespace = selection.namespace
-        if self._settings.mode.services_select_entries:
+        if self._settings.mode.has_mirrors:
             return Place(namespace, selection.selector)
         rival = self._user_entry(ctx, selection)
         if not rival:
@@ -156,7 +156,7 @@ class Placement:
             return Place(namespace, problem="the Service has no selector")
         if not scoped.info.selector:
             return Place(namespace, problem="it lists its endpoints instead of selecting them")
-        if self._settings.mode.services_select_entries:
+        if self._settings.mode.has_mirrors:
             return Place(namespace, scoped.info.selector)
         name = ctx.get(self._global_services.names, scoped.definition.key)
         problem = "the ServiceEntry's own hosts would get them too" if name is not None and name.peers else ""

@@ -148,7 +148,7 @@ class GeneratedServices:
     def _group(self, ctx: Context, service: str, hosts: tuple[_Host, ...]) -> _Group:
         by_role = {host.role: host for host in hosts}
         main = by_role.get("")
-        is_addon = self._settings.mode.services_select_entries
+        is_addon = self._settings.mode.has_mirrors
         # These hosts share the ServiceEntry of the global name.
         joined = sorted(
             (host for host in hosts if main is not None and host.role and self._are_equal(ctx, main, host)),
@@ -181,7 +181,7 @@ class GeneratedServices:
         return _Group(tuple(entries), tuple(targets), place, source, tuple(separate), by_waypoint)
 
     def _are_equal(self, ctx: Context, main: _Host, other: _Host) -> bool:
-        if self._settings.mode.services_select_entries:
+        if self._settings.mode.has_mirrors:
             return False  # each host changes between our Pods and its detour on its own
         names = main.name, other.name
         definitions = self._global_services.definitions

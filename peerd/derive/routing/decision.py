@@ -65,7 +65,7 @@ class Routing:
         is_usable: Callable[[Context, str], bool] | None = None,
     ) -> None:
         self._has_envoys = given.settings.mode.istiod_serves_only_envoys
-        self._is_addon = given.settings.mode.services_select_entries
+        self._is_addon = given.settings.mode.has_mirrors
         self._cluster = given.settings.cluster_id
         self._global_services = given.global_services
         self._exports = exports

@@ -31,7 +31,7 @@ class UnusualRoutes:
         unusual: Collection[tuple[str, str], Import] = engine.filter(
             "unusual imports", (imports,), _is_unusual
         )
-        if given.settings.mode.services_select_entries:
+        if given.settings.mode.has_mirrors:
             joined = (given.global_services.taken_over,)
             waiting = engine.derive("imports that stand by", imports, self._if_waiting, joined=joined)
             unusual = engine.union("unusual or waiting imports", unusual, waiting)

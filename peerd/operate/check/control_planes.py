@@ -63,7 +63,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         flags.where,
         f"spec.template.spec.containers[discovery].env[{flags.flag}]" if flags.flag else "",
         works="ordinary Services within this cluster"
-        if mode.services_select_entries
+        if mode.has_mirrors
         else "ordinary Services; global names reach only the endpoints in other clusters",
         fix=f"{set_flag}, and set the same flag in istiod's Helm values"
         if flags.flag

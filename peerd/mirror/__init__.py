@@ -1,0 +1,1 @@
+"""Serves the mirrors of peers to istiod, as read-only Kubernetes APIs."""

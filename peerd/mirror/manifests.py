@@ -1,0 +1,141 @@
+"""The objects of a mirror, as Kubernetes would write them. Only fields that istiod reads are set."""
+
+from typing import Any
+
+from peerd.model import keys
+from peerd.model.address import AppProtocol, parse_ip
+from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
+from peerd.model.mirror import (
+    SIDECARS,
+    ZTUNNELS,
+    Mirrored,
+    MirrorGateway,
+    MirrorKey,
+    MirrorNamespace,
+    MirrorNode,
+    MirrorPod,
+    MirrorService,
+    MirrorSlice,
+)
+
+KINDS = {
+    "namespaces": ("v1", "Namespace"),
+    "nodes": ("v1", "Node"),
+    "pods": ("v1", "Pod"),
+    "services": ("v1", "Service"),
+    "endpointslices": ("discovery.k8s.io/v1", "EndpointSlice"),
+    "gateways": ("gateway.networking.k8s.io/v1", "Gateway"),
+}
+"""The API version and kind of each plural."""
+
+_CREATED = "2200-01-01T00:00:00Z"  # where the oldest object wins, a mirror's must lose
+_APP_PROTOCOLS = {
+    AppProtocol.HTTP11: "http",
+    AppProtocol.HTTP2: "http2",
+    AppProtocol.GRPC: "grpc",
+    AppProtocol.TCP: "tcp",
+    AppProtocol.TLS: "tls",
+}
+
+_Tree = dict[str, Any]
+
+
+def manifest(key: MirrorKey, record: Mirrored) -> _Tree:
+    """Return the object without a `resourceVersion`."""
+    _, plural, namespace, name = key
+    version, kind = KINDS[plural]
+    body = _body(record)
+    metadata = {"name": name, "uid": f"{namespace}/{name}", "creationTimestamp": _CREATED}
+    if namespace:
+        metadata["namespace"] = namespace
+    return {"apiVersion": version, "kind": kind, **body, "metadata": metadata | body["metadata"]}
+
+
+def _body(record: Mirrored) -> _Tree:
+    match record:
+        case MirrorNamespace(labels):
+            return {"metadata": {"labels": dict(labels)}}
+        case MirrorNode(place):
+            parts = {keys.REGION: place.region, keys.ZONE: place.zone, keys.SUBZONE: place.subzone}
+            return {"metadata": {"labels": {label: value for label, value in parts.items() if value}}}
+        case MirrorService():
+            return _service(record)
+        case MirrorPod():
+            return _pod(record)
+        case MirrorSlice():
+            return _slice(record)
+        case MirrorGateway():
+            return _gateway(record)
+
+
+def _service(service: MirrorService) -> _Tree:
+    addresses = list(service.addresses) or ["None"]
+    ports = [
+        {"name": port.name, "protocol": "TCP", "port": port.number, "targetPort": port.target}
+        | ({"appProtocol": _APP_PROTOCOLS[port.app_protocol]} if port.app_protocol in _APP_PROTOCOLS else {})
+        for port in service.ports
+    ]
+    annotations = {keys.ISTIO_EXPORT_TO.name: service.export_to} if service.export_to else {}
+    return {
+        "metadata": {"labels": dict(service.labels), "annotations": annotations},
+        "spec": {"type": "ClusterIP", "clusterIP": addresses[0], "clusterIPs": addresses, "ports": ports},
+    }
+
+
+def _pod(pod: MirrorPod) -> _Tree:
+    ports = [{"name": name, "protocol": "TCP", "containerPort": number} for name, number in pod.ports]
+    annotations = {keys.REDIRECTION.name: "enabled"} if pod.ambient else {}
+    return {
+        "metadata": {"labels": dict(pod.labels), "annotations": annotations},
+        "spec": {
+            "serviceAccountName": pod.account,
+            "nodeName": pod.node,
+            "hostNetwork": pod.host_network,
+            "containers": [{"name": "app", "ports": ports}] if ports else [],
+        },
+        "status": {
+            "phase": "Running",
+            "podIP": pod.addresses[0],
+            "podIPs": [{"ip": address} for address in pod.addresses],
+            "conditions": [{"type": "Ready", "status": "True"}],
+        },
+    }
+
+
+def _slice(record: MirrorSlice) -> _Tree:
+    """For ztunnels, istiod finds a Pod by its name and uid. For Envoys, the name is enough."""
+    endpoints = [
+        {
+            "addresses": [endpoint.address],
+            "conditions": {"ready": True},
+            "targetRef": {"kind": "Pod", "namespace": endpoint.namespace, "name": endpoint.pod}
+            | ({"uid": f"{endpoint.namespace}/{endpoint.pod}"} if record.for_ztunnels else {}),
+        }
+        for endpoint in record.endpoints
+    ]
+    return {
+        "metadata": {"labels": {"kubernetes.io/service-name": record.service}},
+        "addressType": "IPv6" if any(":" in endpoint.address for endpoint in record.endpoints) else "IPv4",
+        "ports": [{"name": name, "protocol": "TCP", "port": number} for name, number in record.ports],
+        "endpoints": endpoints,
+    }
+
+
+def _gateway(gateway: MirrorGateway) -> _Tree:
+    """For ztunnels, istiod reads the addresses in the status. For Envoys, it reads those in the spec."""
+    addresses = [
+        {"type": "Hostname" if parse_ip(address) is None else "IPAddress", "value": address}
+        for address in gateway.addresses
+    ]
+    listener = {"name": "mesh", "port": gateway.port, "protocol": "HBONE", "tls": {"mode": "Terminate"}}
+    labels = {keys.NETWORK: gateway.network}
+    if gateway.callers == SIDECARS:
+        listener |= {"protocol": "TLS", "tls": {"mode": "Passthrough"}}
+        labels["networking.istio.io/gatewayPort"] = str(gateway.port)
+    tree: _Tree = {
+        "metadata": {"labels": labels, "annotations": {keys.GATEWAY_ACCOUNT.name: gateway.account}},
+        "spec": {"gatewayClassName": ISTIOS_EAST_WEST_CLASS, "listeners": [listener]},
+        "status": {},
+    }
+    tree["status" if gateway.callers == ZTUNNELS else "spec"]["addresses"] = addresses
+    return tree

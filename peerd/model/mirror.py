@@ -1,0 +1,94 @@
+"""A mirror shows istiod one peer as a small Kubernetes cluster (`--mode=addon`, docs/internals/mirrors.md)."""
+
+from peerd.model.address import AppProtocol, Locality
+from peerd.model.record import Record
+
+MIRROR_SECRET = "peerd-mirrors"  # noqa: S105 (a name)
+"""The Secret in the system namespace that tells istiod where the mirrors are."""
+
+MirrorKey = tuple[str, str, str, str]
+"""The peer's cluster, the kind's plural as in the API's paths, the namespace, and the name."""
+
+_Pairs = tuple[tuple[str, str], ...]
+
+
+class Mirror(Record, frozen=True):
+    """The mirror behind one link. Several links may lead to one cluster."""
+
+    cluster: str  # empty until the link or the peer names it
+    # The peer is drained or fails its probes. So istiod must drop its endpoints, even if we lack its imports.
+    is_avoided: bool = False
+
+
+class MirrorNamespace(Record, frozen=True):
+    """Has our own labels, because istiod applies `discoverySelectors` and scopes to each cluster."""
+
+    labels: _Pairs
+
+
+class MirrorNode(Record, frozen=True):
+    """Gives Pods their locality."""
+
+    locality: Locality
+
+
+class MirrorPort(Record, frozen=True):
+    """A port of a mirrored Service."""
+
+    name: str
+    number: int
+    target: int | str
+    app_protocol: AppProtocol = AppProtocol.UNKNOWN
+
+
+class MirrorService(Record, frozen=True):
+    """A Service without a selector. Only its slices give it endpoints, so no other Service can take them."""
+
+    labels: _Pairs
+    addresses: tuple[str, ...]  # empty: headless
+    ports: tuple[MirrorPort, ...]
+    export_to: str = ""
+
+
+class MirrorPod(Record, frozen=True):
+    """A ready Pod. Behind a gateway it stands for any Pod of the peer, and nobody dials its address."""
+
+    addresses: tuple[str, ...]
+    account: str
+    node: str
+    labels: _Pairs = ()
+    ports: tuple[tuple[str, int], ...] = ()
+    ambient: bool = True
+    host_network: bool = False
+
+
+class MirrorEndpoint(Record, frozen=True):
+    """An address, and the Pod that gives it an identity. ztunnels count Pods, and Envoys count addresses."""
+
+    address: str
+    namespace: str
+    pod: str
+
+
+class MirrorSlice(Record, frozen=True):
+    """An EndpointSlice. Envoys get its endpoints for those `ports` whose names the Service has."""
+
+    service: str
+    ports: tuple[tuple[str, int], ...]
+    endpoints: tuple[MirrorEndpoint, ...]
+    for_ztunnels: bool = True
+
+
+class MirrorGateway(Record, frozen=True):
+    """The way into a network, for one kind of caller."""
+
+    network: str
+    addresses: tuple[str, ...]
+    port: int
+    account: str
+    callers: str  # ZTUNNELS, ENVOYS or SIDECARS
+
+
+ZTUNNELS, ENVOYS, SIDECARS = "ztunnels", "envoys", "sidecars"
+
+Mirrored = MirrorNamespace | MirrorNode | MirrorService | MirrorPod | MirrorSlice | MirrorGateway
