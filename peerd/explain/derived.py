@@ -43,8 +43,11 @@ class Routed(Record, frozen=True):
 
 def derived_view(call: Call, objects: Objects, context: str) -> View:
     services = (tree for (kind, _), trees in objects.lists.items() if kind == "Service" for tree in trees)
-    cluster = next(filter(None, (details_of(tree).cluster for tree in services)), context)
-    world = World(Settings(cluster_id=cluster, system_namespace=objects.system_namespace))
+    details = next((found for found in map(details_of, services) if found.cluster), ServiceDetails(context))
+    cluster, has_names = details.cluster, not details.no_global_names
+    world = World(
+        Settings(cluster_id=cluster, system_namespace=objects.system_namespace, global_names=has_names)
+    )
     records: dict[str, Workload | Service | None] = {}
     policies: dict[str, Authorization | None] = {}
     problems: dict[str, Diagnostic | None] = {}
@@ -65,6 +68,7 @@ def derived_view(call: Call, objects: Objects, context: str) -> View:
     known = _with_generated({key: each for key, each in records.items() if each is not None}, objects)
     served = Served(
         cluster,
+        global_names=has_names,
         addresses=tuple(map(address_payload, known.values())),
         policies=tuple(map(policy_payload, filter(None, policies.values()))),
         problems=tuple(filter(None, problems.values())),

@@ -54,6 +54,7 @@ class Served(Record, frozen=True, rename="camel"):
     trust_domain: str = ""  # empty: unknown
     domain: str = "cluster.local"
     global_domain: str = DEFAULT_DOMAIN
+    global_names: bool = True
     mode: RunMode = RunMode.STANDALONE
     root_namespace: str = ""
     placeholders: bool = False  # the certificates of its ztunnels have some

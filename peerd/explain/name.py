@@ -189,6 +189,10 @@ def _of_ordinary(call: Call, home: View) -> Iterator[_Cause]:
 def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[_Cause]:
     """Yield possible causes, the likeliest first."""
     namespace, name = service_of(call.host, call.namespace)
+    for view in (home, *others):
+        if not view.served.global_names and (view is home or view.objects.get("Service", namespace, name)):
+            fix = f"call {name}.{namespace}.svc.{home.served.domain}, with the label {ISTIO_GLOBAL}=true"
+            yield f"{view.cluster} has global names off", f"{fix} on the Service in each cluster"
     if home.records.service(call) is not None:
         yield "it has no address yet", "if that lasts, run `peerd multicluster check --only writer`"
     for far in others:

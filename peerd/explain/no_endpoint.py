@@ -25,6 +25,7 @@ _CLEAR, _UNSEEN, _VAGUE, _VAGUE_HERE = range(4)
 _Ranked = tuple[int, Hop]
 _FIXES: dict[str, str] = {
     Reason.CLOSED: "the status of the Service there has the fix",
+    Reason.NO_GLOBAL_NAMES: "label the Service istio.io/global=true, and call its cluster-local name",
     Reason.NO_GATEWAY: "run `peerd multicluster expose` there",
 }
 _ONLY_FROM_AFAR = {"OutsideMesh", "Sidecars", "Waypoint"}  # the reasons of problems that spare local callers

@@ -459,6 +459,16 @@ class ServeConfig(Record, frozen=True):
             choices=("auto", "on", "off"),
         ),
     ] = "auto"
+    global_names: Annotated[
+        bool,
+        Setting(
+            "",
+            "off: Services of this cluster have only their cluster-local names, and peerd writes no object"
+            " for them. Only in mode addon.",
+            kind="switch",
+            choices=("on", "off"),
+        ),
+    ] = True
     service_exports: Annotated[
         bool,
         Setting(
@@ -582,6 +592,9 @@ class ServeConfig(Record, frozen=True):
 
     def __post_init__(self) -> None:
         msgspec.structs.force_setattr(self, "mode", RunMode(self.mode))
+        if not self.global_names and not self.mode.has_mirrors:
+            problem = f"mode {self.mode} needs global names"
+            raise forms.ConfigError("--global-names", "off", problem, "remove it, or use --mode addon")
 
     @property
     def own_host(self) -> str:

@@ -100,6 +100,17 @@ class FederatedService(Record, frozen=True):
     audience: Audience | None = None
     policies: PolicyDigests | None = None  # None: the exporter does not say
     protection: Protection = UNPROTECTED
+    # The exporter has global names off. It also lists `global_host` as closed, for older peers.
+    no_global_names: bool = False
+
+    @property
+    def main_host(self) -> str:
+        """The host by which the exporter's own proxies surely know the service."""
+        return self.local_host if self.no_global_names else self.global_host
+
+    def why_closed(self, host: str) -> Reason:
+        """Return the reason for one of the hosts in `protection.closed`."""
+        return Reason.NO_GLOBAL_NAMES if self.no_global_names and host != self.local_host else Reason.CLOSED
 
     def open_hosts(self, *aliases: str) -> tuple[str, ...]:
         """Return the hosts that take calls. The local one is among them: any cluster may take it over."""
@@ -126,6 +137,7 @@ class FederatedName(Record, frozen=True):
     others: int  # the number of all other clusters that export it
     obstacles: tuple[Diagnostic, ...] = ()  # between other clusters and our endpoints, the worst first
     bridge: Bridge | None = None
+    is_local: bool = False  # the host is the Service's cluster-local name
     # Clusters that export the service, but have no usable endpoint:
     idle_here: bool = False
     idle: tuple[str, ...] = ()  # other clusters, sorted; at most STATUS_NAMES of them

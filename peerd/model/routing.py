@@ -81,6 +81,7 @@ class Reason(StrEnum):
     UNTRUSTED = "untrusted"
     RENEWING = "renewing"
     OTHER_CA = "other-ca"
+    NO_GLOBAL_NAMES = "no-global-names"
     # These protect policies:
     CLOSED = "closed"
     OTHER_POLICIES = "other-policies"
@@ -115,6 +116,7 @@ _TEXTS = {
     Reason.UNTRUSTED: "has a trust domain or root that is not listed on both sides",
     Reason.RENEWING: "has a new trust domain or root, which not all proxies have yet",
     Reason.OTHER_CA: "has a trust domain or root that needs certificates from peerd's own CA",
+    Reason.NO_GLOBAL_NAMES: "has global names off, and takes calls only by the cluster-local name",
     Reason.CLOSED: "gets no calls by this name, because they would skip a policy",
     Reason.OTHER_POLICIES: "has other policies at its waypoint than we have at ours",
     Reason.WHOLE_PRINCIPAL: "has a policy for a whole principal, which would miss our callers",

@@ -13,3 +13,4 @@ class ServiceDetails(Record, frozen=True, rename="camel", omit_defaults=True):
     called_here: bool = False
     steered: bool = False  # annotations share the calls, so no cluster in `called` only stands by
     bridged: bool = False
+    no_global_names: bool = False  # the cluster has global names off

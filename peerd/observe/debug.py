@@ -156,6 +156,7 @@ class Snapshot(Record, frozen=True):
     mode: RunMode = RunMode.STANDALONE
     system_namespace: str = ""
     cluster_domain: str = "cluster.local"
+    global_names: bool = True
     token_audience: str = ""
     ztunnel_accounts: tuple[str, ...] = ()
     certificates: CertificatesView = CertificatesView()
@@ -289,6 +290,7 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
         "version": __version__,
         "mode": snapshot.mode,
         "systemNamespace": snapshot.system_namespace,
+        "globalNames": snapshot.global_names,
         "clusterDomain": snapshot.cluster_domain,
         "tokenAudience": snapshot.token_audience,
         "ztunnelAccounts": snapshot.ztunnel_accounts,

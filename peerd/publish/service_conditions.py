@@ -39,7 +39,8 @@ CLOSED = "Closed"
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, DETAILS, CONFLICT)
 
 _ROUTED_REASONS = (NO_WAY, "NoEndpoints", "Moved", "AsUsual", CLOSED)  # the first that any name has is shown
-_MARKED = REFUSALS | {Reason.CLOSED, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
+_CLOSING = {Reason.CLOSED, Reason.NO_GLOBAL_NAMES}
+_MARKED = REFUSALS | _CLOSING | {Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
     "spec.trafficDistribution": "TrafficDistributionConflict",
@@ -156,6 +157,7 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
         called_here=name.here and bool(name.others),
         steered=bool(name.steered_by),
         bridged=any(each.bridge for each in names),
+        no_global_names=all(name.is_local for name in names),
     )
     return true(DETAILS, "Json", msgspec.json.encode(details).decode())
 
@@ -213,7 +215,7 @@ def _routed_reason(name: FederatedName) -> str:
     if name.effect is Effect.FAILING:
         return NO_WAY
     if not name.here and not name.called:
-        return CLOSED if any(each.route.reason is Reason.CLOSED for each in name.unusual) else "NoEndpoints"
+        return CLOSED if any(each.route.reason in _CLOSING for each in name.unusual) else "NoEndpoints"
     return "Moved" if name.effect is Effect.MOVED else "AsUsual"
 
 

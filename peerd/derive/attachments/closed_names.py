@@ -64,7 +64,10 @@ class ClosedNames:
         protections: Protections,
         scoped: Collection[str, ScopedService],
         narrow: Collection[str, Narrowed],
+        *,
+        has_global_names: bool,
     ) -> None:
+        self._has_global_names = has_global_names
         self._protections = protections
         self._policies = protections.policies
         self._narrow = narrow
@@ -85,11 +88,13 @@ class ClosedNames:
         own = ctx.get(self._protections.table, scoped.info.key)
         told = UNPROTECTED if own is None else own.told
         closure = ctx.get(self.table, str(scoped.info.object))
-        if closure is None or scoped.definition is None:
+        if scoped.definition is None or (closure is None and self._has_global_names):
             return told
-        hosts = set(closure.hosts)
+        hosts = set(() if closure is None else closure.hosts)
         if scoped.definition.host in hosts and not self._keeps_local_name(ctx, scoped.info):
             hosts.add(local_host)
+        if not self._has_global_names:
+            hosts.add(scoped.definition.host)
         return msgspec.structs.replace(told, closed=tuple(sorted(hosts)))
 
     def _keeps_local_name(self, ctx: Context, info: ServiceInfo) -> bool:
@@ -124,6 +129,14 @@ class ClosedNames:
         return Closure(hosts, tuple(islice(problems, STATUS_NAMES.value)))
 
     def _gaps(self, ctx: Context, info: ServiceInfo, name: _Name) -> Iterator[_Gap]:
+        """Yield what calls by *name* would skip. Without global names, peers call the cluster-local one."""
+        if self._has_global_names:
+            yield from self._missed_policies(ctx, info, name)
+        hosts = name.pattern if self._has_global_names else f"for other clusters, {info.service.hostname}"
+        for waypoint in self._skipped(ctx, info):
+            yield True, ClosedProblem.NameSkipsPodWaypoint(info.where, ATTACHED_FIELD, hosts, waypoint)
+
+    def _missed_policies(self, ctx: Context, info: ServiceInfo, name: _Name) -> Iterator[_Gap]:
         at = info.where, ATTACHED_FIELD, name.pattern
         common, own = self._policies.of_service(ctx, info)
         if own:
@@ -140,8 +153,6 @@ class ClosedNames:
                         ClosedProblem.RuleMissesName if each.refuses else WaypointProblem.AllowMissesName
                     )
                     yield each.refuses, problem(*at, str(policy), each.field, values)
-        for waypoint in self._skipped(ctx, info):
-            yield True, ClosedProblem.NameSkipsPodWaypoint(*at, waypoint)
 
     def _missing_targets(
         self, ctx: Context, info: ServiceInfo, name: _Name, common: Sequence[PolicyGroup], own: PolicyGroup

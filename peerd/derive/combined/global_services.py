@@ -2,6 +2,9 @@
 
 Local endpoints list the global names of their Services, so this part of the graph is derived before
 workloads. Capacities are not computed here, but in summaries.py and remote_endpoints.py.
+
+With `--global-names=off`, the tables have only the cluster-local names of our own Services. Our endpoints
+still list the global name, because exports and gateways find them by it.
 """
 
 from collections.abc import Iterable
@@ -46,6 +49,8 @@ from peerd.model.record import Record
 from peerd.model.routing import WHOLE
 from peerd.model.trust_domains import Admission
 
+_Imports = Collection[tuple[str, str], Import]
+
 
 class Membership(Record, frozen=True):
     """A global name and its ports. The endpoints of a local service serve this name too."""
@@ -75,6 +80,7 @@ class GlobalServices:
     ) -> None:
         self._beside_istiod = not given.settings.mode.serves_ztunnels
         self._istiod_balances = given.settings.mode.has_mirrors
+        self._has_global_names = given.settings.global_names
         self._mesh = given.mesh
         self._hostnames = hostnames
         self._allocations = allocations
@@ -83,7 +89,9 @@ class GlobalServices:
         # By `<namespace>/<name>` of the service.
         self.scoped = engine.union("scoped services and narrow names", scoped.table, self.narrow.scoped)
         self.protections = protections
-        self.closed = ClosedNames(engine, protections, scoped.table, self.narrow.table)
+        self.closed = ClosedNames(
+            engine, protections, scoped.table, self.narrow.table, has_global_names=self._has_global_names
+        )
         self.traffic = TrafficObjects(engine, given, scoped=scoped.table)
         # Finds the Service of a waypoint that is given by its IP address. ServiceEntries are left out,
         # because their authors can claim any address. A Service's address is allocated by Kubernetes.
@@ -95,7 +103,7 @@ class GlobalServices:
         accepted = Imports(
             engine, given, segments=segments, gateways=gateways, admissions=admissions, pairing=self._pairing
         )
-        narrowed = NarrowImports(engine, imports=accepted.table, scoped=scoped.table)
+        narrowed = NarrowImports(engine, imports=self._if_global(engine, accepted.table), scoped=scoped.table)
         # By the Gateway's key and the service's `<namespace>/<name>`.
         self.imports = engine.union("imports and narrow imports", accepted.table, narrowed.table)
         # Steps for a rare feature read one of these, so that 200,000 other imports cost them nothing.
@@ -110,14 +118,17 @@ class GlobalServices:
         described = engine.view("descriptions of imports", self.imports, same_description)
         self._takeovers = Takeovers(engine, given, hostnames=hostnames, scoped=self.scoped, imports=described)
         self.taken_over = self._takeovers.definitions  # by the keys of `imports`
+        if not self._has_global_names:
+            self.taken_over = engine.derive("local names with a Service", self.taken_over, self._if_ours)
+        named = self._if_global(engine, described)
         self.local_host = self._takeovers.local_host
-        self._aliases = AliasOwners(engine, scoped=self.scoped, imports=described, gateways=gateways)
+        self._aliases = AliasOwners(engine, scoped=self.scoped, imports=named, gateways=gateways)
         # In all these sources, a key begins with the Gateway's key (ours is empty) and the service's.
         self.definitions = engine.index(
             "definitions by name",
             (
-                engine.derive_many("our definitions", self.scoped, _own_definition),
-                engine.derive("peers' definitions", described, lambda _c, _k, each: definition_of(each)),
+                engine.derive_many("our definitions", self.scoped, self._own_definition),
+                engine.derive("peers' definitions", named, lambda _c, _k, each: definition_of(each)),
                 self.taken_over,
                 self._aliases.definitions,
             ),
@@ -170,6 +181,30 @@ class GlobalServices:
             self.traffic.diagnostics,
         )
 
+    def _if_global(self, engine: Engine, imports: _Imports) -> _Imports:
+        """Return the *imports* that get global names here: all or none."""
+        if self._has_global_names:
+            return imports
+        return engine.filter(f"no {imports.name}", (imports,), lambda _imported: False)
+
+    def _if_ours(self, ctx: Context, _key: tuple[str, str], local: Definition) -> Definition | None:
+        """Drop a cluster-local name that no Service has, because it would need a ServiceEntry."""
+        return None if ctx.get(self._hostnames.table, local.key) is None else local
+
+    def _own_definition(
+        self, _ctx: Context, key: str, scoped: ScopedService
+    ) -> dict[tuple[str, str], Definition]:
+        own, info = scoped.definition, scoped.info
+        if own is not None and not self._has_global_names:
+            own = msgspec.structs.replace(own, key=info.key, host=info.service.hostname)
+        return {} if own is None else {("", key): own}
+
+    def global_keys(self, ctx: Context, imported: Import) -> tuple[str, ...]:
+        """Return the resource names of an import's global name and its aliases in this cluster."""
+        if not self._has_global_names:
+            return ()
+        return imported.key, *self.owned_aliases(ctx, imported.service.resource_name, imported.aliases)
+
     def is_closed(self, ctx: Context, key: str) -> bool:
         return ctx.get(self.closed.names, key) is not None
 
@@ -206,7 +241,7 @@ class GlobalServices:
 
         Names that belong to a user's ServiceEntry are left out.
         """
-        keys = (imported.key, *self.owned_aliases(ctx, imported.service.resource_name, imported.aliases))
+        keys = self.global_keys(ctx, imported)
         return [ports for key in keys if (ports := ctx.get(self.ports, key)) is not None]
 
     def served_local_name(self, ctx: Context, imported: Import) -> list[ServicePorts]:
@@ -331,6 +366,9 @@ class GlobalServices:
         definition = scoped.definition
         if definition is None:
             return {}
+        if not self._has_global_names and not self.is_closed(ctx, definition.key):
+            ports = frozenset(port.number for port in definition.ports)
+            return {scoped.info.key: (Membership(definition.key, ports),)}
         aliases = self.owned_aliases(ctx, f"{definition.namespace}/{definition.name}", scoped.aliases)
         narrowed = ctx.same(self.narrow.table)
         of_cluster = None if narrowed is None else narrowed.services.get("")
@@ -349,10 +387,6 @@ class GlobalServices:
 def _is_guarded(imported: Import) -> bool:
     """Return whether the peer's waypoint or policies can keep some of our callers from the import."""
     return bool(imported.service.waypoint) or imported.service.protection.needs_single_uri
-
-
-def _own_definition(_ctx: Context, key: str, scoped: ScopedService) -> dict[tuple[str, str], Definition]:
-    return {} if scoped.definition is None else {("", key): scoped.definition}
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:

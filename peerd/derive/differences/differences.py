@@ -25,6 +25,7 @@ class Differences:
         self, engine: Engine, given: GivenWorkloads, groups: Groups, digests: Digests, exports: Summaries
     ) -> None:
         self._cluster = given.settings.cluster_id
+        self._has_global_names = given.settings.global_names
         self._endpoints = given.endpoints
         self._definitions = given.global_services.definitions.values
         self._imports = given.global_services.imports.values
@@ -54,10 +55,12 @@ class Differences:
         for definition in definitions:
             if definition.peer:
                 imported = self._imports.get((definition.peer, service))
-                if imported is not None and imported.service.global_host == host:
+                if imported is not None and (
+                    imported.service.global_host == host or not self._has_global_names
+                ):
                     theirs, stale = imported.service, imported.origin.stale
                     exporters.append(_exporter(definition.cluster, theirs, theirs.policies, stale=stale))
-            elif (ours := self._exports.get(service)) is not None and ours.global_host == host:
+            elif (ours := self._exports.get(service)) is not None and ours.main_host == host:
                 own = self._own.get(service)
                 exporters.append(_exporter(self._cluster, ours, None if own is None else own.digests))
         return compare(

@@ -100,7 +100,7 @@ class Obstacles:
             problem = ReachProblem.NoSelector(*place)
         else:
             problem = ReachProblem.EntryWithoutEndpoints(*place)
-        if self._is_imported(ctx, name):
+        if self._is_imported(ctx, name) or self._is_imported(ctx, info.key):
             return ReachProblem.OnlyElsewhere(*place, problem.message, problem.fix)
         return problem
 

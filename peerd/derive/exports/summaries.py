@@ -79,6 +79,7 @@ class Summaries:
         self.bridges = bridges.table
         self._mesh = given.mesh
         self._waypoints_know_names = given.settings.mode.waypoints_know_names
+        self._has_global_names = given.settings.global_names
         self._global_services = given.global_services
         capacity = engine.derive(
             "capacity", engine.aggregate("capacity sums", given.workloads, _capacity_of), self._usable
@@ -145,6 +146,7 @@ class Summaries:
             steering=scoped.steering,
             audience=self.audiences.of(ctx, scoped),
             protection=self._global_services.closed.protection(ctx, scoped, local_host),
+            no_global_names=not self._has_global_names,
         )
 
     def _named_pods(self, ctx: Context, narrowed: Narrowed) -> Iterable[NamedPod]:

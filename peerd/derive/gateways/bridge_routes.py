@@ -43,12 +43,12 @@ class BridgeRoutes:
         bridge, domain = ctx.get(self._bridges, key), self._mesh.of(ctx).identity_domain
         callers = () if bridge is None else bridge.callers
         ways = (
-            GatewayBridge(way, service.global_host, port.number, domain, callers)
+            GatewayBridge(way, service.main_host, port.number, domain, callers)
             for way in Way
             for port in service.ports
         )
         return {
-            way.name: way for way in ways if callers and service.global_host not in service.protection.closed
+            way.name: way for way in ways if callers and service.main_host not in service.protection.closed
         }
 
     def _clusters(self, ctx: Context, _key: str, service: FederatedService) -> dict[str, GatewayCluster]:
@@ -72,7 +72,7 @@ class BridgeRoutes:
         namespaces = [service.namespace] if scoped is None else answering_namespaces(scoped)
         callees = tuple(f"spiffe://{domain}/ns/{namespace}/sa/" for namespace in namespaces)
         for port in service.ports:
-            name = bridge_name(way, service.global_host, port.number)
+            name = bridge_name(way, service.main_host, port.number)
             # A changed Envoy cluster waits for its endpoints, so they are renamed together with it.
             endpoints = "/".join((name, domain, *namespaces))
             yield port.number, GatewayCluster(name, endpoints, way=way, callees=callees)

@@ -238,7 +238,7 @@ class GatewayConfig:
             name = f"{'' if service.audience is None else CHOSEN_CLUSTERS}{key}:{ports[0]}"
             names |= dict.fromkeys(ports, name)
             if service.bridge and service.sidecars and not members:
-                bridge = bridge_name(Way.TO_SIDECARS, service.global_host, ports[0])
+                bridge = bridge_name(Way.TO_SIDECARS, service.main_host, ports[0])
                 endpoints.append(GatewayEndpoints(name, hosts=hosts, ports=tuple(ports), bridge=bridge))
             else:
                 endpoints.append(

@@ -72,7 +72,7 @@ class SidecarEndpoints:
         for port, members in self.by_port(ctx, service).items():
             name, bridge = _name(service, port), ""
             if service.bridge and not members:
-                bridge = bridge_name(Way.FROM_SIDECARS, service.global_host, port)
+                bridge = bridge_name(Way.FROM_SIDECARS, service.main_host, port)
             endpoints[name] = GatewayEndpoints(name, places(members), (), hosts, (port,), bridge)
         return endpoints
 
@@ -80,7 +80,7 @@ class SidecarEndpoints:
         """Return the Pods with a sidecar that take calls. Behind a waypoint, `service.sidecars` has none."""
         key = f"{service.namespace}/{service.global_host}"
         members: dict[int, list[Member]] = {port.number: [] for port in service.ports}
-        publishes = ctx.get(self._publishing, key) is not None
+        publishes = ctx.get(self._publishing, f"{service.namespace}/{service.main_host}") is not None
         networks = {each.network for each in service.sidecars}  # only our own
         for workload in ctx.find(self.members, key) if networks else ():
             if workload.network not in networks:

@@ -23,7 +23,7 @@ from peerd.derive.problems import keyed, name_of
 from peerd.model.address import NamespacedHostname, ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedPort, FederationScope
-from peerd.model.keys import DISTRIBUTION, DISTRIBUTIONS, EXPORT_TO, SCOPE, TAKEOVER
+from peerd.model.keys import CLUSTER_NAMES, DISTRIBUTION, DISTRIBUTIONS, EXPORT_TO, SCOPE, TAKEOVER
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import ObjectMeta
@@ -127,6 +127,7 @@ class ScopedServices:
             diagnostics.append(ExportProblem.ExportToNotGlobal(where, EXPORT_TO.field))
         if reach.scope is None and not reach.takeover and not reach.opted_out and not diagnostics:
             return None
+        diagnostics += self._check_names(where, meta, namespace, reach)
         definition = None
         aliases: tuple[str, ...] = ()
         if reach.scope is not None:
@@ -150,7 +151,7 @@ class ScopedServices:
                 definition = _as_exported(definition, service)
                 templates = (TEMPLATE, *templates)
             aliases = make_aliases(
-                templates,
+                templates if self._settings.global_names else (),
                 TemplateValues(meta.name, meta.namespace, meta.labels, meta.annotations),
                 reserved=(self._settings.domain, self._segments.of(ctx).domain),
             )
@@ -165,6 +166,18 @@ class ScopedServices:
             steering=read_steering(meta, namespace),
             export_to=export_to or self._list_of_export(ctx) or self._inherited_list(where, namespace),
         )
+
+    def _check_names(
+        self, where: str, meta: ObjectMeta, namespace: NamespaceFacts | None, reach: Reach
+    ) -> Iterable[Diagnostic]:
+        """Report the names that a Service asks for in vain. Peers may still call its cluster-local name."""
+        if self._settings.global_names or reach.scope is None:
+            return
+        if not reach.takeover:
+            instead = "share it only by the label istio.io/global=true and call its cluster-local name"
+            yield NameProblem.GlobalNamesOff(where, SCOPE.field, instead)
+        if CLUSTER_NAMES.read(meta, namespace):
+            yield NameProblem.GlobalNamesOff(where, CLUSTER_NAMES.field, "remove the annotation")
 
     def _list_of_export(self, ctx: Context) -> ExportList | None:
         export = ctx.same(self._exports)
@@ -194,7 +207,9 @@ class ScopedServices:
         tcp_ports = ((port.number, port.name) for port in entry.spec.ports if port.protocol.upper() != "UDP")
         ports = _federated_ports(info, tcp_ports)
         definition = None
-        if scope is not None and resolution_of(entry) == "NONE":
+        if scope is not None and not self._settings.global_names:
+            diagnostics.append(NameProblem.GlobalNamesOff(where, SCOPE.field, "share a Service instead"))
+        elif scope is not None and resolution_of(entry) == "NONE":
             diagnostics.append(NameProblem.ResolutionNone(where, "spec.resolution"))
         elif scope is not None and meta.namespace == self._settings.system_namespace:
             diagnostics.append(NameProblem.SystemNamespaceNotShared(where, SCOPE.field, "ServiceEntries"))

@@ -16,6 +16,7 @@ class NameStatus:
 
     def __init__(self, engine: Engine, given: GivenNames, calls: Calls, obstacles: Obstacles) -> None:
         self._bridges = calls.exports.bridges
+        self._local_host = given.global_services.local_host
         self._routing = calls.routing
         self._unusual = calls.unusual.by_name
         self._obstacles = obstacles.table
@@ -53,6 +54,7 @@ class NameStatus:
             others=len(clusters),
             obstacles=(ctx.get(self._obstacles, service) or ()) if own else (),
             bridge=ctx.get(self._bridges, service) if own else None,
+            is_local=first.host == self._local_host(first.name, first.namespace),
             idle_here=own and not is_serving,
             idle=tuple(idle[: STATUS_NAMES.value]),
             more_idle=max(0, len(idle) - STATUS_NAMES.value),

@@ -9,6 +9,10 @@ class NameProblem(Area):
 
     guide = "reference/names.md"
 
+    GlobalNamesOff = Warn[str](
+        "asks for a global name, but this cluster has global names off",
+        "{instead}, or let an operator set global-names=on",
+    )
     RecordedAddressTaken = Error[str](
         "{host} is not served: its recorded address belongs to a Pod, a node or a Service",
         "make the service local, wait until its generated ServiceEntry is gone, and make it global again",
@@ -32,7 +36,7 @@ class NameProblem(Area):
     )
     TakeoverOtherDomain = Error[str, str, str](
         "in cluster {cluster} its local name is {local_host}, in another cluster domain",
-        "use {global_host} to reach that cluster",
+        "use {global_host} to reach that cluster; both clusters need global names on",
     )
     ExternalNameNotGlobal = Error[()](
         "an ExternalName has no endpoints, so it cannot be global",
@@ -156,6 +160,12 @@ class ServiceExportProblem(Area):
         "the mesh does not always send a client to the same endpoint", "do not rely on it"
     )
     NotCopiedToImports = Warn[()]("is not copied to ServiceImports", "remove it")
+    ExportWithoutGlobalNames = Error[()](
+        "this cluster has global names off, so it has no ServiceImports and no names in clusterset.local",
+        "label the Service istio.io/global=true and call its cluster-local name, or let an operator set"
+        " global-names=on",
+        "Failed",
+    )
     ExportOverruled = Error[()](
         "the Service has the label solo.io/service-scope=cluster, which wins", "remove the label", "Failed"
     )

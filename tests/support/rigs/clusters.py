@@ -35,6 +35,7 @@ class Cluster(Seen):
     def __init__(self, cluster_id, objects=(), **settings):
         super().__init__()
         self.world = World(Settings(cluster_id=cluster_id, **settings))
+        self._has_global_names = settings.get("global_names", True)
         self.inputs: list[Change] = []  # every change that was ever applied
         self.changed: set[str] = set()  # the services and workloads that the last `apply` changed
         self._allocations: dict[str, Allocation] = {}
@@ -58,7 +59,9 @@ class Cluster(Seen):
         assert not self.violations(), self.violations()
 
     def violations(self):
-        return world_violations(self.addresses.values(), self.policies.values(), network=self.network)
+        found = world_violations(self.addresses.values(), self.policies.values(), network=self.network)
+        # Without global names, no ztunnel gets these records, and the global name only marks exported Pods.
+        return [text for text in found if self._has_global_names or "internal, which is not sent" not in text]
 
     def _record(self):
         """Return the changes to takeovers since the last call, as a running peerd would."""
