@@ -344,9 +344,9 @@ DESCRIBED_ROOTS = Limit("described_roots", 10, "certificates",
 PLACES = Limit("places", 64, "places",
     "The endpoints are counted per zone. If there are still too many places, they are counted per region.",
     "A place is a combination of network and locality. The limit applies to each service of a peer.")
-SELECTED_ACCOUNTS = Limit("selected_accounts", 16, "service accounts",
-    "Callers without a waypoint do not reach the service in that peer. Its status says so.",
-    "In mode addon, each account that serves a service in a peer needs a WorkloadEntry.")
+SELECTED_ACCOUNTS = Limit("selected_accounts", 256, "service accounts",
+    "Callers do not reach the service in that peer. Its status says so.",
+    "In mode addon, each account that serves a service in a peer is a Pod in istiod's memory.")
 MIRROR_WEIGHT = Limit("mirror_weight", 5_000, "Pods",
     "All peers of the Service count as fewer Pods, in the same proportion. Our own Pods get more calls.",
     "In mode addon, each unit of a peer's weight is a Pod in istiod's memory.")

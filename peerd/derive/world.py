@@ -13,6 +13,7 @@ This file connects the collections, in dependency order. The rules are in these 
     exports/      what we offer to peers
     differences/  how clusters differ in the policies of a service
     routing/      where calls go
+    mirrors/      what istiod sees of each peer in mode addon
     generated/    objects that peerd writes into its own cluster
     incremental/  the engine that runs all of them
 """
@@ -316,15 +317,16 @@ class World:
             given,
             segments=self._segments,
             placement=self._placement,
-            remote=calls.remote.wire,
+            calls=calls,
             flat=self.flat.wire,
-            routing=calls.routing,
-            steering=calls.steering.table,
             weights=self._weights,
         )
         self._commit_as("generated", *generation.tables)
         self._commit_as("takeovers", generation.takeovers)
         self._report(*generation.diagnostics)
+        if generation.mirrors is not None:
+            self._commit_as("mirrors", generation.mirrors.networks.mirrors)
+            self._commit_as("mirrored", *generation.mirrors.tables)
         if given.settings.mode.has_istiod:
             callers = SidecarCallers(engine, given, workloads=given.workloads)
             lost = LostFields(engine, given, workloads=given.workloads)

@@ -10,12 +10,8 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.addon import AddonProblem as Addon
 from peerd.model.problems.waypoints import WaypointProblem
 
-_OF_BOTH = {Addon.WaypointInOtherNamespace.code, Addon.BridgeNeedsWaypoint.code, Addon.TooManyAccounts.code}
-_OF_ORDINARY = _OF_BOTH | {
-    Addon.NotGlobalToIstiod.code,
-    Addon.SelectorNeeded.code,
-    Addon.SelectorsOverlap.code,
-}
+_OF_BOTH = {Addon.TooManyAccounts.code, Addon.IstiodIgnoresPeers.code}
+_OF_ORDINARY = _OF_BOTH | {Addon.NotGlobalToIstiod.code}
 _IN_SERIES = {Addon.WaypointsInSeries.code, Addon.WaypointTakenForCaller.code}
 _OF_GLOBAL = _OF_BOTH | {Addon.NamespaceNeeded.code, Addon.NoGlobalScope.code, Addon.IstiosGatewayRuns.code}
 

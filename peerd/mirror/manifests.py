@@ -2,6 +2,8 @@
 
 from typing import Any
 
+from msgspec.structs import astuple
+
 from peerd.model import keys
 from peerd.model.address import AppProtocol, parse_ip
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
@@ -16,6 +18,7 @@ from peerd.model.mirror import (
     MirrorPod,
     MirrorService,
     MirrorSlice,
+    node_name,
 )
 
 KINDS = {
@@ -85,12 +88,14 @@ def _service(service: MirrorService) -> _Tree:
 def _pod(pod: MirrorPod) -> _Tree:
     ports = [{"name": name, "protocol": "TCP", "containerPort": number} for name, number in pod.ports]
     annotations = {keys.REDIRECTION.name: "enabled"} if pod.ambient else {}
+    # For Envoys, istiod looks up a Pod's Node only once, and may not have it yet.
+    place = "/".join(astuple(pod.locality))
+    labels = dict(pod.labels) | ({"topology.istio.io/locality": place} if place.strip("/") else {})
     return {
-        "metadata": {"labels": dict(pod.labels), "annotations": annotations},
+        "metadata": {"labels": labels, "annotations": annotations},
         "spec": {
             "serviceAccountName": pod.account,
-            "nodeName": pod.node,
-            "hostNetwork": pod.host_network,
+            "nodeName": node_name(pod.locality),
             "containers": [{"name": "app", "ports": ports}] if ports else [],
         },
         "status": {

@@ -1,4 +1,4 @@
-"""A mirror shows istiod one peer as a small Kubernetes cluster (`--mode=addon`, docs/internals/mirrors.md)."""
+"""A mirror shows istiod one peer as a small Kubernetes cluster (docs/internals/mirrors.md)."""
 
 from peerd.model.address import AppProtocol, Locality
 from peerd.model.record import Record
@@ -8,6 +8,9 @@ MIRROR_SECRET = "peerd-mirrors"  # noqa: S105 (a name)
 
 MirrorKey = tuple[str, str, str, str]
 """The peer's cluster, the kind's plural as in the API's paths, the namespace, and the name."""
+
+NO_PORT = (("peerd.none", 1),)
+"""No Service has a port of this name. So Envoys accept the identities in such a slice, but do not call it."""
 
 _Pairs = tuple[tuple[str, str], ...]
 
@@ -30,6 +33,11 @@ class MirrorNode(Record, frozen=True):
     """Gives Pods their locality."""
 
     locality: Locality
+
+
+def node_name(locality: Locality) -> str:
+    """No real Node has such a name, so no ztunnel takes a mirrored Pod for its own."""
+    return f"mirror_{locality.region}_{locality.zone}_{locality.subzone}"
 
 
 class MirrorPort(Record, frozen=True):
@@ -55,11 +63,10 @@ class MirrorPod(Record, frozen=True):
 
     addresses: tuple[str, ...]
     account: str
-    node: str
+    locality: Locality
     labels: _Pairs = ()
     ports: tuple[tuple[str, int], ...] = ()
     ambient: bool = True
-    host_network: bool = False
 
 
 class MirrorEndpoint(Record, frozen=True):

@@ -113,7 +113,7 @@ class Takeovers:
     def _can_have_peers(self, ctx: Context, own: ServiceInfo) -> bool:
         """The host of a user's ServiceEntry never can. In mode beside, a Service gets no identities (D25)."""
         if self._settings.mode.has_mirrors:
-            return bool(own.selector) and self._istiod_scope.is_global(ctx, own)
+            return self._istiod_scope.is_global(ctx, own)
         return own.source == SERVICE and not self._beside_istiod
 
     def _of_record(self, ctx: Context, service: str, recorded: Takeover) -> TakeoverPolicy | None:

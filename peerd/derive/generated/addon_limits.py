@@ -1,4 +1,4 @@
-"""Reports what istiod cannot do for a global Service or a link in `--mode=addon`."""
+"""Reports what istiod cannot do for a global Service in `--mode=addon`."""
 
 from collections.abc import Iterator
 
@@ -6,20 +6,18 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import Backend
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed, some_of
+from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Mode
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import PeerView
-from peerd.model.keys import DISTRIBUTION, NETWORK, TAKEOVER
+from peerd.model.keys import DISTRIBUTION, TAKEOVER
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.base import Problem
-
-_Peer = tuple[str, str, str]  # its network, its cluster and our link
 
 
 class AddonLimits:
@@ -34,29 +32,20 @@ class AddonLimits:
         steering: Collection[str, SteeringPolicy],
     ) -> None:
         self._names = given.global_services
-        self._mesh = given.mesh
+        self._flags = given.inputs.istiod
         self._routing = routing
         self._steering = steering
         self._scope = IstiodScope(given)
-        peers = engine.derive("peers in other networks", given.inputs.views, self._in_other_network)
-        by_network = engine.index("peers by network", peers, lambda _link, peer: (peer[0],))
-        self.diagnostics = (
-            engine.derive_many("limits of mode addon", self._names.scoped, self._check),
-            engine.derive_many("networks with several peers", by_network, _check_network),
-        )
-
-    def _in_other_network(self, ctx: Context, link: str, view: PeerView) -> _Peer | None:
-        info = view.info
-        return (
-            None
-            if info is None or info.network == self._mesh.of(ctx).network
-            else (info.network, info.cluster, link)
-        )
+        self.diagnostics = engine.derive_many("limits of mode addon", self._names.scoped, self._check)
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         name = None if scoped.definition is None else ctx.get(self._names.names, scoped.definition.key)
         if is_narrow(key) or (name is not None and not name.peers):
             return {}
+        if name is not None and (flags := ctx.get(self._flags, ONLY)) is not None and not flags.safe:
+            return keyed(
+                [AddonProblem.IstiodIgnoresPeers(scoped.info.where, "metadata.labels", flags.problem)]
+            )
         if scoped.reach.takeover:
             return keyed(self._of_local_name(ctx, scoped))
         if name is None:
@@ -70,8 +59,6 @@ class AddonLimits:
         host, balancing = info.service.hostname, info.service.load_balancing
         if not self._scope.is_global(ctx, info):
             yield AddonProblem.NotGlobalToIstiod(info.where, TAKEOVER.field, host)
-        if not info.selector:
-            yield AddonProblem.SelectorNeeded(info.where, "spec.selector", host)
         if balancing and balancing.mode is Mode.FAILOVER and (field := self._takes_our_calls(ctx, info.key)):
             yield AddonProblem.DistributionBeforeSteering(info.where, field, host)
         for route in self._names.traffic.of(ctx, info, host):
@@ -94,11 +81,3 @@ class AddonLimits:
         if policy is None or not policy.binds_us:
             return ""
         return policy.steering.field if policy.steering.weights or policy.steering.min_ready else ""
-
-
-def _check_network(_ctx: Context, network: str, peers: tuple[_Peer, ...]) -> dict[str, Diagnostic]:
-    """Each of our gateways leads only to its own cluster."""
-    clusters = {cluster for _, cluster, _ in peers}
-    where, field = f"Gateway/{max(peers)[2]}", f"metadata.labels[{NETWORK}]"
-    problem = AddonProblem.ClustersShareNetwork(where, field, network, some_of(clusters))
-    return keyed([problem] if len(clusters) > 1 else [])

@@ -8,24 +8,22 @@ from peerd.derive.generated.global_detours import GlobalDetours
 from peerd.derive.generated.istiod_limits import check_flags, check_takeover
 from peerd.derive.generated.istiod_weights import IstiodWeights
 from peerd.derive.generated.local_name_entries import LocalNameEntries
+from peerd.derive.generated.peer_entries import PeerEntries
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
-from peerd.derive.generated.selected_entries import SelectedEntries
-from peerd.derive.generated.selected_pods import SelectedPods
-from peerd.derive.generated.service_entries import GeneratedServices
+from peerd.derive.generated.service_entries import GeneratedServices, Target
 from peerd.derive.generated.service_imports import ServiceImports
 from peerd.derive.generated.standby_endpoints import StandbyEndpoints
 from peerd.derive.generated.waypoint_loops import WaypointLoops
 from peerd.derive.generated.workload_entries import GeneratedWorkloads
 from peerd.derive.incremental.engine import Collection, Engine
+from peerd.derive.mirrors.mirrors import Mirrors
 from peerd.derive.names.segments import Segments
-from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.steering_policies import SteeringPolicy
+from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.weights import Weights
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Takeover
-from peerd.model.generated import GeneratedServiceEntry
 
 
 class Generation:
@@ -42,93 +40,107 @@ class Generation:
         *,
         segments: Segments,
         placement: Placement,
-        remote: Collection[str, Workload],
+        calls: Calls,
         flat: Collection[str, Workload],
-        routing: Routing,
-        steering: Collection[str, SteeringPolicy],
         weights: Weights,
     ) -> None:
-        services = GeneratedServices(
+        self._engine, self._given, self._placement = engine, given, placement
+        self._calls, self._flat = calls, flat
+        self._services = GeneratedServices(
             engine, given, segments=segments, placement=placement, weighted=weights.plans
         )
-        mode = given.settings.mode
-        imports = ServiceImports(engine, given)
+        self.tables: list[Collection[str, Any]] = []
         self.diagnostics: list[Collection[str, Diagnostic]] = []
-        entries: Collection[str, GeneratedServiceEntry] = services.table
-        targets = services.targets
-        self.tables: list[Collection[str, Any]] = [imports.table]
-        detours = None
-        if mode.has_mirrors:
-            detours = GlobalDetours(engine, given, entries=entries, flat=flat, routing=routing)
-            entries = detours.entries
-        if mode.istiod_is_multi_network:
-            local = LocalNameEntries(engine, given, placement, routing)
-            entries = engine.union("all generated service entries", entries, local.table)
-            targets = engine.union("all generated targets", targets, local.targets)
-            self.diagnostics.append(local.diagnostics)
-        self.tables.append(entries)
-        if mode.has_istiod:
-            weighted = IstiodWeights(
-                engine, given, placement=placement, steering=steering, plans=routing.plans, weights=weights
-            )
-            called = engine.union("workloads that get calls", weighted.workloads, remote, flat)
-            endpoints, sidecars, loops, pods = called, None, None, None
-            if mode.istiod_is_multi_network:  # in other modes, ztunnels would get these endpoints too
-                sidecars = RemoteSidecars(
-                    engine, given, routing=routing, near=detours.near if detours else None
-                )
-                reserves = StandbyEndpoints(engine, given, routing=routing)
-                endpoints = engine.union("all remote workloads", called, sidecars.table, reserves.table)
-                self.diagnostics.append(sidecars.diagnostics)
-            if detours is None:
-                loops = WaypointLoops(engine, given.global_services, routing)
-                self.diagnostics.append(loops.diagnostics)
-            else:
-                pods = SelectedPods(engine, given, placement=placement, workloads=called)
-                selected = SelectedEntries(
-                    engine,
-                    given,
-                    placement=placement,
-                    routing=routing,
-                    detours=detours.by_name,
-                    workloads=called,
-                )
-                limits = AddonLimits(engine, given, routing=routing, steering=steering)
-                self.tables += [detours.table, selected.table]
-                self.diagnostics += [
-                    detours.diagnostics,
-                    pods.diagnostics,
-                    selected.diagnostics,
-                    *limits.diagnostics,
-                ]
-            workloads = GeneratedWorkloads(
-                engine,
-                targets=targets,
-                loops=loops,
-                imports=given.global_services.imports,
-                workloads=endpoints,
-                sidecars=sidecars,
-                selected=pods.table if pods else None,
-            )
-            self.tables.append(workloads.table)
-            flags = engine.derive_many(
-                "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod, mode)
-            )
-            self.diagnostics += [services.diagnostics, weighted.diagnostics, flags]
         self.takeovers: Collection[str, Takeover] = given.global_services.takeovers
-        if not mode.serves_ztunnels and not mode.has_mirrors:
-            # Beside istiod, a name is taken over only when its Service is gone. So the takeover request is
-            # recorded even before a peer has the name.
-            requested = engine.derive(
-                "takeovers requested beside istiod",
-                given.global_services.scoped,
-                lambda _ctx, _key, scoped: Takeover(scoped.reach.by_rule) if scoped.reach.takeover else None,
-            )
-            self.takeovers = engine.union(
-                "takeovers beside istiod", given.global_services.takeovers, requested
-            )
-            self.diagnostics.append(
-                engine.derive_many(
-                    "takeovers that istiod cannot serve", given.global_services.scoped, check_takeover
-                )
-            )
+        self.mirrors: Mirrors | None = None
+        mode = given.settings.mode
+        self.tables.append(ServiceImports(engine, given).table)
+        if not mode.has_istiod:
+            self.tables.append(self._services.table)
+            return
+        weighted = IstiodWeights(
+            engine,
+            given,
+            placement=placement,
+            steering=calls.steering.table,
+            plans=calls.routing.plans,
+            weights=weights,
+        )
+        flags = engine.derive_many(
+            "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod, mode)
+        )
+        self.diagnostics += [self._services.diagnostics, weighted.diagnostics, flags]
+        called = engine.union("workloads that get calls", weighted.workloads, calls.remote.wire, flat)
+        if mode.has_mirrors:
+            self._for_addon(called)
+        elif mode.istiod_serves_only_envoys:
+            self._for_split(called)
+        else:
+            self._for_beside(called)
+
+    def _for_addon(self, called: Collection[str, Workload]) -> None:
+        engine, given, calls, routing = self._engine, self._given, self._calls, self._calls.routing
+        detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, routing=routing)
+        sidecars = RemoteSidecars(engine, given, routing=routing, near=detours.near)
+        of_peers = (calls.remote.wire, self._flat, sidecars.table)
+        self.mirrors = mirrors = Mirrors(engine, given, calls, detours=detours.by_name, workloads=of_peers)
+        peers = PeerEntries(engine, given, routing=routing, switched_off=mirrors.networks.switched_off)
+        near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
+        endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
+        local = LocalNameEntries(engine, given, self._placement, routing, heavy=mirrors.heavy)
+        entries = engine.union("all generated service entries", detours.entries, local.table)
+        self.tables += [entries, detours.table]
+        self._add_workload_entries(self._services.targets, endpoints, sidecars=sidecars)
+        self._add_workload_entries(local.targets, mirrors.heavy)
+        limits = AddonLimits(engine, given, routing=routing, steering=calls.steering.table)
+        self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics, limits.diagnostics]
+        self.diagnostics += mirrors.diagnostics
+
+    def _for_split(self, called: Collection[str, Workload]) -> None:
+        engine, given, routing = self._engine, self._given, self._calls.routing
+        local = LocalNameEntries(engine, given, self._placement, routing)
+        sidecars = RemoteSidecars(engine, given, routing=routing, near=None)
+        reserves = StandbyEndpoints(engine, given, routing=routing)
+        loops = WaypointLoops(engine, given.global_services, routing)
+        self.tables.append(engine.union("all generated service entries", self._services.table, local.table))
+        self._add_workload_entries(
+            engine.union("all generated targets", self._services.targets, local.targets),
+            engine.union("all remote workloads", called, sidecars.table, reserves.table),
+            loops=loops,
+            sidecars=sidecars,
+        )
+        self.diagnostics += [local.diagnostics, sidecars.diagnostics, loops.diagnostics]
+
+    def _for_beside(self, called: Collection[str, Workload]) -> None:
+        """Mode both writes the same objects."""
+        engine, names = self._engine, self._given.global_services
+        loops = WaypointLoops(engine, names, self._calls.routing)
+        self.tables.append(self._services.table)
+        self._add_workload_entries(self._services.targets, called, loops=loops)
+        self.diagnostics.append(loops.diagnostics)
+        if self._given.settings.mode.serves_ztunnels:
+            return
+        # Beside istiod, a name is taken over only when its Service is gone. So the takeover request is
+        # recorded even before a peer has the name.
+        requested = engine.derive(
+            "takeovers requested beside istiod",
+            names.scoped,
+            lambda _ctx, _key, scoped: Takeover(scoped.reach.by_rule) if scoped.reach.takeover else None,
+        )
+        self.takeovers = engine.union("takeovers beside istiod", names.takeovers, requested)
+        self.diagnostics.append(
+            engine.derive_many("takeovers that istiod cannot serve", names.scoped, check_takeover)
+        )
+
+    def _add_workload_entries(
+        self,
+        targets: Collection[str, Target],
+        workloads: Collection[str, Workload],
+        *,
+        loops: WaypointLoops | None = None,
+        sidecars: RemoteSidecars | None = None,
+    ) -> None:
+        entries = GeneratedWorkloads(
+            self._engine, self._given, targets=targets, loops=loops, workloads=workloads, sidecars=sidecars
+        )
+        self.tables.append(entries.table)

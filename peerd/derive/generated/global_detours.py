@@ -2,7 +2,7 @@
 
 istiod gives a ServiceEntry no endpoints in other networks. But ztunnel calls a waypoint in another network
 through that network's gateway, and asks there for the name that was called. So while we have no ready Pod,
-the entry's waypoint is a *detour*: a global Service whose endpoints are the peers. No proxy runs for it.
+the entry's waypoint is a *detour*: a Service in the peers' mirrors. No proxy runs for it.
 """
 
 from collections.abc import Iterable
@@ -20,7 +20,7 @@ from peerd.derive.routing.decision import Routing
 from peerd.model import keys
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import DetourGateway, DetourService, Generated, GeneratedServiceEntry
+from peerd.model.generated import DetourGateway, GeneratedServiceEntry
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS, Gateway
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.routing import Reason
@@ -31,7 +31,7 @@ _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
 class GlobalDetours:
     """`entries` replaces the ServiceEntries of global names, and `table` has the objects of their detours.
 
-    `by_name` has the Service of each detour, by the resource name of the entry's first host. `near` has the
+    `by_name` has the Gateway of each detour, by the resource name of the entry's first host. `near` has the
     names with ready endpoints of peers on our network.
     """
 
@@ -45,6 +45,7 @@ class GlobalDetours:
         routing: Routing,
     ) -> None:
         self._names = given.global_services
+        self._mesh = given.mesh
         self._routing = routing
         self._scope = IstiodScope(given)
         self._settings = given.settings
@@ -52,7 +53,7 @@ class GlobalDetours:
         self.near = engine.aggregate("names with peers on our network", (flat,), _served_names)
         self.by_name = engine.derive_many("detours of global names", entries, self._detour)
         self.entries = engine.derive("entries with their detours", entries, self._entry)
-        self.table = engine.derive_many("objects of detours", self.by_name, self._objects)
+        self.table = engine.derive_many("objects of detours", self.by_name, _by_object)
         self.diagnostics = engine.derive_many("global names without a detour", entries, self._check)
 
     def _if_istios(self, _key: str, gateway: Gateway) -> Iterable[str]:
@@ -70,12 +71,12 @@ class GlobalDetours:
     def _is_idle(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
         return self._routing.own(ctx, entry.service, entry.name_key) is Reason.NO_ENDPOINTS
 
-    def _detour(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, DetourService]:
+    def _detour(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, DetourGateway]:
         """A name with a real waypoint needs none, because that Envoy calls other networks."""
-        if not entry.ports or _NO_WAYPOINT not in entry.labels or _namespace(entry) != entry.namespace:
+        if not entry.ports or _NO_WAYPOINT not in entry.labels:
             return {}
         if not self._is_idle(ctx, entry):
-            # If the detour is created in advance, a fail-over needs only one write. It costs extra objects,
+            # If the detour is created in advance, a fail-over needs only one write. It costs an object,
             # so we do that only if the Service's owner has asked for the global name.
             name = ctx.get(self._names.names, entry.name_key)
             if not self._is_asked_for(ctx, entry) or name is None or not name.peers:
@@ -84,8 +85,8 @@ class GlobalDetours:
         if scope is None or self._is_withheld(ctx, entry):
             return {}
         detour = detour_name(entry.hosts[0])
-        own = labels.freeze(dict((*scope, _NO_WAYPOINT)))
-        return {entry.name_key: DetourService(entry.namespace, detour, own, ((keys.ENTRY_LABEL, detour),))}
+        host = self._names.local_host(detour, entry.namespace)
+        return {entry.name_key: DetourGateway(entry.namespace, detour, host)}
 
     def _entry(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> GeneratedServiceEntry:
         """Select our Pods or the peers, never both. With the Pods' labels, peers would join Services too."""
@@ -98,25 +99,24 @@ class GlobalDetours:
         bound = {keys.USE_WAYPOINT: detour.name, keys.INGRESS_USE_WAYPOINT: "false"}
         return replace(entry, labels=labels.freeze(bound))
 
-    def _objects(self, _ctx: Context, _key: str, service: DetourService) -> dict[str, Generated]:
-        namespace, name = service.namespace, service.name
-        gateway = DetourGateway(namespace, name, self._names.local_host(name, namespace))
-        return {f"Service/{namespace}/{name}": service, f"Gateway/{namespace}/{name}": gateway}
-
     def _check(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, Diagnostic]:
         namespace, name = _namespace(entry), ctx.get(self._names.names, entry.name_key)
         if name is None or not name.peers or ctx.get(self.near, entry.name_key) is not None:
             return {}
         where = f"Namespace/{namespace}"
-        if namespace != entry.namespace:
+        if not ctx.ask(self._mesh.discovered, entry.namespace):
             return (
                 {} if name.own else keyed([AddonProblem.NamespaceNeeded(where, "metadata.name", namespace)])
             )
-        if _NO_WAYPOINT in entry.labels and self._scope.global_labels(ctx, namespace) is None:
+        if _NO_WAYPOINT in entry.labels and self._scope.global_labels(ctx, entry.namespace) is None:
             return keyed([AddonProblem.NoGlobalScope(where, "MeshConfig.serviceScopeConfigs", namespace)])
         if _NO_WAYPOINT in entry.labels and self._is_withheld(ctx, entry):
             return keyed([AddonProblem.IstiosGatewayRuns(where, "metadata.name", namespace)])
         return {}
+
+
+def _by_object(_ctx: Context, _key: str, detour: DetourGateway) -> dict[str, DetourGateway]:
+    return {f"Gateway/{detour.namespace}/{detour.name}": detour}
 
 
 def _namespace(entry: GeneratedServiceEntry) -> str:

@@ -1,6 +1,7 @@
 """Check in istiod's Deployments that istiod has the flags that peerd needs (decision D41)."""
 
 from collections.abc import Iterable, Iterator
+from itertools import filterfalse
 
 from peerd.derive import labels
 from peerd.model.diagnostic import Diagnostic
@@ -37,7 +38,8 @@ class Flag(Record, frozen=True):
 
 def needed_flags(mode: RunMode) -> Iterator[Flag]:
     """`peerd install` sets these flags, and peerd checks them. docs/reference/modes.md has the reasons."""
-    yield Flag("PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES", needed=mode.has_mirrors, default=True)
+    if not mode.has_mirrors:
+        yield Flag("PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES", needed=False, default=True)
     # Envoys need this flag to learn host names and gateways. With it, ztunnels get endpoints in other
     # networks only for Services, not for ServiceEntries.
     yield Flag("AMBIENT_ENABLE_MULTI_NETWORK", needed=mode.istiod_is_multi_network, default=False)
@@ -66,7 +68,7 @@ def istiod_flags(
     mode: RunMode,
     before: IstiodFlags | None = None,
 ) -> IstiodFlags:
-    """Return whether every istiod of our revision reads generated entries correctly.
+    """Return whether every istiod of our revision reads generated entries correctly. In addon, one is enough.
 
     During a rollout, old Pods may have other flags. *before* is the previous result. If that result was safe
     and the new Pods have the correct flags, the new result is safe too. If there is no istiod, the previous
@@ -79,28 +81,39 @@ def istiod_flags(
     if not istiods:
         problem = f"no Deployment in {namespace} has the label {APP}={ISTIOD}, so istiod's flags are unknown"
         return before if before is not None else IstiodFlags(False, problem, f"Namespace/{namespace}")
-    rollout: IstiodFlags | None = None
-    warnings: list[Diagnostic] = []
-    for deployment in istiods:
-        where = f"Deployment/{deployment.key}"
-        container = next(
-            (each for each in deployment.spec.template.spec.containers if each.name == _CONTAINER), None
-        )
-        if container is None:
-            return IstiodFlags(False, f"it has no container {_CONTAINER}, so its flags are unknown", where)
-        for flag in needed_flags(mode):
-            problem, is_known = flag_problem(container, flag)
-            if problem and not flag.effect:
-                return IstiodFlags(False, problem, where, flag.name)
-            if problem and is_known:
-                field = f"spec.template.spec.containers[{_CONTAINER}].env[{flag.name}]"
-                warnings.append(IstiodProblem.IstiodFlagUnsuitable(where, field, problem, flag.effect))
-        # In mode addon, a peerd that starts during a rollout must not take peers out of all Services.
-        if not _is_rolled_out(deployment) and not mode.has_mirrors:
+    results = [_flags_of(deployment, mode) for deployment in istiods]
+    wrong = [result for result in results if not result.safe]
+    warnings = [warning for result in results for warning in result.warnings]
+    if mode.has_mirrors and len(wrong) < len(results):
+        # Mirrors cannot mislead an istiod, and a new revision may serve no proxy yet.
+        effect = "its proxies do not reach other clusters"
+        warnings += [
+            IstiodProblem.IstiodFlagUnsuitable(result.where, "spec.template", result.problem, effect)
+            for result in wrong
+        ]
+    elif wrong:
+        return wrong[0]
+    elif before is None or not before.safe:
+        for deployment in filterfalse(_is_rolled_out, istiods):
             problem = "its Pods are being replaced; older ones may have other flags"
-            rollout = IstiodFlags(False, problem, where)
-    was_safe = before is not None and before.safe
-    return IstiodFlags(True, warnings=tuple(warnings)) if rollout is None or was_safe else rollout
+            return IstiodFlags(False, problem, f"Deployment/{deployment.key}")
+    return IstiodFlags(True, warnings=tuple(warnings))
+
+
+def _flags_of(deployment: Deployment, mode: RunMode) -> IstiodFlags:
+    where, containers = f"Deployment/{deployment.key}", deployment.spec.template.spec.containers
+    container = next((container for container in containers if container.name == _CONTAINER), None)
+    if container is None:
+        return IstiodFlags(False, f"it has no container {_CONTAINER}, so its flags are unknown", where)
+    warnings: list[Diagnostic] = []
+    for flag in needed_flags(mode):
+        problem, is_known = flag_problem(container, flag)
+        if problem and not flag.effect:
+            return IstiodFlags(False, problem, where, flag.name)
+        if problem and is_known:
+            field = f"spec.template.spec.containers[{_CONTAINER}].env[{flag.name}]"
+            warnings.append(IstiodProblem.IstiodFlagUnsuitable(where, field, problem, flag.effect))
+    return IstiodFlags(True, warnings=tuple(warnings))
 
 
 def _is_istiod(deployment: Deployment, revision: str) -> bool:

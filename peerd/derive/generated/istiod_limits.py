@@ -44,6 +44,7 @@ class LostFields:
         self, engine: Engine, given: GivenNames, *, workloads: tuple[Collection[str, Workload], ...]
     ) -> None:
         self._mode = given.settings.mode
+        self._has_global_names = given.settings.global_names
         sums = engine.aggregate("dual-stack endpoints", workloads, _services_of_dual_stack)
         self._dual_stack = engine.view("services with dual-stack endpoints", sums, lambda _old, _new: True)
         self.diagnostics = engine.derive_many(
@@ -51,7 +52,7 @@ class LostFields:
         )
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        if scoped.definition is None or is_narrow(key):
+        if scoped.definition is None or is_narrow(key) or not self._has_global_names:
             return {}
         service, host = scoped.info.service, scoped.definition.host
         where, callers = f"Service/{key}", self._mode.istiods_callers

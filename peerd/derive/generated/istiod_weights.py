@@ -10,6 +10,7 @@ import msgspec
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.placement import Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.mirrors.pod_counts import most_pods
 from peerd.derive.problems import keyed
 from peerd.derive.routing.shares import Plan
 from peerd.derive.routing.steering_policies import SteeringPolicy
@@ -52,6 +53,8 @@ class IstiodWeights:
         parts = {each.cluster: each.route.part or 0 for each in plan.routes.values()}
         ours = sum(each.weight for each in endpoints.get(self._cluster, ()))
         whole = min(_MOST, ours / parts[self._cluster]) if ours and parts.get(self._cluster) else _MOST
+        if ours and self._mode.has_mirrors:
+            whole = min(whole, ours + most_pods(ours))
         totals = {cluster: round(whole * part) for cluster, part in parts.items()}
         return totals | {self._cluster: ours} if self._cluster in totals else totals
 
@@ -115,6 +118,8 @@ class IstiodWeights:
         if whole and max(errors) > _TOLERANCE:
             text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
             yield SteeringProblem.WeightsTooCoarse(where, policy.steering.field, callers, text)
+        if self._mode.has_mirrors and ctx.get(self._global_services.local_ports, policy.key) is not None:
+            return  # a mirror has a Pod once for each Service
         remote = (each for cluster in endpoints.keys() - {self._cluster} for each in endpoints[cluster])
         names = {entry.service for workload in remote if workload.addresses for entry in workload.services}
         if others := {self._service_of(ctx, name) for name in sorted(names)} - {policy.service}:

@@ -2,23 +2,25 @@
 
 If a ServiceEntry has the host of a Service, istiod keeps the Service with all that is attached to it, and
 adds the entry's endpoints. It cannot be told to prefer the Service's own. So in mode split the entry exists
-only while there are none. In mode addon it stays, because calls are spread as with remote secrets.
+only while there are none. In mode addon it only adds the weights that a mirror cannot give (near_pods.py).
 """
 
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.placement import Placement
 from peerd.derive.generated.service_entries import PROTOCOLS, Target
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.generated_names import LOCAL, label_value, private_selector, service_entry_name
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
+from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
 from peerd.model.key_values import split_list
 from peerd.model.keys import AUTO_ALLOCATE, ISTIO_EXPORT_TO, LOCAL_ENTRY_LABEL, USE_WAYPOINT
+from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.routing import Reason
 
@@ -26,9 +28,17 @@ from peerd.model.routing import Reason
 class LocalNameEntries:
     """`table` and `targets` are keyed like those of `GeneratedServices`."""
 
-    def __init__(self, engine: Engine, given: GivenNames, placement: Placement, routing: Routing) -> None:
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenNames,
+        placement: Placement,
+        routing: Routing,
+        *,
+        heavy: Collection[str, Workload] | None = None,
+    ) -> None:
         names, hostnames = given.global_services, given.hostnames
-        self._spreads = given.settings.mode.has_mirrors
+        self._heavy = None if heavy is None else engine.aggregate("names with heavy Pods", (heavy,), _name_of)
         self._objects = given.inputs.services
         self._hostnames = hostnames
         self._placement = placement
@@ -47,11 +57,24 @@ class LocalNameEntries:
             entries,
             lambda _c, _k, entry: Target(entry.namespace, entry.selector, entry.ports),
         )
-        self.diagnostics = engine.derive_many("cluster-local names without port names", wanted, _check)
+        self.diagnostics = engine.derive_many("cluster-local names without port names", wanted, self._check)
+
+    def _is_needed(self, ctx: Context, key: str, service: str) -> bool:
+        if self._heavy is not None:
+            return ctx.get(self._heavy, key) is not None
+        return self._routing.own(ctx, service, key) is Reason.NO_ENDPOINTS
+
+    def _check(self, _ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, Diagnostic]:
+        if _has_port_names(entry):
+            return {}
+        kind = WaypointProblem.PortNeedsName if self._heavy is None else AddonProblem.WeightsNeedPortName
+        return keyed([kind(f"Service/{entry.service}", "spec.ports", entry.hosts[0])])
 
     def _entry(self, ctx: Context, key: str, name: GlobalName) -> GeneratedServiceEntry | None:
         info = ctx.same(self._hostnames.table)
         if info is None or info.source != SERVICE or not info.service.addresses:
+            return None
+        if not self._is_needed(ctx, key, str(info.object)):
             return None
         service, object_name = str(info.object), service_entry_name(name.namespace, name.name, LOCAL)
         ports = {
@@ -62,11 +85,8 @@ class LocalNameEntries:
             if port.service_port in name.common_ports
         }
         is_beside_service = self._placement.of(ctx, service, own=False).namespace == name.namespace
-        is_needed = self._spreads or self._routing.own(ctx, service, key) is Reason.NO_ENDPOINTS
         original = ctx.get(self._objects, service)
-        if not (ports and is_beside_service and is_needed and original) or self._placement.shows_entries(
-            ctx, info
-        ):
+        if not (ports and is_beside_service and original):
             return None
         return GeneratedServiceEntry(
             namespace=name.namespace,
@@ -75,7 +95,7 @@ class LocalNameEntries:
             hosts=(name.host,),
             ports=tuple(ports.values()),
             selector=private_selector(name.host)
-            if self._spreads
+            if self._heavy is not None
             else ((LOCAL_ENTRY_LABEL, label_value(object_name)),),
             subject_alt_names=name.identities,
             labels=labels.freeze({AUTO_ALLOCATE: "false", USE_WAYPOINT: "none"}),
@@ -88,7 +108,5 @@ def _has_port_names(entry: GeneratedServiceEntry) -> bool:
     return all(port.name for port in entry.ports)
 
 
-def _check(_ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, Diagnostic]:
-    if _has_port_names(entry):
-        return {}
-    return keyed([WaypointProblem.PortNeedsName(f"Service/{entry.service}", "spec.ports", entry.hosts[0])])
+def _name_of(_uid: str, workload: Workload) -> list[tuple[str, int]]:
+    return [(entry.service, 1) for entry in workload.services]

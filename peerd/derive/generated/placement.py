@@ -13,6 +13,7 @@ A user's global ServiceEntry gets no WorkloadEntries. They would also become end
 hosts, which do not list the peers' identities.
 
 In mode addon, the WorkloadEntries of global names always have private labels, so selectors cannot conflict.
+And the objects for a namespace outside the mesh are in the system namespace.
 """
 
 from peerd.derive import labels
@@ -20,7 +21,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import SelectorIndex
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.model.generated import IstiodFlags
@@ -28,6 +29,8 @@ from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record
 
 UNKNOWN_FLAGS = IstiodFlags(False, "the flags of istiod are unknown")
+_MESH_LABELS = ("istio.io/", "istio-injection", "solo.io/")
+_OFF = frozenset({"none", "disabled", "false"})
 
 
 class Place(Record, frozen=True):
@@ -76,6 +79,12 @@ class Placement:
             (self._selections,),
             lambda selection: (selection.namespace, selection.selector),
         )
+        counts = engine.aggregate(
+            "shared services by namespace",
+            (given.global_services.scoped,),
+            lambda _key, scoped: [(scoped.info.object.namespace, 1)],
+        )
+        self._sharing = engine.view("namespaces that share services", counts, lambda _old, _new: True)
         self._place = engine.memo("places of generated objects", self._find)
 
     def of(self, ctx: Context, service: str, *, own: bool) -> Place:
@@ -94,26 +103,8 @@ class Placement:
         others = self._by_selector.find(ctx, own.namespace, dict(own.selector))
         return min((each.key for each in others if each != own and each.selector == own.selector), default="")
 
-    def is_selectable(self, ctx: Context, info: ServiceInfo) -> bool:
-        """Return whether peers may join our Service *info* by the labels of its selector."""
-        return info.source == SERVICE and bool(info.selector) and self._istiod_flags(ctx).safe
-
-    def rivals(self, ctx: Context, info: ServiceInfo) -> list[ServiceInfo]:
-        """Return the others that select an entry with the labels of *info*'s selector.
-
-        Headless Services are left out: their callers dial addresses, and such an entry has none.
-        """
-        infos = self._hostnames.selecting.find(ctx, info.service.namespace, dict(info.selector))
-        others = (each for each in infos if each.service.addresses or each.source != SERVICE)
-        return sorted((each for each in others if each.key != info.key), key=lambda each: each.key)
-
-    def shows_entries(self, ctx: Context, info: ServiceInfo) -> bool:
-        """Return whether Envoys get peers by the Service's selector. An unnamed port has no other way."""
-        is_unnamed = not all(name for name, _ in info.port_names)
-        return self._settings.mode.has_mirrors and is_unnamed and not self.rivals(ctx, info)
-
     def _istiod_flags(self, ctx: Context) -> IstiodFlags:
-        if not self._settings.mode.has_istiod:
+        if not self._settings.mode.has_istiod or self._settings.mode.has_mirrors:
             return IstiodFlags(True)
         return ctx.get(self._flags, ONLY) or UNKNOWN_FLAGS
 
@@ -129,13 +120,22 @@ class Placement:
             is_usable = (
                 facts is not None and not facts.terminating and ctx.ask(self._mesh.discovered, namespace)
             )
-            return Place(namespace if is_usable else system)
+            return Place(namespace if is_usable and self._is_in_mesh(ctx, namespace) else system)
         if is_narrow(service) and (scoped := ctx.get(self._global_services.scoped, service)) is not None:
             return Place(namespace, scoped.info.selector, has_workload_entries=False)
         selection = ctx.get(self._selections, service)
         if selection is None:
             return self._without_selection(ctx, service, namespace)
         return self._among_rivals(ctx, selection)
+
+    def _is_in_mesh(self, ctx: Context, namespace: str) -> bool:
+        """Return whether a peer may cause objects in *namespace*. Only mode addon keeps them out."""
+        if not self._settings.mode.has_mirrors or ctx.get(self._sharing, namespace) is not None:
+            return True
+        facts = ctx.get(self._namespaces, namespace)
+        return facts is not None and any(
+            label.startswith(_MESH_LABELS) and value not in _OFF for label, value in facts.labels.items()
+        )
 
     def _among_rivals(self, ctx: Context, selection: _Selection) -> Place:
         namespace = selection.namespace

@@ -60,9 +60,15 @@ class RemoteSidecars:
         names = self._global_services.served_names(ctx, imported)
         if self._near is None:
             return names
+        names = [name for name in names if ctx.get(self._near, name.service) is None]
         if ctx.get(self._global_services.taken_over, key) is not None:
-            names += self._global_services.served_local_name(ctx, imported)
-        return [each for each in names if ctx.get(self._near, each.service) is None]
+            names += [
+                name
+                for name in self._global_services.served_local_name(ctx, imported)
+                if ctx.get(self._global_services.local_ports, name.service) is not None  # it is mirrored
+                or ctx.get(self._near, name.service) is None
+            ]
+        return names
 
     def _workloads(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Workload]:
         if not imported.service.sidecars or not imported.origin.sidecar_port:
@@ -123,7 +129,9 @@ class RemoteSidecars:
 
 
 def _of_bridged(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, str]]:
-    return () if imported.bridged is None else ((imported.origin.cluster, imported.key),)
+    service = imported.service
+    hosts = () if imported.bridged is None else (service.global_host, service.local_host, *imported.aliases)
+    return [(imported.origin.cluster, f"{service.namespace}/{host}") for host in dict.fromkeys(hosts)]
 
 
 def _peer_of(_key: tuple[str, str], imported: Import) -> Iterable[tuple[tuple[str, str, str], int]]:

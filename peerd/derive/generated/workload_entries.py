@@ -8,8 +8,8 @@ capacity. An entry on our own network stands for one Pod.
 from msgspec.structs import replace
 
 from peerd.derive import labels
+from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.generated.remote_sidecars import RemoteSidecars
-from peerd.derive.generated.selected_pods import SelectedPod
 from peerd.derive.generated.service_entries import Target
 from peerd.derive.generated.waypoint_loops import WaypointLoops
 from peerd.derive.imports.imported_services import Import
@@ -39,31 +39,30 @@ class _Origin(Record, frozen=True):
     ip_family: IPFamilies
     refuses_envoys: bool
     behind_waypoint: str  # the service's `<namespace>/<name>`, if the peer has a waypoint for it
-    names: tuple[str, ...]  # the resource names of the global and the cluster-local name
+    names: tuple[str, ...]  # the resource names of all its hosts
 
 
 class GeneratedWorkloads:
-    """WorkloadEntries under `WorkloadEntry/<namespace>/<name>`. Only mode addon has *selected* Pods."""
+    """WorkloadEntries under `WorkloadEntry/<namespace>/<name>`."""
 
     def __init__(
         self,
         engine: Engine,
+        given: GivenNames,
         *,
         targets: Collection[str, Target],
         loops: WaypointLoops | None,
-        imports: Collection[tuple[str, str], Import],
         workloads: Collection[str, Workload],
         sidecars: RemoteSidecars | None,
-        selected: Collection[str, SelectedPod] | None,
     ) -> None:
-        self._selected = selected
+        self._has_mirrors = given.settings.mode.has_mirrors
         self._targets = targets
         self._loops = loops
         self._sidecars = sidecars
         # By cluster and the global service's resource name.
         self._origins = engine.index(
             "origins of remote endpoints",
-            engine.derive("origins of imports", imports, _origin),
+            engine.derive("origins of imports", given.global_services.imports, _origin),
             lambda _key, origin: [(origin.cluster, name) for name in origin.names],
         )
         self.table = engine.derive_many("generated workload entries", workloads, self._entry)
@@ -72,28 +71,24 @@ class GeneratedWorkloads:
         if workload.status is not WorkloadStatus.HEALTHY:
             # Write no WorkloadEntry. It has no health field, so the unhealthy endpoint would get requests.
             return {}
-        selected = (None if self._selected is None else ctx.get(self._selected, uid)) or SelectedPod()
         targets = [
             (target, {port.service_port: port.target_port for port in entry.ports})
             for entry in workload.services
-            if entry.service not in selected.services
-            and (target := ctx.get(self._targets, entry.service)) is not None
+            if (target := ctx.get(self._targets, entry.service)) is not None
         ]
         # A WorkloadEntry serves all ports of a ServiceEntry that selects it. So a ServiceEntry is skipped if
         # it has a port that the workload lacks.
         targets = [(target, ports) for target, ports in targets if _has_all_ports(target, ports)]
-        if not targets and not selected.services:
+        if not targets:
             return {}
-        entry_labels = dict(
-            (_NO_WAYPOINT, *selected.selector, *(pair for target, _ in targets for pair in target.selector))
-        )
+        entry_labels = dict((_NO_WAYPOINT, *(pair for target, _ in targets for pair in target.selector)))
         different_ports = {
             port.name: ports[port.number]
             for target, ports in reversed(targets)
             for port in target.ports
             if ports[port.number] != (port.target or port.number)
-        } | dict(selected.ports)
-        namespace = targets[0][0].namespace if targets else workload.namespace
+        }
+        namespace = targets[0][0].namespace
         origin = self._origin(ctx, workload)
         if origin is not None and origin.refuses_envoys and not workload.sidecar:
             return {}  # only our ztunnels can call it, and they get it from peerd (D63)
@@ -124,10 +119,8 @@ class GeneratedWorkloads:
             bridged=way is Way.FROM_SIDECARS,
             ports=tuple(sorted(different_ports.items())),
         )
-        if self._selected is not None:
-            # istiod may know our network by no name. And with its multi-network flag, it skips an endpoint
-            # whose gateway has no address yet.
-            entry = replace(entry, network="") if workload.addresses else replace(entry, address="")
+        if self._has_mirrors and workload.addresses:
+            entry = replace(entry, network="")  # istiod may know our network by no name
         return {f"WorkloadEntry/{namespace}/{entry.name}": entry}
 
     def _origin(self, ctx: Context, workload: Workload) -> _Origin | None:
@@ -145,7 +138,8 @@ def _origin(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Origin:
     account = identities[0].service_account if has_own_account else ""
     origin, refuses = imported.origin, imported.refusal_of_envoys is not None
     service = imported.service
-    names = tuple(dict.fromkeys((imported.key, f"{service.namespace}/{service.local_host}")))
+    hosts = dict.fromkeys((service.global_host, service.local_host, *imported.aliases))
+    names = tuple(f"{service.namespace}/{host}" for host in hosts)
     return _Origin(
         origin.cluster,
         origin.peer,

@@ -202,22 +202,28 @@ class NetworkGateways:
 
     def best_health(self, ctx: Context, peer: str, network: str) -> Health:
         """Return the best health among the gateways that lead to a peer."""
+        return min(
+            (gateway.health for gateway in self.present(ctx, peer, network)), default=Health.NO_ADDRESS
+        )
+
+    def present(self, ctx: Context, peer: str, network: str) -> tuple[NetworkGateway, ...]:
+        """Return the same as `for_calls`, but a change reaches the reader at once."""
         # Many peers may share a network, so look at all its gateways only if that is needed.
         gateways = tuple(each for each in ctx.find(self._by_link, peer) if each.network == network)
         if self._beside_istiod or not gateways:
             gateways = ctx.find(self.by_network, network)
-        return min(
-            (each.health for each in self._select(ctx, peer, network, gateways)), default=Health.NO_ADDRESS
-        )
+        return self._select(ctx, peer, network, gateways)
 
     def _select(
         self, ctx: Context, peer: str, network: str, gateways: tuple[NetworkGateway, ...]
     ) -> tuple[NetworkGateway, ...]:
         """Prefer the peer's own *gateways*. Into another network, those of other links lead to it too."""
         is_flat = network == self._mesh.of(ctx).network
-        if self._beside_istiod:
-            return () if is_flat else gateways[:1]  # istiod uses one gateway, and only for another network
         own = tuple(gateway for gateway in gateways if str(gateway.gateway) == peer)
+        if self._beside_istiod and is_flat:
+            return ()  # istiod uses a gateway only for another network
+        if self._beside_istiod and not self._settings.mode.has_mirrors:
+            return gateways[:1]
         return own if own or is_flat else gateways
 
     def _check(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, Diagnostic]:
@@ -259,7 +265,7 @@ class NetworkGateways:
         gateways = with_health(
             self._find_gateways(ctx, gateway, spare=False),
             ctx.same(self.health) or LinkHealth(),
-            beside_istiod=self._beside_istiod,
+            beside_istiod=self._beside_istiod and not self._settings.mode.has_mirrors,
         )
         # The key includes the position to keep the addresses in order, because only the first address is used
         # (see the quirks in the README of the golden files).

@@ -59,9 +59,9 @@ def workload_entry_name(uid: str, cluster: str, namespace: str, name: str) -> st
     return _with_hash(parts, uid)
 
 
-def selected_entry_name(prefix: str, cluster: str, namespace: str, name: str, purpose: str) -> str:
-    """Return `<prefix>.<cluster>.<ns>.<svc>.<hash>`, for a WorkloadEntry that a Service selects."""
-    return _with_hash([prefix, cluster, namespace, name], f"{cluster}\0{purpose}")
+def mirrored_name(service: str, text: str) -> str:
+    """Return the name of a Pod in a mirror. *text* differs for each Pod of the *service*."""
+    return f"{service}-{_digest(text)}"
 
 
 def detour_name(host: str) -> str:

@@ -1,12 +1,22 @@
 """Which Services istiod itself counts as global. Only these get endpoints in other networks from it."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from peerd.derive import labels
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.model.kube.meta import LabelSelector
+
+
+def matching_labels(selectors: Iterable[LabelSelector]) -> labels.Labels | None:
+    """Return labels that one of the *selectors* matches, or None if there are none."""
+    for selector in selectors:
+        needed = (rule for rule in selector.match_expressions if rule.operator in {"In", "Exists"})
+        chosen = {rule.key: min(rule.values, default="true") for rule in needed} | selector.match_labels
+        if selector.matches(chosen):
+            return labels.freeze(chosen)
+    return None
 
 
 class IstiodScope:
@@ -23,12 +33,7 @@ class IstiodScope:
 
     def global_labels(self, ctx: Context, namespace: str) -> labels.Labels | None:
         """Return labels that make a Service of *namespace* global, or None if there are none."""
-        for selector in self._selectors(ctx, namespace):
-            needed = (each for each in selector.match_expressions if each.operator in {"In", "Exists"})
-            chosen = {each.key: min(each.values, default="true") for each in needed} | selector.match_labels
-            if selector.matches(chosen):
-                return labels.freeze(chosen)
-        return None
+        return matching_labels(self._selectors(ctx, namespace))
 
     def _selectors(self, ctx: Context, namespace: str) -> Iterator[LabelSelector]:
         facts = ctx.get(self._inputs.namespaces, namespace)

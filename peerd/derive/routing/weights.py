@@ -96,13 +96,13 @@ class Weights:
         )
 
 
-def spread(total: float, workloads: Sequence[Workload]) -> list[tuple[Workload, int]]:
+def spread(total: float, workloads: Sequence[Workload], *, exact: bool = False) -> list[tuple[Workload, int]]:
     """Share the weight *total* among *workloads*, in proportion to their usual weights. Some may get 0."""
     usual = [workload.weight for workload in workloads]
     if not sum(usual):
         return []
     factor = total / sum(usual)
-    if factor >= 1 << _BITS:
+    if factor >= 1 << _BITS and not exact:
         # A rounded factor rarely changes when one of many Pods comes or goes. So the others are not resent.
         step = 1 << (int(factor).bit_length() - _BITS)
         weights = [round(factor / step) * step * each for each in usual]

@@ -12,35 +12,31 @@ class AddonProblem(Area):
         "{host} does not reach other clusters: istiod does not count this Service as global",
         "label it istio.io/global=true, or let serviceScopeConfigs select it",
     )
-    SelectorNeeded = Error[str](
-        "{host} does not reach other clusters: istiod adds their endpoints only to a Service with a selector",
-        "give the Service a selector, even one that matches no Pod",
+    IstiodIgnoresPeers = Error[str](
+        "calls do not reach other clusters, because of istiod's flags: {cause}",
+        "ask the platform team to run `peerd join --set-istiod-flags`",
     )
-    SelectorsOverlap = Error[str, str, str](
-        "{host} does not reach cluster {cluster}: {other} would select that cluster's endpoints too",
-        "make both global in both clusters, or add a label to the selector of {other} that this one lacks",
+    MirrorTooLarge = Warn[int, int](
+        "the peer's services count as more than {limit} Pods, so each counts as at most {cap}; one with more"
+        " service accounts than that gets no calls",
+        "import fewer namespaces from this peer",
     )
-    WaypointInOtherNamespace = Error[str, str, str](
-        "{host} does not reach cluster {cluster}: istiod does not accept its waypoint {waypoint}, which is in"
-        " another namespace",
-        "use a waypoint for the Service in this cluster too, or one of its own namespace there",
-    )
-    BridgeNeedsWaypoint = Error[str, str](
-        "ambient Pods do not reach {host} in cluster {cluster}: istiod does not accept its bridge's identity",
-        "use a waypoint for the Service in either cluster, or move its Pods to ambient",
+    WeightsNeedPortName = Warn[str](
+        "waypoints, ingress gateways and sidecars give each Pod of {host} on this network the same weight",
+        "give each port a name",
     )
     TooManyAccounts = Error[str, str, int](
         "{host} does not reach cluster {cluster}: more than {limit} service accounts serve it there",
-        "use fewer accounts, or a waypoint for the Service in this cluster",
+        "use fewer accounts",
     )
     ClustersShareNetwork = Error[str, str](
         "calls reach the wrong cluster: istiod uses one gateway for network {network}, which has {clusters}",
-        "give each of these clusters a network name of its own, or run peerd with --mode=split",
+        "give each of these clusters a network name of its own, or a gateway on port 15008",
     )
     NamespaceNeeded = Warn[str](
         "Pods do not reach the global names of namespace {namespace} in other networks: istiod does not see"
         " that namespace in this cluster",
-        "create it, and let discoverySelectors select it",
+        "create it, add it to the mesh, and let discoverySelectors select it",
     )
     IstiosGatewayRuns = Warn[str](
         "Pods do not reach the global names of namespace {namespace} in other networks: what peerd needs for"
@@ -59,10 +55,6 @@ class AddonProblem(Area):
     DistributionBeforeSteering = Warn[str](
         "calls to {host} prefer near endpoints, because istiod applies the traffic distribution first",
         "remove the traffic distribution from the Service and its Namespace",
-    )
-    SteeringOverlaps = Warn[str](
-        "the shares of clusters are not exact for this Service and {other}, which selects its endpoints too",
-        "add a label to the selector of {other} that this one lacks, or steer neither of them",
     )
     WaypointsInSeries = Warn[str](
         "requests from {clusters} pass a waypoint there and ours, so routes run twice",

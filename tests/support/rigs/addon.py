@@ -2,20 +2,21 @@
 
 from collections import Counter
 
-from peerd.model.address import ip_text
+from peerd.mirror.manifests import manifest
+from peerd.model.address import Workload, ip_text
 from peerd.model.changes import IstiodChange, ObjectChange
-from peerd.model.generated import GeneratedWorkloadEntry
-from peerd.model.keys import ENTRY_CLUSTER
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import SAFE, objects, sent_by_istiod
 from tests.support.oracles.istiod_model import Flags
-from tests.support.oracles.istiod_model.multi_network import entries_for_envoys
+from tests.support.oracles.istiod_model.envoys import remote_endpoints
+from tests.support.oracles.istiod_model.remote_clusters import RemoteCluster
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.clusters import namespace
-from tests.support.rigs.routing import Mesh
+from tests.support.rigs.routing import ADDRESSES, Mesh
 
 FLAGS = Flags(services_select_entries=True, multi_network=True)
 BY_RULE = {"istio.io/global": "true"}
+IN_MESH = {"istio.io/dataplane-mode": "ambient"}
 ORDINARY = "reviews.shop.svc.cluster.local"
 
 
@@ -26,23 +27,31 @@ def of_users(cluster):
     return {key: each for key, each in changes.items() if each is not None}
 
 
+def mirrors(cluster):
+    trees = {}
+    for key, record in cluster.mirrored.items():
+        trees.setdefault(key[0], []).append(manifest(key, record))
+    return [RemoteCluster(name, trees[name]) for name in sorted(trees)]
+
+
 def for_ztunnels(cluster):
-    return sent_by_istiod(of_users(cluster).values(), cluster.generated, "east", FLAGS)
+    users = of_users(cluster).values()
+    return sent_by_istiod(users, cluster.generated, "east", FLAGS, remotes=mirrors(cluster))
 
 
-def for_envoys(cluster, host):
-    """Return the weight of each peer."""
-    weights = Counter()
-    for each in entries_for_envoys([*of_users(cluster).values(), *objects(cluster.generated)], host):
-        weights[each.metadata.annotations[ENTRY_CLUSTER]] += each.spec.weight
-    return weights
+def for_envoys(cluster, host, port=80, *, sidecar=False):
+    """Return the weight of each `address:port` of a peer."""
+    local = [*of_users(cluster).values(), *objects(cluster.generated)]
+    return remote_endpoints(local, mirrors(cluster), host, port, sidecar=sidecar)
 
 
 class Addon(Mesh):
     """A `Mesh` whose calling cluster runs in mode addon."""
 
     def __init__(self, *east, **options):
-        super().__init__([namespace("shop"), IstiodChange(SAFE), *east], mode=RunMode.ADDON, **options)
+        super().__init__(
+            [namespace("shop", IN_MESH), IstiodChange(SAFE), *east], mode=RunMode.ADDON, **options
+        )
 
     def targets(self, host=ORDINARY):
         caller = Client(network=self.network("east"), cluster="east")
@@ -53,14 +62,26 @@ class Addon(Mesh):
 
     def percent(self, host=ORDINARY):
         """Return each cluster's share of the calls of ztunnels."""
-        entries = (each for each in self.east.generated.values() if isinstance(each, GeneratedWorkloadEntry))
-        owners, shares = {each.address: each.cluster for each in entries}, Counter()
+        shares = Counter()
         for target in self.targets(host):
             assert not target.problem
-            addresses = target.workload.addresses
-            cluster = owners.get(ip_text(addresses[0]), "east") if addresses else target.workload.network
-            shares[cluster] += target.share
-        return {cluster: round(100 * share) for cluster, share in shares.items() if share > 1e-4}
+            workload = target.workload
+            address = (
+                workload.addresses[0] if workload.addresses else workload.network_gateway.destination.address
+            )
+            shares[self._owner(ip_text(address))] += target.share
+        return {cluster: round(100 * share) for cluster, share in shares.items() if round(100 * share)}
 
-    def of_envoys(self, host=ORDINARY):
-        return for_envoys(self.east, host)
+    def of_envoys(self, host=ORDINARY, *, sidecar=False):
+        """Return the weight of each peer."""
+        weights = Counter()
+        for address, weight in for_envoys(self.east, host, sidecar=sidecar).items():
+            weights[self._owner(address.rpartition(":")[0])] += weight
+        return weights
+
+    def _owner(self, address):
+        for name, peer in self.peers.items():
+            pods = (record for record in peer.addresses.values() if isinstance(record, Workload))
+            if address in {ADDRESSES[name], *(ip_text(ip) for pod in pods for ip in pod.addresses)}:
+                return name
+        return "east"

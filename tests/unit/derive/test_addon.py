@@ -6,7 +6,7 @@ import pytest
 
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.changes import IstiodChange
-from peerd.model.generated import DetourService
+from peerd.model.generated import DetourGateway
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.beside import UNSAFE
 from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
@@ -57,7 +57,7 @@ def mesh_of(*east, **options):
 
 
 def detours(mesh):
-    return [each for each in mesh.east.generated.values() if isinstance(each, DetourService)]
+    return [each for each in mesh.east.generated.values() if isinstance(each, DetourGateway)]
 
 
 @everywhere
@@ -101,7 +101,7 @@ def test_a_service_with_pods_and_only_istios_label_gets_no_detour():
 
 
 @pytest.mark.parametrize("host", [ORDINARY, HOST])
-def test_each_account_of_a_peer_is_accepted_and_adds_no_weight(host):
+def test_each_account_of_a_peer_is_accepted(host):
     mesh = mesh_of(ours())
     change(
         mesh,
@@ -111,12 +111,9 @@ def test_each_account_of_a_peer_is_accepted_and_adds_no_weight(host):
     offered = set(mesh.peers["west"].exports["shop/reviews"].identities)
     assert [set(each.identities) for each in mesh.targets(host)] == [offered] * 2
     assert mesh.percent(host) == PEERS
-    mesh.probed("west", FAILING)
-    assert [set(each.identities) for each in mesh.targets(host)] == [offered]
 
 
-@pytest.mark.provokes("BridgeNeedsWaypoint")
-def test_ztunnels_get_no_peer_that_answers_with_the_identity_of_its_bridge():
+def test_ztunnels_accept_the_identity_of_a_peers_bridge():
     mesh = mesh_of(ours())
     bridged = (
         ours(annotations=notes(bridge="*")),
@@ -124,13 +121,18 @@ def test_ztunnels_get_no_peer_that_answers_with_the_identity_of_its_bridge():
         sidecar("old", "reviews", "10.7.0.1"),
     )
     change(mesh, "west", *gateway_with_hop(), *bridged)
-    assert mesh.percent() == mesh.percent(HOST) == {"north": 100}
+    assert mesh.percent() == mesh.percent(HOST) == {"west": 33, "north": 67}
+    assert set(mesh.peers["west"].exports["shop/reviews"].bridge) < set(mesh.targets()[0].identities)
 
 
 @pytest.mark.provokes("TooManyAccounts")
 def test_the_accounts_of_a_peer_are_limited():
     mesh, numbers = mesh_of(ours()), range(1, SELECTED_ACCOUNTS.value + 1)
-    change(mesh, "west", *(pod(f"p{n}", "reviews", f"10.7.0.{n}", account=f"a{n}") for n in numbers))
+    change(
+        mesh,
+        "west",
+        *(pod(f"p{n}", "reviews", f"10.7.{n // 100}.{n % 100}", account=f"a{n}") for n in numbers),
+    )
     assert mesh.percent() == {"north": 100}
 
 
@@ -150,35 +152,22 @@ def test_a_peer_joins_no_other_service_with_the_same_selector(labels):
     assert mesh.of_envoys("twin.shop.mesh.internal") == {}
 
 
-def test_with_such_a_service_envoys_need_a_port_name():
-    mesh = mesh_of(ours(ports=[80]), twin())
-    assert (mesh.percent(), mesh.of_envoys(TWIN), mesh.east.codes(SERVICE)) == (PEERS, {}, ["PortNeedsName"])
-
-
 @everywhere
-@pytest.mark.provokes("SelectorsOverlap")
-def test_a_peer_is_withheld_until_it_serves_each_global_service_that_would_select_it(flat):
-    mesh = mesh_of(ours(), twin(BY_RULE), flat=flat)
+def test_services_with_one_selector_each_get_their_own_peers(flat):
+    mesh = mesh_of(ours(ports=[80]), twin(BY_RULE), flat=flat)
     change(mesh, "west", twin(BY_RULE))
-    assert mesh.percent() == mesh.percent(TWIN) == {"west": 100}
-    assert mesh.east.codes(SERVICE) == ["SelectorsOverlap"]
-    change(mesh, "north", twin(BY_RULE))
-    assert mesh.percent() == mesh.percent(TWIN) == PEERS
+    assert (mesh.percent(), mesh.of_envoys()) == (PEERS, TWO_EACH)
+    assert (mesh.percent(TWIN), mesh.of_envoys(TWIN)) == ({"west": 100}, {"west": 2})
     assert mesh.east.codes(SERVICE) == []
 
 
-def test_two_services_with_one_selector_do_not_double_a_peers_weight():
-    mesh = mesh_of(ours(), twin(BY_RULE), *pods("east", 40))
+@everywhere
+def test_the_weights_of_one_service_leave_another_with_the_same_pods_alone(flat):
+    mesh = mesh_of(ours(annotations=notes(weights="west=90,north=10")), twin(BY_RULE), flat=flat)
     for name in mesh.peers:
-        change(mesh, name, twin(BY_RULE), *pods(name, 40))
-    assert mesh.percent() == mesh.percent(TWIN) == pytest.approx(ALL, abs=1)
-
-
-@pytest.mark.provokes("SteeringOverlaps")
-def test_weights_that_another_service_would_get_too_are_reported():
-    mesh = mesh_of(ours(annotations=WEIGHTS), twin(BY_RULE))
-    change(mesh, "west", twin(BY_RULE))
-    assert "SteeringOverlaps" in mesh.east.codes(SERVICE)
+        change(mesh, name, twin(BY_RULE))
+    assert mesh.of_envoys()["west"] == 9 * mesh.of_envoys()["north"] > 0
+    assert (mesh.percent(TWIN), mesh.of_envoys(TWIN)) == (PEERS, TWO_EACH)
 
 
 def test_the_last_path_of_one_version_brings_no_dead_peer_into_the_whole_service():
@@ -210,8 +199,7 @@ def test_our_waypoint_gets_the_waypoints_of_peers_only_while_it_has_no_pods():
     assert [each.workload.name for each in mesh.targets(HOST)] == ["wp-east"]
 
 
-@pytest.mark.provokes("WaypointInOtherNamespace")
-def test_a_peers_waypoint_in_another_namespace_needs_a_waypoint_here():
+def test_a_peers_waypoint_may_be_in_another_namespace():
     listener = {
         "name": "mesh",
         "port": 15008,
@@ -229,10 +217,8 @@ def test_a_peers_waypoint_in_another_namespace_needs_a_waypoint_here():
         pod("wp", "wp", "10.9.9.9", namespace="common"),
         ours(GUARDED | {"istio.io/use-waypoint-namespace": "common"}),
     )
-    assert mesh.percent() == mesh.percent(HOST) == {"north": 100}
-    mesh.east.apply([*behind_waypoint("east"), ours(GUARDED), *pods("east", ready=False)])
-    assert mesh.of_envoys() == TWO_EACH
-    assert "WaypointInOtherNamespace" not in mesh.east.codes(SERVICE)
+    assert mesh.percent() == mesh.percent(HOST) == PEERS
+    assert any("/ns/common/" in identity for identity in mesh.targets()[0].identities)
 
 
 @pytest.mark.parametrize(
@@ -253,17 +239,13 @@ def test_annotations_steer_both_names(steering, own, expected, flat):
     assert own or mesh.percent(HOST) == expected
 
 
-def test_with_wrong_flags_no_service_selects_a_peer():
-    mesh = mesh_of(ours(), IstiodChange(UNSAFE))
-    assert (mesh.percent(), mesh.of_envoys()) == ({}, {})
-
-
 def test_a_detour_has_the_labels_that_the_meshs_own_rule_asks_for():
     rule = (
         "{scope: GLOBAL, servicesSelector: {matchExpressions: [{key: reach, operator: In, values: [far]}]}}"
     )
-    (detour,) = detours(mesh_of(config_map(f"serviceScopeConfigs: [{rule}]")))
-    assert ("reach", "far") in detour.labels
+    mesh = mesh_of(config_map(f"serviceScopeConfigs: [{rule}]"))
+    (detour,) = detours(mesh)
+    assert ("reach", "far") in mesh.east.mirrored["west", "services", "shop", detour.name].labels
 
 
 def case(code, *objects, place=SERVICE):
@@ -286,12 +268,16 @@ ROUTED = (
     ("code", "objects", "place"),
     [
         case("NotGlobalToIstiod", ours({"solo.io/service-scope": "global-only"})),
-        case("SelectorNeeded", ours(selector={})),
+        case("IstiodIgnoresPeers", ours(), IstiodChange(UNSAFE)),
         case("GlobalNameStaysHere", ours(GLOBAL, annotations=WEIGHTS)),
         case("DistributionBeforeSteering", ours(annotations=WEIGHTS, trafficDistribution="PreferClose")),
         case("RouteStaysHere", *ROUTED),
         case("RouteHasNoEndpoint", *ROUTED, *pods("east", ready=False)),
-        case("NamespaceNeeded", gone("Namespace", "", "shop"), place="Namespace/shop"),
+        case(
+            "NamespaceNeeded",
+            config_map("discoverySelectors: [{matchLabels: {a: b}}]"),
+            place="Namespace/shop",
+        ),
         case("NoGlobalScope", config_map("serviceScopeConfigs: [{scope: LOCAL}]"), place="Namespace/shop"),
     ],
 )
@@ -316,8 +302,12 @@ def test_istios_own_gateway_gets_no_global_service_that_nobody_asked_for():
 
 
 @pytest.mark.provokes("ClustersShareNetwork")
-def test_two_peers_in_one_other_network_are_reported():
+def test_two_peers_can_share_another_network_if_their_gateways_have_the_usual_port():
     mesh = mesh_of(ours())
     mesh.east.apply([remote_gateway("north", "west", "198.51.100.30")])
     change(mesh, "north", system("west"))
-    assert "ClustersShareNetwork" in mesh.east.codes("Gateway/istio-system/west")
+    for host in (ORDINARY, HOST):
+        assert (mesh.percent(host), mesh.of_envoys(host)) == (PEERS, TWO_EACH)
+    assert mesh.east.codes("Gateway/istio-system/north") == []
+    mesh.east.apply([remote_gateway("north", "west", "198.51.100.30", port=30008)])
+    assert "ClustersShareNetwork" in mesh.east.codes("Gateway/istio-system/north")

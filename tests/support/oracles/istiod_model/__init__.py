@@ -17,16 +17,18 @@ from tests.support.oracles.istiod_model.workloads import Flags, Workloads
 __all__ = ["Flags", "istiod"]
 
 
-def istiod(objects, flags=None, *, cluster="Kubernetes", system="istio-system", domain="cluster.local"):
+def istiod(
+    objects, flags=None, *, cluster="Kubernetes", system="istio-system", domain="cluster.local", remotes=()
+):
     """Return what istiod sends to a ztunnel of *cluster*, by resource name."""
     held = Held(tuple(objects), system)
     definitions = served(held, Waypoints(held), domain)
-    networks = Networks(held)
+    networks = Networks(held, remotes)
     records = {each.service.resource_name: each.service for each in definitions}
     for workload in Workloads(held, definitions, networks, flags or Flags(), cluster).all():
         records[workload.uid] = workload
     if flags and flags.multi_network:
-        records = merged_by_network(records, held, networks, domain)
+        records = merged_by_network(records, held, networks, domain, remotes)
     for workload in networks.workloads():
         records[workload.uid] = workload
     return records

@@ -1,0 +1,1 @@
+"""What istiod sees of each peer in mode addon (docs/internals/mirrors.md)."""

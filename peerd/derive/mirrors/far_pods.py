@@ -1,0 +1,123 @@
+"""The Pods and slices that stand for a peer's endpoints behind its gateway.
+
+istiod replaces them with that gateway. It keeps their number as the weight, and accepts their identities.
+"""
+
+from collections import Counter
+from collections.abc import Iterator
+from itertools import cycle
+
+import xxhash
+from msgspec.structs import replace
+
+from peerd.derive.mirrors.networks import sidecar_network
+from peerd.derive.mirrors.portions import Portion
+from peerd.derive.names.generated_names import mirrored_name
+from peerd.derive.routing.weights import spread
+from peerd.model import keys
+from peerd.model.address import Locality, ip_text
+from peerd.model.bridge import Way
+from peerd.model.identity import parse_spiffe_id
+from peerd.model.mirror import NO_PORT, Mirrored, MirrorEndpoint, MirrorKey, MirrorPod, MirrorSlice
+from peerd.model.record import shared
+
+_UNUSED_RANGE, _UNUSED_BITS = 248 << 24, 26  # reserved, and apart from the addresses of global names
+
+
+class FarPods:
+    """Builds the `objects` of one portion."""
+
+    def __init__(self, portion: Portion, own_network: str) -> None:
+        self._portion = portion
+        self._target = portion.target
+        self._numbers: Counter[str] = Counter()
+        self.objects: dict[MirrorKey, Mirrored] = {}
+        envoy_weight = portion.envoy_weight if portion.for_envoys else 0
+        if portion.weight or envoy_weight or portion.sidecar_weight:
+            self._add_ambient(envoy_weight)
+        if portion.sidecar_weight:
+            self._add_sidecars(own_network)
+
+    def _add_ambient(self, envoy_weight: int) -> None:
+        portion = self._portion
+        labels = self._labels(portion.network, for_sidecars=portion.bridged is Way.FROM_SIDECARS)
+        places = list(self._places()) or [Locality()] * min(1, envoy_weight)
+        pods = [self._pod(who, place, labels) for who, place in zip(cycle(portion.identities), places)]
+        others = [self._pod(who, Locality(), labels) for who in portion.identities[len(pods) :]]
+        # Behind our waypoint, ztunnels need no endpoint. With one, istiod 1.30 would forget the label
+        # istio.io/ingress-use-waypoint, and ingress gateways would skip the waypoint's policies.
+        for_ztunnels = bool(portion.weight) and not self._target.has_waypoint
+        ports = self._ports() if envoy_weight else NO_PORT
+        self._slice("pods", ports, _fill(pods, envoy_weight), for_ztunnels=for_ztunnels)
+        self._slice("accounts", NO_PORT, others, for_ztunnels=for_ztunnels)
+
+    def _places(self) -> Iterator[Locality]:
+        for workload, pods in spread(self._portion.weight, self._portion.workloads, exact=True):
+            place = workload.locality if self._portion.keeps_locality else None
+            yield from [place or Locality()] * pods
+
+    def _add_sidecars(self, own_network: str) -> None:
+        """Add the Pods with a sidecar, which our sidecars reach through the gateway of a network.
+
+        Ingress gateways would speak HBONE to that, so they get its address as a Pod of our own network.
+        Sidecars get this Pod too, but Envoy keeps the first of two equal addresses. Its subzone sorts last.
+        """
+        portion, first = self._portion, self._portion.sidecars[0]
+        who, place = portion.identities[0], Locality((first.locality or Locality()).region)
+        far = self._labels(sidecar_network(portion.cluster), for_sidecars=True)
+        near = self._labels(own_network, for_sidecars=True)
+        endpoints = _fill([self._pod(who, place, far, ambient=False)], portion.sidecar_weight)
+        for address in sorted({ip_text(workload.addresses[0]) for workload in portion.sidecars}):
+            endpoints.append(self._pod(who, replace(place, subzone="gateway"), near, address, ambient=False))
+        theirs = {port.service_port: port.target_port for entry in first.services for port in entry.ports}
+        ports = tuple((name, theirs[number]) for name, number in self._ports() if number in theirs)
+        self._slice("sidecars", ports, endpoints, for_ztunnels=False)
+
+    @staticmethod
+    def _labels(network: str, *, for_sidecars: bool) -> tuple[tuple[str, str], ...]:
+        tls = ((keys.TLS_MODE, "istio"),) if for_sidecars else ()
+        return shared(((keys.NETWORK, network), *tls))
+
+    def _ports(self) -> tuple[tuple[str, int], ...]:
+        return tuple((port.name, port.number) for port in self._target.service.ports)
+
+    def _pod(
+        self,
+        identity: str,
+        place: Locality,
+        labels: tuple[tuple[str, str], ...],
+        address: str = "",
+        *,
+        ambient: bool = True,
+    ) -> MirrorEndpoint:
+        """Add a Pod. Its name depends on all its fields, because Envoys would not notice a change."""
+        kind = repr((self._target.namespace, identity, place, labels, address))
+        self._numbers[kind] += 1
+        name = mirrored_name(self._target.name, f"{kind} {self._numbers[kind]}")
+        who, address = parse_spiffe_id(identity), address or _unused_address(name)
+        pod = MirrorPod((address,), shared(who.service_account), shared(place), labels, ambient=ambient)
+        self.objects[self._portion.cluster, "pods", who.namespace, name] = pod
+        return MirrorEndpoint(address, who.namespace, name)
+
+    def _slice(
+        self,
+        role: str,
+        ports: tuple[tuple[str, int], ...],
+        endpoints: list[MirrorEndpoint],
+        *,
+        for_ztunnels: bool,
+    ) -> None:
+        target = self._target
+        if endpoints:
+            key = self._portion.cluster, "endpointslices", target.namespace, f"{target.name}.{role}"
+            self.objects[key] = MirrorSlice(target.name, ports, tuple(endpoints), for_ztunnels)
+
+
+def _fill(pods: list[MirrorEndpoint], weight: int) -> list[MirrorEndpoint]:
+    """Give the first Pod further addresses, until Envoys count *weight*."""
+    more = range(len(pods), weight)
+    return pods + [replace(pods[0], address=_unused_address(f"{pods[0].pod} {number}")) for number in more]
+
+
+def _unused_address(text: str) -> str:
+    return ip_text((_UNUSED_RANGE + xxhash.xxh32_intdigest(text.encode()) % (1 << _UNUSED_BITS)).to_bytes(4))

@@ -1,0 +1,100 @@
+"""The Pods of peers on our own network, with their real addresses and ports.
+
+A Pod is mirrored once for each Service, so that no Service can change the ports or the weight of another.
+"""
+
+from msgspec.structs import replace
+
+from peerd.derive import labels
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.services import SERVICE_ENTRY
+from peerd.derive.mirrors.portions import Portion
+from peerd.derive.mirrors.services import Target
+from peerd.derive.names.generated_names import mirrored_name
+from peerd.derive.routing.weights import spread
+from peerd.model import keys
+from peerd.model.address import Locality, Workload, ip_text
+from peerd.model.mirror import NO_PORT, Mirrored, MirrorEndpoint, MirrorKey, MirrorPod, MirrorSlice
+from peerd.model.record import Record, shared
+
+
+class _Member(Record, frozen=True):
+    target: Target
+    workload: Workload
+    weight: int
+    for_envoys: bool
+
+
+def port_name(number: int) -> str:
+    """Return the name under which each Pod has its own target of a Service's port."""
+    return f"port-{number}"
+
+
+class NearPods:
+    """`objects` has Pods and slices. `heavy` has a Workload for each Pod whose weight is above 1.
+
+    ztunnels weigh such a Pod by its copies. An Envoy counts an address once, so it needs a WorkloadEntry.
+    """
+
+    def __init__(
+        self, engine: Engine, given: GivenNames, portions: Collection[tuple[str, str], Portion]
+    ) -> None:
+        self._selecting = given.hostnames.selecting
+        members = engine.derive_many("members on our network", portions, _members)
+        self.objects = engine.derive_many("mirrored Pods on our network", members, self._objects)
+        self.heavy = engine.derive_many("heavy Pods on our network", members, _if_heavy)
+
+    def _objects(self, ctx: Context, key: tuple[str, str], member: _Member) -> dict[MirrorKey, Mirrored]:
+        target, workload = member.target, member.workload
+        served = next(entry.ports for entry in workload.services if entry.service == key[0])
+        theirs = {port.service_port: port.target_port for port in served}
+        pod = MirrorPod(
+            addresses=tuple(map(ip_text, workload.addresses)),
+            account=workload.service_account,
+            locality=workload.locality or Locality(),
+            labels=self._labels(ctx, workload),
+            ports=shared(tuple((port_name(number), port) for number, port in theirs.items())),
+        )
+        # Envoys would not notice a change of these fields, so it makes another Pod.
+        name = mirrored_name(target.name, repr((workload.uid, pod.account, pod.locality)))
+        names = [name, *(f"{name}-{copy}" for copy in range(1, member.weight))]
+        ports = tuple(
+            (port.name, theirs[port.number]) for port in target.service.ports if port.number in theirs
+        )
+        endpoints = tuple(MirrorEndpoint(pod.addresses[0], target.namespace, copy) for copy in names)
+        cluster = workload.cluster_id
+        objects: dict[MirrorKey, Mirrored] = {
+            (cluster, "pods", target.namespace, copy): pod for copy in names
+        }
+        objects[cluster, "endpointslices", target.namespace, name] = MirrorSlice(
+            target.name, shared(ports) if member.for_envoys else NO_PORT, endpoints
+        )
+        return objects
+
+    def _labels(self, ctx: Context, workload: Workload) -> labels.Labels:
+        """Return the labels for metrics. The peer chose their values, so no ServiceEntry may select them."""
+        named = {
+            keys.WORKLOAD_NAME: workload.workload_name,
+            "service.istio.io/canonical-name": workload.canonical_name,
+            "service.istio.io/canonical-revision": workload.canonical_revision,
+        }
+        if any(info.source == SERVICE_ENTRY for info in self._selecting.find(ctx, workload.namespace, named)):
+            return ()
+        return shared(labels.freeze({label: value for label, value in named.items() if value}))
+
+
+def _members(_ctx: Context, key: tuple[str, str], portion: Portion) -> dict[tuple[str, str], _Member]:
+    return {
+        (key[0], workload.uid): _Member(portion.target, workload, weight, portion.for_envoys)
+        for workload, weight in spread(portion.weight, portion.workloads, exact=True)
+        if weight and portion.is_direct
+    }
+
+
+def _if_heavy(_ctx: Context, key: tuple[str, str], member: _Member) -> dict[str, Workload]:
+    if member.weight == 1:
+        return {}
+    uid = f"{member.workload.uid}.{member.target.name}"
+    services = tuple(entry for entry in member.workload.services if entry.service == key[0])
+    return {uid: replace(member.workload, uid=uid, services=services, capacity=member.weight)}

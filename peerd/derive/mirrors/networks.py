@@ -1,0 +1,147 @@
+"""The networks and gateways of each mirror. Only addresses that answer probes are in it.
+
+A link is a gateway for istiod too, but with all its addresses, and for all clusters of its network. So a peer
+gets network names of its own wherever istiod would otherwise use the link.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.imports.draining import remaining_share
+from peerd.derive.imports.health import LinkHealth, healthiest
+from peerd.derive.imports.network_gateways import remote_network
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.names.generated_names import label_value
+from peerd.derive.problems import keyed, some_of
+from peerd.model import keys
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import NetworkGateway
+from peerd.model.kube.gateway import Gateway
+from peerd.model.mirror import ENVOYS, SIDECARS, ZTUNNELS, Mirror, MirrorGateway, MirrorKey
+from peerd.model.problems.addon import AddonProblem
+from peerd.model.record import Record
+from peerd.model.routing import Health
+
+
+def private_network(cluster: str) -> str:
+    return label_value(f"peerd.{cluster}")
+
+
+def switched_network(cluster: str) -> str:
+    """Return the network that loses its gateway while a healthier peer exists."""
+    return label_value(f"peerd-healthy.{cluster}")
+
+
+def sidecar_network(cluster: str) -> str:
+    return label_value(f"peerd-sidecars.{cluster}")
+
+
+class _Peer(Record, frozen=True):
+    link: str
+    cluster: str
+    network: str
+    gateways: tuple[NetworkGateway, ...]  # the healthiest
+    health: Health
+    sidecar_port: int
+    is_avoided: bool
+
+    @property
+    def network_of_ztunnels(self) -> str:
+        """For ztunnels, istiod ignores the port of a mirror's gateway. Another port needs the link."""
+        ports = {gateway.address.hbone_mtls_port for gateway in self.gateways}
+        return private_network(self.cluster) if ports == {HBONE_PORT} else self.network
+
+
+class MirrorNetworks:
+    """`mirrors` is keyed by link. `of_ztunnels` has a network, and `switched_off` a record, by cluster."""
+
+    def __init__(self, engine: Engine, given: GivenNames) -> None:
+        self._mesh = given.mesh
+        self._views = given.inputs.views
+        self._gateways = gateways = given.gateways
+        links = engine.derive(
+            "peers of links", gateways.remote, self._peer, joined=(self._views, gateways.health)
+        )
+        self.mirrors = engine.derive("mirrors", links, lambda _c, _k, to: Mirror(to.cluster, to.is_avoided))
+        by_cluster = engine.index(
+            "links of mirrors", links, lambda _k, to: [to.cluster] if to.cluster else []
+        )
+        peers = engine.derive(
+            "mirrored peers", by_cluster, lambda _c, _k, group: min(group, key=lambda peer: peer.health)
+        )
+        counts = engine.aggregate("peers by health", (peers,), lambda _key, peer: [(peer.health, 1)])
+        self._healths = engine.view("healths of peers", counts, lambda _old, _new: True)
+        self.of_ztunnels = engine.derive(
+            "networks of mirrors", peers, lambda _c, _k, to: to.network_of_ztunnels
+        )
+        self.switched_off = engine.derive("peers behind a healthier one", peers, self._is_outdone)
+        self.gateways = engine.derive_many(
+            "gateways of mirrors", peers, self._objects, joined=(self.switched_off,)
+        )
+        by_network = engine.index(
+            "peers by network", peers, lambda _key, peer: [peer.network] if peer.gateways else []
+        )
+        self.diagnostics = engine.derive_many("networks with several peers", by_network, _check_network)
+
+    def _peer(self, ctx: Context, link: str, gateway: Gateway) -> _Peer | None:
+        view = ctx.same(self._views)
+        info = None if view is None else view.info
+        cluster = gateway.metadata.labels.get(keys.CLUSTER, "") if info is None else info.cluster
+        if cluster == self._mesh.settings.cluster_id:
+            return None
+        network = remote_network(gateway, view) if info is None else info.network
+        is_flat = network == self._mesh.of(ctx).network != ""
+        health = self._gateways.best_health(ctx, link, network)
+        gateways = self._gateways.present(ctx, link, network)
+        if not is_flat and not gateways:
+            network = private_network(cluster)  # istiod would take a network without a name for ours
+        if is_flat:
+            health = (ctx.same(self._gateways.health) or LinkHealth()).pods
+        return _Peer(
+            link=link,
+            cluster=cluster,
+            network=network,
+            gateways=healthiest(gateways),
+            health=health,
+            sidecar_port=0 if info is None else info.sidecar_port,
+            is_avoided=health is Health.FAILING or not remaining_share(gateway, info),
+        )
+
+    def _is_outdone(self, ctx: Context, _cluster: str, peer: _Peer) -> bool | None:
+        better = (health for health in Health if health < peer.health)
+        return any(ctx.get(self._healths, health) is not None for health in better) or None
+
+    def _objects(self, ctx: Context, cluster: str, peer: _Peer) -> dict[MirrorKey, MirrorGateway]:
+        """Istiod tells the gateways of all clusters apart by name and address."""
+        ways = [(peer.network, ENVOYS), (private_network(cluster), ENVOYS)]
+        if not ctx.same(self.switched_off):
+            ways.append((switched_network(cluster), ENVOYS))
+        if peer.network_of_ztunnels != peer.network:
+            ways.append((private_network(cluster), ZTUNNELS))
+        if peer.sidecar_port:
+            ways.append((sidecar_network(cluster), SIDECARS))
+        return {
+            (cluster, "gateways", peer.gateways[0].namespace, f"{network}.{callers}.{way.port}"): way
+            for network, callers in ways
+            for way in _by_port(peer, network, callers)
+        }
+
+
+def _by_port(peer: _Peer, network: str, callers: str) -> Iterator[MirrorGateway]:
+    addresses: dict[int, set[str]] = {}
+    for gateway in peer.gateways:
+        port = peer.sidecar_port if callers == SIDECARS else gateway.address.hbone_mtls_port
+        addresses.setdefault(port, set()).add(gateway.value)
+    for port, values in addresses.items():
+        yield MirrorGateway(network, tuple(sorted(values)), port, peer.gateways[0].service_account, callers)
+
+
+def _check_network(_ctx: Context, network: str, peers: Sequence[_Peer]) -> dict[str, Diagnostic]:
+    """A peer's gateway leads only to its own cluster, so it must not stand for a whole network."""
+    clusters, field = some_of({peer.cluster for peer in peers}), f"metadata.labels[{keys.NETWORK}]"
+    return keyed(
+        AddonProblem.ClustersShareNetwork(f"Gateway/{peer.link}", field, network, clusters)
+        for peer in peers
+        if len(peers) > 1 and peer.network_of_ztunnels == network
+    )

@@ -1,0 +1,40 @@
+"""Turns the weights of peers into numbers of Pods, because istiod gives each Pod the weight 1."""
+
+from collections.abc import Mapping
+
+from peerd.limits import MIRROR_WEIGHT
+
+_FOR_EACH_OF_OURS = 200  # so our Pods keep at least half a per cent of the calls
+_FEW = 20
+_FINEST = 100
+_TOLERANCE = 0.005
+
+
+def most_pods(ours: int) -> int:
+    """Return how many Pods all peers of a name may have beside *ours*."""
+    return min(MIRROR_WEIGHT.value, _FOR_EACH_OF_OURS * ours) or _FINEST
+
+
+def beside_ours(weights: Mapping[str, float], most: int) -> dict[str, int]:
+    """Keep the weights, unless their sum is above *most*. A weight below one half gets no Pod."""
+    factor = min(1, most / (sum(weights.values()) or 1))
+    return {peer: max(round(min(1, weight)), round(weight * factor)) for peer, weight in weights.items()}
+
+
+def without_ours(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:
+    """Return small numbers in the proportion of *weights*. If possible, each peer gets its *least*.
+
+    A few Pods stay as they are, so that a change of one peer leaves the mirrors of the others alone.
+    """
+    total = sum(weights.values())
+    if total <= max(_FEW, sum(least.values())) and all(weights[peer] >= least[peer] for peer in weights):
+        return {peer: round(weight) for peer, weight in weights.items()}
+    parts = {peer: weight / total for peer, weight in weights.items()}
+    most = max(_FINEST, 4 * sum(least.values()))
+    fewest = min(most, int(max(least[peer] / part for peer, part in parts.items())))
+    for whole in range(fewest, most + 1):
+        counts = {peer: max(1, round(whole * part)) for peer, part in parts.items()}
+        pods = sum(counts.values())
+        if all(counts[p] >= least[p] and abs(counts[p] / pods - parts[p]) <= _TOLERANCE for p in parts):
+            break
+    return counts

@@ -1,0 +1,206 @@
+"""Each peer's portion of a name: what `Routing` has decided, in numbers that a mirror can show."""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.mirrors.pod_counts import beside_ours, most_pods, without_ours
+from peerd.derive.mirrors.services import Target
+from peerd.derive.problems import keyed
+from peerd.derive.routing.calls import Calls
+from peerd.derive.routing.shares import Plan
+from peerd.limits import MIRROR_PODS, MIRROR_WEIGHT, SELECTED_ACCOUNTS
+from peerd.model.address import Workload, WorkloadStatus
+from peerd.model.bridge import Way
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.addon import AddonProblem
+from peerd.model.record import Record
+
+_BEFORE_RESERVES = 1000  # the weight in Envoys of the peers that get calls, while a reserve has the weight 1
+
+
+class Portion(Record, frozen=True):
+    """One peer in one name. It stays while the peer gets no calls, and so does the mirrored Service."""
+
+    target: Target
+    link: str
+    cluster: str
+    network: str
+    is_direct: bool  # `workloads` are Pods on our network
+    identities: tuple[str, ...]
+    bridged: Way | None
+    for_envoys: bool
+    workloads: tuple[Workload, ...]
+    sidecars: tuple[Workload, ...]
+    weight: int = 0
+    envoy_weight: int = 0
+    sidecar_weight: int = 0
+    keeps_locality: bool = True  # an Envoy would prefer a near locality to a heavy one
+
+    @property
+    def least(self) -> int:
+        """Each real Pod should get calls. Behind a gateway, each identity needs a Pod."""
+        return len(self.workloads) if self.is_direct else len(self.identities)
+
+    @property
+    def served_weight(self) -> int:
+        """The weight for the callers in ambient Pods."""
+        if self.target.has_waypoint:
+            return self.weight if self.for_envoys else 0
+        return self.weight if self.is_direct or not self.weight else max(self.weight, self.least)
+
+
+class Portions:
+    """`table` is keyed by a name's resource name and the peer's cluster."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenNames,
+        calls: Calls,
+        *,
+        targets: Collection[str, Target],
+        workloads: Sequence[Collection[str, Workload]],
+    ) -> None:
+        self._cluster = given.settings.cluster_id
+        self._names = given.global_services
+        self._hostnames = given.hostnames.table
+        self._exports = calls.exports
+        self._plans = calls.routing.plans
+        self._workloads = engine.index("workloads of peers by name", workloads, _names_of)
+        joined = (self._workloads, self._plans, self._names.definitions, self._hostnames)
+        wanted = engine.derive_many("wanted portions", targets, self._portions, joined=joined)
+        self._caps = engine.derive("caps of large mirrors", engine.aggregate("sizes", (wanted,), _size), _cap)
+        self.table = engine.derive("portions", wanted, self._within_limit)
+        self.diagnostics = (
+            engine.derive_many("large mirrors", self._caps, _report_size),
+            engine.derive_many("services with many accounts", wanted, _report_accounts),
+        )
+
+    def _portions(self, ctx: Context, key: str, target: Target) -> dict[tuple[str, str], Portion]:
+        members: dict[str, list[Workload]] = {}
+        for workload in ctx.same(self._workloads) or ():
+            members.setdefault(workload.cluster_id, []).append(workload)
+        portions = [
+            _portion(target, imported, members.get(imported.origin.cluster, ()))
+            for imported in self._imports(ctx, target)
+        ]
+        ours, plan = self._exports.count_endpoints(ctx, key), ctx.same(self._plans)
+        if target.is_detour:
+            ours = 0
+        weights = self._weights([portion for portion in portions if portion.workloads], ours, plan)
+        sidecars = beside_ours({p.cluster: _sum(p.sidecars) for p in portions}, most_pods(ours))
+        reserves = plan.reserves if plan and weights and self._detects_outliers(ctx) else ()
+        factor = max(1, _BEFORE_RESERVES // sum(weights.values())) if reserves and not ours else 1
+        return {
+            (key, portion.cluster): replace(
+                portion,
+                weight=weights.get(portion.cluster, 0),
+                envoy_weight=weights.get(portion.cluster, 0) * factor or int(portion.link in reserves),
+                sidecar_weight=sidecars[portion.cluster],
+                keeps_locality=not reserves and not (plan and plan.weighted),
+            )
+            for portion in portions
+        }
+
+    def _imports(self, ctx: Context, target: Target) -> Iterator[Import]:
+        """A detour leads only to other networks. The callers of a headless Service dial real addresses."""
+        for definition in ctx.same(self._names.definitions) or ():
+            key = definition.peer, f"{definition.namespace}/{definition.name}"
+            imported = ctx.get(self._names.imports, key) if definition.peer else None
+            if imported is not None and (
+                imported.is_direct and not target.is_detour
+                if imported.origin.flat
+                else target.is_detour or target.service.addresses
+            ):
+                yield imported
+
+    def _weights(self, portions: list[Portion], ours: int, plan: Plan | None) -> dict[str, int]:
+        weights: dict[str, float] = {portion.cluster: _sum(portion.workloads) for portion in portions}
+        if plan is not None and plan.weighted:
+            parts = {to.cluster: to.route.part or 0 for to in plan.routes.values()}
+            whole = ours / parts[self._cluster] if ours and parts.get(self._cluster) else MIRROR_WEIGHT.value
+            weights = {cluster: whole * parts.get(cluster, 0) for cluster in weights}
+        weights = {cluster: weight for cluster, weight in weights.items() if weight}
+        if ours:
+            real = sum(len(portion.workloads) for portion in portions if portion.is_direct)
+            return beside_ours(weights, most_pods(ours) + real)
+        return without_ours(weights, {p.cluster: p.least for p in portions if p.cluster in weights})
+
+    def _detects_outliers(self, ctx: Context) -> bool:
+        info = ctx.same(self._hostnames)
+        rules = () if info is None else self._names.traffic.of(ctx, info, info.service.hostname)
+        return any(rule.leaves_ready_pods for rule in rules)
+
+    def _within_limit(self, ctx: Context, _key: tuple[str, str], portion: Portion) -> Portion:
+        cap = ctx.get(self._caps, portion.link)
+        if cap is None:
+            return portion
+        if cap < portion.least:
+            cap = portion.least if portion.is_direct else 0
+        return replace(
+            portion,
+            weight=min(cap, portion.weight),
+            envoy_weight=min(cap, portion.envoy_weight),
+            sidecar_weight=min(cap, portion.sidecar_weight),
+        )
+
+
+def _portion(target: Target, imported: Import, members: Sequence[Workload]) -> Portion:
+    origin, service = imported.origin, imported.service
+    # If only we have a waypoint, the endpoints are for that waypoint, and sidecars must not go past it.
+    bridged = None if target.has_waypoint and not service.waypoint else imported.bridged
+    is_usable = imported.is_direct or 0 < len(service.identities) <= SELECTED_ACCOUNTS.value
+    members = members if is_usable else ()
+    if family := imported.ip_family.single:
+        members = [
+            replace(pod, addresses=(family.choose(pod.addresses),)) for pod in members if pod.addresses
+        ]
+    return Portion(
+        target=target,
+        link=origin.peer,
+        cluster=origin.cluster,
+        network=origin.network,
+        is_direct=imported.is_direct,
+        identities=service.identities,
+        bridged=bridged,
+        for_envoys=is_usable
+        and not (target.is_detour or imported.refusal_of_envoys or bridged is Way.TO_SIDECARS),
+        workloads=tuple(w for w in members if not w.sidecar and bool(w.addresses) == imported.is_direct),
+        sidecars=tuple(w for w in members if w.sidecar and not target.is_detour),
+    )
+
+
+def _sum(workloads: Iterable[Workload]) -> int:
+    return sum(workload.weight for workload in workloads)
+
+
+def _names_of(_uid: str, workload: Workload) -> Iterable[str]:
+    return [entry.service for entry in workload.services if workload.status is WorkloadStatus.HEALTHY]
+
+
+def _size(_key: tuple[str, str], portion: Portion) -> list[tuple[str, int]]:
+    return [(portion.link, max(portion.envoy_weight, portion.least) + portion.sidecar_weight)]
+
+
+def _cap(_ctx: Context, _link: str, size: Total) -> int | None:
+    """Return the most Pods for one service. A power of two rarely changes."""
+    if size.amount <= MIRROR_PODS.value:
+        return None
+    return 1 << max(0, (MIRROR_PODS.value // size.records).bit_length() - 1)
+
+
+def _report_size(_ctx: Context, link: str, cap: int) -> dict[str, Diagnostic]:
+    return keyed([AddonProblem.MirrorTooLarge(f"Gateway/{link}", "(imports)", MIRROR_PODS.value, cap)])
+
+
+def _report_accounts(_ctx: Context, key: tuple[str, str], portion: Portion) -> dict[str, Diagnostic]:
+    if portion.is_direct or len(portion.identities) <= SELECTED_ACCOUNTS.value:
+        return {}
+    (namespace, host), cluster = key[0].split("/"), key[1]
+    where = f"Service/{namespace}/{host.partition('.')[0]}"
+    problem = AddonProblem.TooManyAccounts(where, "spec.selector", host, cluster, SELECTED_ACCOUNTS.value)
+    return keyed([replace(problem, clusters=(cluster,))], f"{host} {cluster}")

@@ -1,0 +1,70 @@
+"""The Services that mirrors may fill: our own global ones, and the detours of global names.
+
+They are made from our objects alone. So a peer cannot choose a name, label, port or address in a mirror.
+"""
+
+from peerd.derive import labels
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.services import SERVICE
+from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.names.global_names import GlobalName
+from peerd.derive.names.istiod_scope import IstiodScope
+from peerd.model.address import AppProtocol, ip_text
+from peerd.model.generated import DetourGateway
+from peerd.model.keys import ISTIO_EXPORT_TO, USE_WAYPOINT
+from peerd.model.mirror import MirrorPort, MirrorService
+from peerd.model.record import Record
+
+_DETOUR_PORT = MirrorPort("tcp-hbone", HBONE_PORT, HBONE_PORT, AppProtocol.TCP)
+
+
+class Target(Record, frozen=True):
+    """The Service that gets the peers of one name."""
+
+    namespace: str
+    name: str
+    service: MirrorService
+    is_detour: bool = False  # only ztunnels call it
+    has_waypoint: bool = False  # only Envoys call its endpoints
+
+
+class Targets:
+    """`table` and *detours* are keyed by the resource name of the name that callers use."""
+
+    def __init__(self, engine: Engine, given: GivenNames, detours: Collection[str, DetourGateway]) -> None:
+        self._hostnames = given.hostnames.table
+        self._objects = given.inputs.services
+        self._scope = IstiodScope(given)
+        names = given.global_services.names
+        self.table = engine.union(
+            "targets of mirrors",
+            engine.derive("mirrored Services", names, self._of_service, joined=(self._hostnames,)),
+            engine.derive("mirrored detours", detours, self._of_detour),
+        )
+
+    def _labels(self, ctx: Context, namespace: str) -> labels.Labels:
+        return labels.freeze({USE_WAYPOINT: "none", **dict(self._scope.global_labels(ctx, namespace) or ())})
+
+    def _of_service(self, ctx: Context, _key: str, name: GlobalName) -> Target | None:
+        info = ctx.same(self._hostnames)
+        if info is None or info.source != SERVICE or not (own := ctx.get(self._objects, str(info.object))):
+            return None
+        protocols = {port.service_port: port.app_protocol for port in info.service.ports}
+        ports = tuple(
+            MirrorPort(port.name, port.port, port.target_port or port.port, protocols[port.port])
+            for port in own.spec.ports
+            if port.protocol == "TCP" and port.port in protocols
+        )
+        service = MirrorService(
+            labels=self._labels(ctx, name.namespace),
+            addresses=tuple(ip_text(vip.address) for vip in info.service.addresses),
+            ports=ports,
+            export_to=ISTIO_EXPORT_TO.text(own.metadata),
+        )
+        return Target(name.namespace, name.name, service, has_waypoint=info.service.has_waypoint)
+
+    def _of_detour(self, ctx: Context, _key: str, detour: DetourGateway) -> Target:
+        """`~` hides the Service from Envoys. ztunnels ignore it."""
+        service = MirrorService(self._labels(ctx, detour.namespace), (), (_DETOUR_PORT,), export_to="~")
+        return Target(detour.namespace, detour.name, service, is_detour=True)

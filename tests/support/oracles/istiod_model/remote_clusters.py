@@ -1,0 +1,105 @@
+"""How istiod reads the objects of a remote cluster whose Services have no selectors."""
+
+from peerd.model.address import Locality, Port, Service, ServicePorts, TunnelProtocol, Workload, parse_ip
+from tests.support.oracles.istiod_model.objects import gateway_address
+
+NETWORK = "topology.istio.io/network"
+
+
+class RemoteCluster:
+    """*trees* are its objects, as JSON."""
+
+    def __init__(self, name, trees, system="istio-system"):
+        self.name = name
+        self._objects = {
+            (tree["kind"], tree["metadata"].get("namespace", ""), tree["metadata"]["name"]): tree
+            for tree in trees
+        }
+        self.network = self._objects["Namespace", "", system]["metadata"]["labels"].get(NETWORK, "")
+
+    def all(self, kind):
+        """Istiod ignores an object whose Namespace it does not know."""
+        return [
+            tree
+            for (its_kind, namespace, _), tree in self._objects.items()
+            if its_kind == kind and ("Namespace", "", namespace) in self._objects
+        ]
+
+    def services(self):
+        for tree in self.all("Service"):
+            meta = tree["metadata"]
+            if meta["labels"].get("istio.io/global") == "true":
+                ports = tuple(Port(port["port"], port["targetPort"]) for port in tree["spec"]["ports"])
+                yield Service(meta["name"], meta["namespace"], host_of(tree), ports=ports)
+
+    def endpoints(self):
+        """Yield the Service, the slice, the endpoint and the Pod of each endpoint."""
+        for part in self.all("EndpointSlice"):
+            meta = part["metadata"]
+            service = self._objects[
+                "Service", meta["namespace"], meta["labels"]["kubernetes.io/service-name"]
+            ]
+            for endpoint in part["endpoints"]:
+                ref = endpoint["targetRef"]
+                assert ("Namespace", "", ref["namespace"]) in self._objects
+                yield service, part, endpoint, self._objects["Pod", ref["namespace"], ref["name"]]
+
+    def workloads(self):
+        """A Pod is in a Service if a slice names it with its uid. A Pod that is in none is left out here."""
+        for service, _, endpoint, pod in self.endpoints():
+            meta, spec = pod["metadata"], pod["spec"]
+            if endpoint["targetRef"].get("uid") != meta["uid"]:
+                continue
+            named = {
+                port["name"]: port["containerPort"] for box in spec["containers"] for port in box["ports"]
+            }
+            ports = [
+                Port(port["port"], named.get(port["targetPort"], port["targetPort"]))
+                for port in service["spec"]["ports"]
+            ]
+            key = f"{service['metadata']['namespace']}/{host_of(service)}"
+            place = self._objects["Node", "", spec["nodeName"]]["metadata"]["labels"]
+            is_ambient = meta["annotations"].get("ambient.istio.io/redirection") == "enabled"
+            yield Workload(
+                uid=f"{self.name}//Pod/{meta['namespace']}/{meta['name']}",
+                name=meta["name"],
+                namespace=meta["namespace"],
+                addresses=tuple(parse_ip(address["ip"]) for address in pod["status"]["podIPs"]),
+                network=self.network,
+                tunnel_protocol=TunnelProtocol.HBONE if is_ambient else TunnelProtocol.NONE,
+                service_account=spec["serviceAccountName"],
+                cluster_id=self.name,
+                workload_name=meta["labels"].get("service.istio.io/workload-name", meta["name"]),
+                canonical_revision=meta["labels"].get("service.istio.io/canonical-revision", "latest"),
+                locality=Locality(
+                    *(place.get(f"topology.kubernetes.io/{x}", "") for x in ("region", "zone"))
+                ),
+                services=(ServicePorts(key, tuple(p for p in ports if isinstance(p.target_port, int))),),
+            )
+
+    def ways_of_ztunnels(self):
+        """Yield the network, address, namespace, account and text of each. The port is always 15008."""
+        for tree in self.all("Gateway"):
+            meta = tree["metadata"]
+            network, account = (
+                meta["labels"][NETWORK],
+                meta["annotations"]["gateway.istio.io/service-account"],
+            )
+            for address in tree["status"].get("addresses", ()):
+                way = gateway_address(meta["namespace"], network, address["value"], 15008)
+                yield network, (way, meta["namespace"], account, address["value"])
+
+    def ways_of_envoys(self, network, *, sidecar):
+        """A sidecar takes every listener. The other Envoys need HBONE."""
+        return [
+            f"{address['value']}:{listener['port']}"
+            for tree in self.all("Gateway")
+            if tree["metadata"]["labels"][NETWORK] == network
+            for listener in tree["spec"]["listeners"]
+            if sidecar or listener["protocol"] == "HBONE"
+            for address in tree["spec"].get("addresses", ())
+        ]
+
+
+def host_of(service):
+    return f"{service['metadata']['name']}.{service['metadata']['namespace']}.svc.cluster.local"
