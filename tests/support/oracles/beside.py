@@ -49,7 +49,7 @@ def _allocated(entry, position):
     return msgspec.structs.replace(entry, status=ServiceEntryStatus(addresses))
 
 
-def sent_by_istiod(local, generated, cluster, flags=None, domain="cluster.local", remotes=()):
+def sent_by_istiod(local, generated, cluster, flags=None, domain="cluster.local", *, remotes=()):
     """Return the resources that the model of istiod sends to a ztunnel of *cluster*."""
     users = (_allocated(user, 255 - position) for position, user in enumerate(local))
     return istiod([*users, *objects(generated)], flags, cluster=cluster, domain=domain, remotes=remotes)

@@ -1,6 +1,7 @@
 """Derived clusters in mode addon, and where the proxies of their istiod would send calls."""
 
 from collections import Counter
+from functools import partial
 
 from peerd.mirror.manifests import manifest
 from peerd.model.address import Workload, ip_text
@@ -11,12 +12,16 @@ from tests.support.oracles.istiod_model import Flags
 from tests.support.oracles.istiod_model.envoys import remote_endpoints
 from tests.support.oracles.istiod_model.remote_clusters import RemoteCluster
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
-from tests.support.rigs.clusters import namespace
-from tests.support.rigs.routing import ADDRESSES, Mesh
+from tests.support.rigs.clusters import namespace, service, sidecar
+from tests.support.rigs.routing import ADDRESSES, Mesh, change, pods, reviews
+from tests.support.rigs.tenants import gateway_with_hop
 
 FLAGS = Flags(services_select_entries=True, multi_network=True)
 BY_RULE = {"istio.io/global": "true"}
 IN_MESH = {"istio.io/dataplane-mode": "ambient"}
+HTTP = {"name": "http", "port": 80, "targetPort": 8080}
+TWIN = "twin.shop.svc.cluster.local"
+GUARDED = BY_RULE | {"istio.io/use-waypoint": "wp"}
 ORDINARY = "reviews.shop.svc.cluster.local"
 
 
@@ -85,3 +90,22 @@ class Addon(Mesh):
             if address in {ADDRESSES[name], *(ip_text(ip) for pod in pods for ip in pod.addresses)}:
                 return name
         return "east"
+
+
+def ours(labels=BY_RULE, ports=(HTTP,), **options):
+    return service("reviews", labels, ports=ports, **options)
+
+
+def twin(labels=None, **spec):
+    return service("twin", labels, ports=(HTTP,), selector={"app": "reviews"}, **spec)
+
+
+def mesh_of(*east, **options):
+    return Addon(*east, **{"objects": partial(reviews, labels=BY_RULE), **options})
+
+
+def with_sidecars(**options):
+    """West has three Pods with a sidecar, and none in ambient."""
+    mesh, old = mesh_of(ours(), **options), [sidecar(f"old-{n}", "reviews", f"10.7.0.{n}") for n in (1, 2, 3)]
+    change(mesh, "west", *gateway_with_hop(), *pods("west", ready=False), *old)
+    return mesh

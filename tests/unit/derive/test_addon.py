@@ -1,6 +1,5 @@
 """In mode addon, istiod's proxies reach peers by ordinary and global names, and by no other name."""
 
-from functools import partial
 
 import pytest
 
@@ -9,7 +8,7 @@ from peerd.model.changes import IstiodChange
 from peerd.model.generated import DetourGateway
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.beside import UNSAFE
-from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
+from tests.support.rigs.addon import BY_RULE, GUARDED, HTTP, ORDINARY, TWIN, Addon, mesh_of, ours, twin
 from tests.support.rigs.clusters import (
     config_map,
     gone,
@@ -29,31 +28,15 @@ from tests.support.rigs.routing import (
     change,
     notes,
     pods,
-    reviews,
     scale,
 )
 from tests.support.rigs.tenants import gateway_with_hop
 from tests.unit.derive.builders import GLOBAL
 
-HTTP = {"name": "http", "port": 80, "targetPort": 8080}
 BY_NAME = {"port": 80, "targetPort": "web"}
 PEERS, ALL = {"west": 50, "north": 50}, {"east": 33, "west": 33, "north": 33}
 TWO_EACH = {"west": 2, "north": 2}
-TWIN = "twin.shop.svc.cluster.local"
-GUARDED = BY_RULE | {"istio.io/use-waypoint": "wp"}
 everywhere = pytest.mark.parametrize("flat", [False, True], ids=["gateways", "flat"])
-
-
-def ours(labels=BY_RULE, ports=(HTTP,), **options):
-    return service("reviews", labels, ports=ports, **options)
-
-
-def twin(labels=None, **spec):
-    return service("twin", labels, ports=(HTTP,), selector={"app": "reviews"}, **spec)
-
-
-def mesh_of(*east, **options):
-    return Addon(*east, **{"objects": partial(reviews, labels=BY_RULE), **options})
 
 
 def detours(mesh):
@@ -309,5 +292,5 @@ def test_two_peers_can_share_another_network_if_their_gateways_have_the_usual_po
     for host in (ORDINARY, HOST):
         assert (mesh.percent(host), mesh.of_envoys(host)) == (PEERS, TWO_EACH)
     assert mesh.east.codes("Gateway/istio-system/north") == []
-    mesh.east.apply([remote_gateway("north", "west", "198.51.100.30", port=30008)])
+    mesh.east.apply([remote_gateway("north", "west", "198.51.100.30", data=30008)])
     assert "ClustersShareNetwork" in mesh.east.codes("Gateway/istio-system/north")
