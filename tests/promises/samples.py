@@ -1,7 +1,7 @@
 """Loads the samples that released commits wrote, and runs a peerd on them.
 
 The files beside this one come from commit 2cf9844, and those in a folder with a commit's name come from that
-commit. Never edit a sample, and never write it again with newer code. The `released.json` of 31d59e47 lists
+commit. Never edit a sample, and never write it again with newer code. From 31d59e47 on, `released.json` lists
 only what that commit added.
 """
 
@@ -22,10 +22,12 @@ from tests.support.waiting import PATIENCE
 HERE = Path(__file__).parent
 SECOND = HERE / "e8cff3d2"
 THIRD = HERE / "31d59e47"
+FOURTH = HERE / "e6ece763"
 RELEASES = {
     "2cf9844": json.loads((HERE / "released.json").read_text()),
     "e8cff3d2": json.loads((SECOND / "released.json").read_text()),
     "31d59e47": json.loads((THIRD / "released.json").read_text()),
+    "e6ece763": json.loads((FOURTH / "released.json").read_text()),
 }
 
 

@@ -15,6 +15,7 @@ from peerd.api.peering.v1 import peering_pb2
 from peerd.cli.main import main
 from peerd.explain import report as explain_report
 from peerd.model.config import SETTINGS
+from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.traffic import Pair
 from peerd.observe.flows import traffic_page
 from peerd.observe.traffic import Traffic
@@ -28,6 +29,8 @@ from tests.support.rigs.explained import Mesh
 
 ROOT = Path(__file__).parents[2]
 CHARTS = ROOT / "manifests" / "charts"
+SOLVED = frozenset()
+"""The codes of released problems that can no longer occur. No other problem may take one of them."""
 
 
 def entries(kind):
@@ -93,6 +96,10 @@ def properties(schema, root, before=""):
 def test_alerts_keep_their_names():
     alerts = re.findall(r"alert: (\w+)", (CHARTS / "peerd" / "files" / "alerts.yaml").read_text())
     assert set(promised("alerts")) <= set(alerts)
+
+
+def test_problems_keep_their_codes():
+    assert set(promised("problems")) - PROBLEMS.keys() == SOLVED
 
 
 def test_checks_keep_their_ids_and_their_json():

@@ -24,6 +24,7 @@ from peerd.peering.persistence import ImportJournal
 from peerd.publish.snapshot_stores import InConfigMap
 from peerd.sources.decode import decode_tree
 from tests.promises.samples import (
+    FOURTH,
     HERE,
     RELEASES,
     SECOND,
@@ -47,6 +48,7 @@ STATES = {
     "2cf9844": (HERE / "state-1", {}),
     "e8cff3d2": (SECOND / "state", SETTINGS),
     "31d59e47": (THIRD / "state", {"share_view": "on", "count_traffic": "off", "heartbeat_seconds": 300}),
+    "e6ece763": (FOURTH / "state", {"share_view": "on", "count_traffic": "off"}),
 }
 GENERATED = json.loads((SECOND / "generated.json").read_text())
 EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
@@ -110,6 +112,21 @@ async def test_imports_inventories_and_trusted_domains_are_restored(place, tmp_p
         assert contains((await east.page("/debug/overview"))["trustedDomains"], THIRD_EXPECTED["trusted"])
     finally:
         await east.close()
+
+
+@pytest.mark.parametrize("release", ["e6ece763"])
+async def test_a_stored_import_keeps_its_closed_names_and_its_waypoints_digest(east, tmp_path):
+    expected = json.loads((FOURTH / "state" / "expected.json").read_text())
+    assert served(await east.ztunnel()) == expected["served"]
+    journal = ImportJournal(tmp_path / shutil.copy(FOURTH / "state" / "imports", tmp_path))
+    (west,) = journal.load()
+    journal.close()
+    protection = {
+        stored.name: msgspec.to_builtins(decode_federated_service(stored.payload).protection)
+        for stored in west.resources
+        if stored.type_url == FEDERATED_SERVICE
+    }
+    assert contains(protection, expected["protection"])
 
 
 async def test_the_config_map_of_imports_keeps_every_field_of_its_services():

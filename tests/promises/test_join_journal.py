@@ -1,0 +1,36 @@
+"""`peerd join` and `peerd leave` understand the Secrets that a released `join` left in the clusters."""
+
+import base64
+import json
+
+import msgspec
+import pytest
+
+from peerd.operate.join.journal import read_journal
+from tests.promises.samples import FOURTH, contains
+from tests.support.fakes.running_istio import SYSTEM, Meshes, ca_files, peerd, recorded, secret
+
+JOINED = json.loads((FOURTH / "join.json").read_text())
+
+
+def add_cluster(meshes, name, secrets):
+    istio = recorded("multicluster", {'"east': f'"{name}'})
+    return meshes.add(name, *istio, secret("cacerts", ca_files("common")), peerd("addon", name), *secrets)
+
+
+@pytest.mark.parametrize("situation", JOINED)
+async def test_a_released_journal_is_read_completely(situation, monkeypatch):
+    east = add_cluster(Meshes(monkeypatch), "east", JOINED[situation]["east"])
+    released = json.loads(base64.b64decode(east.get("Secret", "peerd-join")["data"]["journal"]))
+    assert contains(msgspec.to_builtins(await read_journal(east, SYSTEM), order="sorted"), released)
+
+
+def test_leave_restores_the_remote_secrets_that_a_released_join_has_sealed(monkeypatch):
+    meshes = Meshes(monkeypatch)
+    east, west = (add_cluster(meshes, *stored) for stored in JOINED["remote secrets"].items())
+    result = meshes.run("leave --contexts east,west")
+    assert result.exit_code == 0, result.output
+    for cluster, other in ((east, "west"), (west, "east")):
+        restored = cluster.get("Secret", "remote")["data"][other]
+        assert base64.b64decode(restored).decode() == f"kubeconfig of {other}"
+        assert cluster.get("Deployment", "peerd") is None
