@@ -471,6 +471,21 @@ REFUSAL_TEXT = Limit("refusal_text", 256 * _KIB, "characters",
     "The text is cut.",
     "Applies to one NACK. The length is enough for all reasons that peerd keeps.")
 
+# -- mirrors: their port also has the limits of the port for ztunnels ---------------------------------------
+
+MIRRORS = Limit("mirrors", 250, "peers",
+    "Further peers get no mirror, so istiod lacks their endpoints. A problem names their links.",
+    "One Secret holds 1 MiB. While credentials are replaced, it has up to three kubeconfigs for each peer.")
+MIRROR_REQUESTS = Limit("mirror_requests", 20_000, "requests",
+    "Further requests get the status 429, and istiod tries again.",
+    "Each istiod has nine watches for each peer, and twice as many while a mirror moves to another id.")
+MIRROR_BACKLOG = Limit("mirror_backlog", 200_000, "events",
+    "The watch ends, and istiod lists that kind again.",
+    "Events wait in memory until a slow istiod reads them.")
+MIRROR_SEND_S = Limit("mirror_send", 30, "s",
+    "The request ends.",
+    "The time in which a caller must read 200 objects of a mirror.")
+
 # -- the HTTP port ----------------------------------------------------------------------------------------
 
 HTTP_CONNECTIONS = Limit("http_connections", 64, "connections",

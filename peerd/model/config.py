@@ -213,6 +213,27 @@ class ServeConfig(Record, frozen=True):
             kind="address",
         ),
     ] = ""
+    mirror_addr: Annotated[
+        str,
+        Setting(
+            "HOST:PORT",
+            "In mode addon, serve the mirrors of peers to istiod, over TLS. Without them, istiod gets no"
+            " endpoints of other clusters.",
+            ":15019",
+            default="off",
+            kind="address",
+        ),
+    ] = ""
+    mirror_url: Annotated[
+        str,
+        Setting(
+            "URL",
+            "Where istiod finds the mirrors of all replicas.",
+            "https://peerd.example.com:15019",
+            default="the host of --mirror-addr, or else peerd's Service",
+            form=forms.HTTPS_SERVER,
+        ),
+    ] = ""
     gateway_image: Annotated[
         str,
         Setting(

@@ -116,6 +116,11 @@ URL = Form(
     "write http://HOST:PORT or https://HOST:PORT, with no user, password or parameters",
     2048,
 )
+HTTPS_SERVER = Form(
+    r"https://([-.A-Za-z0-9]+|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?/?",
+    "is not the address of an HTTPS server",
+    "write https://HOST:PORT, with no path",
+)
 FEATURE = Form(
     "|".join(feature.name for feature in GUARDED),
     "is not a feature of ztunnel that peerd guards",

@@ -85,6 +85,10 @@ class IstiodProblem(Area):
         " east-west gateway, even within one network",
         "run peerd with --mode=split, because istiod uses no gateway within one network",
     )
+    MirrorNotRead = Warn[str, str](
+        "not every istiod follows the endpoints of cluster {cluster}: {cause}",
+        "remove this cause; /debug/mirrors and `istioctl remote-clusters` show who reads the mirror",
+    )
     IstiodFlagsUnread = Error[()](
         "istiod's Deployments have not been read yet; peerd writes nothing until it has read them",
         "let peerd's account list and watch Deployments in the system namespace, or set --istiod-flags",
