@@ -14,12 +14,16 @@ from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import parse_qsl
 
+import structlog
+
 from peerd import __version__, limits
 from peerd.identity.fair_queue import FairQueue
 from peerd.model.printable import json_lines, printable
 from peerd.transport.address import join_address
 from peerd.transport.fair_share import FairShare
 from peerd.transport.lobby import LATE, Arrival, Lobby
+
+log = structlog.get_logger("peerd.http")
 
 _END_OF_HEAD = b"\r\n\r\n"
 _UNREAD_BYTES = 256 * 1024
@@ -145,7 +149,12 @@ class HttpServer:
             method, target, headers = _parse(head)
         except ValueError as error:
             return text(HTTPStatus.BAD_REQUEST, f"bad request: {error}"), False
-        return await self._answer(method, target, headers, host), method == "HEAD"
+        try:
+            answer = await self._answer(method, target, headers, host)
+        except Exception:
+            log.exception("page_failed", path=printable(target.partition("?")[0]))
+            answer = text(HTTPStatus.INTERNAL_SERVER_ERROR, "this page has failed; peerd's log says why")
+        return answer, method == "HEAD"
 
     async def _answer(self, method: str, target: str, headers: Mapping[str, str], address: str) -> Answer:
         if method not in {"GET", "HEAD"}:

@@ -67,6 +67,7 @@ class Overview(_Part, frozen=True):
     gateway: GatewayPart
     gateway_namespaces: GatewayNamespaces
     cluster_domain: str = "cluster.local"
+    global_names: bool = True
     ca_address: str = ""  # of the CA that signs; empty if peerd does
     token_audience: str = "istio-ca"  # noqa: S105 (not a secret)
     importers: tuple[str, ...] | None = None  # None: this peerd is too old to restrict them

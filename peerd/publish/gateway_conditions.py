@@ -13,6 +13,7 @@ from peerd.model.gateway_record import write_record
 from peerd.model.keys import DRAINING_WEIGHT
 from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
 from peerd.model.problems.links import PeerProblem
+from peerd.model.problems.paths import PathProblem
 from peerd.model.record import Record
 from peerd.model.routing import WORKLOADS_UNREACHABLE, Affected
 from peerd.peering.core.session import PeerState
@@ -60,6 +61,23 @@ class PathFacts(Record, frozen=True):
     message: str = ""
 
 
+_PATH_PROBLEMS = {
+    Path.UNKNOWN: PathProblem.PeerGatewayUnknown,
+    Path.RECOVERING: PathProblem.PeerRecovering,
+    Path.UNREACHABLE: PathProblem.PeerFailsProbes,
+    Path.WORKLOADS_UNREACHABLE: PathProblem.PeerPodsSilent,
+    Path.GATEWAY_NEEDED: PathProblem.PeerGatewayNeeded,
+    Path.UNTRUSTED: PathProblem.PeerDistrustsUs,
+    Path.RENEWING: PathProblem.PeerAwaitsRenewal,
+}
+
+
+def path_problem(facts: PathFacts, link: str = "") -> Diagnostic | None:
+    """Judge the way to a peer's endpoints, for its condition, the page and `check`."""
+    kind = _PATH_PROBLEMS.get(facts.path)
+    return None if kind is None else kind(link, "", facts.message and f"; {facts.message}")
+
+
 def with_affected(facts: PathFacts, affected: Affected) -> PathFacts:
     """Add to the message what the peer's fault does to calls. The names' own status has the details."""
     texts = [
@@ -70,7 +88,7 @@ def with_affected(facts: PathFacts, affected: Affected) -> PathFacts:
         )
         if count
     ]
-    return PathFacts(facts.path, "; ".join([facts.message, *texts]))
+    return PathFacts(facts.path, "; ".join(filter(None, [facts.message, *texts])))
 
 
 class PeerFacts(Record, frozen=True):
@@ -124,10 +142,11 @@ def remote_conditions(
     conditions = [_accepted(peer, errors, peering=peering), _programmed(gateway), *problem(diagnostics)]
     if peer is not None and peer.state is not PeerState.SELF:
         reason, status = path.path.value
+        fault = path_problem(path)
         conditions += [
             _connected(peer),
             _succeeded(peer),
-            Condition(DATA_PLANE, status, reason, path.message),
+            Condition(DATA_PLANE, status, reason, path.message if fault is None else fault.status_text),
         ]
     return tuple(conditions)
 

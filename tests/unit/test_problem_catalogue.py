@@ -8,11 +8,13 @@ import pytest
 
 from peerd.model.problems.catalogue import AREAS, PROBLEMS
 from peerd.observe.page import findings
+from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.links import peers
 from peerd.peering.core.session import PeerState
+from peerd.publish.gateway_conditions import Path as Way
 from peerd.publish.gateway_conditions import PeerFacts, _connected
 from tests.support.builders import page_facts
-from tests.support.builders.checked_facts import cluster, mesh, one, peer_row, replica
+from tests.support.builders.checked_facts import cluster, condition, mesh, one, peer_row, replica
 
 ROOT = Path(__file__).parents[2]
 
@@ -47,3 +49,13 @@ def test_status_dashboard_and_check_judge_a_lost_peer_alike(state):
     status = _connected(PeerFacts(PeerState(state), error="why")).message
     assert status.endswith(f"[{checked.level.value} {checked.code}]")
     assert (shown.level, shown.reason) == (checked.level, status)
+
+
+@pytest.mark.parametrize("way", [Way.WORKLOADS_UNREACHABLE, Way.GATEWAY_NEEDED])
+def test_dashboard_and_check_judge_a_fault_behind_an_answering_gateway_alike(way):
+    east, west = cluster("east", "west"), page_facts.peer("west")
+    status = east.links[0].tree["status"]["conditions"]
+    status[-1] = condition(status[-1]["type"], "False", reason=way.value[0])
+    _, checked = one(dial_findings(east, mesh(east), "dataPlane"))
+    shown = findings.peer(west, page_facts.snapshot(paths={west.key: way}))[0]
+    assert shown.reason.endswith(f"[{checked.level.value} {checked.code}]")

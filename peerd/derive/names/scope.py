@@ -4,8 +4,9 @@ from collections.abc import Iterable, Mapping
 
 from peerd.model.federation import FederationScope
 from peerd.model.key import Metadata
-from peerd.model.keys import SCOPE, TAKEOVER
+from peerd.model.keys import ISTIO_GLOBAL, SCOPE, TAKEOVER
 from peerd.model.mesh import ScopeRule
+from peerd.model.mode import RunMode
 from peerd.model.record import Record
 
 
@@ -21,6 +22,11 @@ class Reach(Record, frozen=True):
 
 
 LOCAL_ONLY = Reach(opted_out=True)
+
+
+def sharing_label(mode: RunMode) -> str:
+    """Return the label that advice names for sharing a Service."""
+    return f"{ISTIO_GLOBAL}=true" if mode is RunMode.ADDON else f"{SCOPE}=global"
 
 
 def read_reach(

@@ -2,6 +2,8 @@
 
 from peerd.model.problems.base import Area, Error, Warn
 
+CHECKS_PAGE = "docs/reference/checks.md"
+
 
 class CheckProblem(Area):
     """Found by `peerd multicluster check`."""

@@ -11,7 +11,7 @@ from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.identity import CallerKind
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.printable import some
-from peerd.model.problems.checks import CheckProblem
+from peerd.model.problems.checks import CHECKS_PAGE, CheckProblem
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.names import ConflictProblem
@@ -32,7 +32,7 @@ from peerd.observe.traffic import Traffic
 from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
-from peerd.publish.gateway_conditions import Path, PathFacts, connection_problem, with_affected
+from peerd.publish.gateway_conditions import Path, PathFacts, connection_problem, path_problem, with_affected
 from peerd.xds.connections import TypeView
 
 _CONFIRM_SECONDS = 5.0  # time for a client to answer a push; it normally needs milliseconds
@@ -42,12 +42,34 @@ _SOME = 10  # if fewer connections than this have failed, the finding is only a 
 
 
 class Finding(Record, frozen=True):
-    """The state of one item on the page. `word` names the state; `advice` is a topic in observe/advice.py."""
+    """The state of one item on the page. `word` names the state; `advice` says what to do."""
 
     level: Level
     word: str
     reason: str = ""
     advice: str = ""
+
+
+def _see(check: str, advice: str) -> str:
+    """Add to *advice* where the manual explains a *check*."""
+    return f"{advice} More: `{CHECKS_PAGE}#{check}`."
+
+
+_NEW_ROOT = _see("roots", "Add a new root to every cluster, then change the CAs: `peerd certs rotate`.")
+_NEW_CA = _see("certs", "Make a new CA: `peerd certs rotate`.")
+_ROTATE_SAFELY = _see(
+    "roots", "Fix the reported cause. `peerd certs rotate --contexts` checks that a step is safe."
+)
+_MEND_PROMETHEUS = (
+    "Correct `--prometheus-url`, `--prometheus-token-file` or `--prometheus-ca-file`, or "
+    "configure Prometheus to read the metrics of ztunnels."
+)
+_REACH_ZTUNNELS = (
+    "If this lasts, let peerd reach port 15020 of the ztunnels, or set `--prometheus-url`. "
+    "`--count-traffic=off` ends the counting."
+)
+_SEE_SILENT_PEER = _see("calls", "The cluster's row under Peers says what does not answer.")
+_SEE_STALE_PEER = _see("peers", "The cluster's row under Peers says why the cluster does not answer.")
 
 
 def worst_first(*findings: Finding) -> tuple[Finding, ...]:
@@ -60,7 +82,12 @@ def worst_first(*findings: Finding) -> tuple[Finding, ...]:
 
 def readiness(snapshot: Snapshot) -> Finding:
     if snapshot.not_ready:
-        return Finding(Level.ERROR, "not ready", snapshot.not_ready, "ready")
+        advice = _see(
+            "rights",
+            "Wait a minute. Then look at the problems on this page: a permission may be missing, or a "
+            "file may not be readable.",
+        )
+        return Finding(Level.ERROR, "not ready", snapshot.not_ready, advice)
     return Finding(Level.OK, "ready")
 
 
@@ -71,14 +98,16 @@ def writer(view: PublishingView | None) -> Finding:
         return Finding(Level.OK, "this replica", view.holder)
     if view.holder:
         return Finding(Level.OK, "another replica", view.holder)
-    return Finding(Level.ERROR, "nobody", "status and generated objects are not written", "writer")
+    advice = _see("writer", "Give peerd's account the same permissions that the Helm chart grants.")
+    return Finding(Level.ERROR, "nobody", "status and generated objects are not written", advice)
 
 
 def withheld(snapshot: Snapshot) -> Finding | None:
     if not snapshot.withheld:
         return None
     peers = ", ".join(snapshot.withheld_for)
-    return Finding(Level.WARNING, f"{snapshot.withheld} held back", f"waiting for {peers}", "withheld")
+    advice = "Wait until these peers have connected. If a cluster no longer exists, delete its Gateway."
+    return Finding(Level.WARNING, f"{snapshot.withheld} held back", f"waiting for {peers}", advice)
 
 
 def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> Finding:
@@ -98,9 +127,9 @@ def expiry(certificates: Sequence[CertificateView], now: float, advice: str) -> 
 
 def root_expiry(certificates: CertificatesView, now: float) -> Finding:
     """Return a finding about the root that expires first. An unused root causes at most a warning."""
-    worst = expiry(certificates.roots, now, "roots")
+    worst = expiry(certificates.roots, now, _NEW_ROOT)
     used = tuple(each for each in certificates.roots if each.key_sha256 == certificates.root)
-    if worst.level is not Level.ERROR or not used or expiry(used, now, "roots").level is Level.ERROR:
+    if worst.level is not Level.ERROR or not used or expiry(used, now, _NEW_ROOT).level is Level.ERROR:
         return worst
     return msgspec.structs.replace(worst, level=Level.WARNING)
 
@@ -112,13 +141,13 @@ def rotation(roots: Sequence[Stage]) -> Finding | None:
     summary = "; ".join(f"{each.root.name}: {each.text}" for each in roots)
     broken = [each for stage in roots for each in stage.broken]
     if broken:
-        return Finding(Level.ERROR, "some connections fail", f"{broken[0]}; {summary}", "rotation")
+        return Finding(Level.ERROR, "some connections fail", f"{broken[0]}; {summary}", _ROTATE_SAFELY)
     waiting = [each for stage in roots for each in stage.obstacles]
     if not waiting:
         return Finding(Level.OK, "ready for the next step", summary)
     first = max(waiting, key=lambda each: each.level)
     level = max(first.level, Level.OK)
-    return Finding(level, "not ready for the next step", f"{first}; {summary}", "rotation")
+    return Finding(level, "not ready for the next step", f"{first}; {summary}", _ROTATE_SAFELY)
 
 
 # -- peers -----------------------------------------------------------------------------------------------
@@ -147,45 +176,25 @@ def peer(snapshot: PeerSnapshot, whole: Snapshot | Paths) -> tuple[Finding, ...]
     if snapshot.remote.draining:
         findings.append(_draining(snapshot.remote.draining))
     if snapshot.remote.outdated:
+        advice = _see("drift", "Correct the addresses of the Gateway: `peerd multicluster link`.")
         findings.append(
-            Finding(LinkProblem.LinkOutdated.severity, "old address", snapshot.remote.outdated, "drift")
+            Finding(LinkProblem.LinkOutdated.severity, "old address", snapshot.remote.outdated, advice)
         )
-    if path is Path.UNREACHABLE:
-        findings.append(_silent(affected, flat=flat))
-    elif path is Path.UNTRUSTED:
-        text = f"it would refuse our certificates, because of its trust domain or root{_affected(affected)}"
-        findings.append(Finding(LinkProblem.PodsDistrustUs.severity, "untrusted", text, "trust"))
-    elif path is Path.RENEWING:
-        text = f"it gets calls when all proxies have the new trust domain or root{_affected(affected)}"
-        findings.append(Finding(LinkProblem.TrustIsRenewing.severity, "renewing", text, "trust"))
-    elif path is Path.RECOVERING:
-        text = "it answers again, and gets its calls back when it has been stable"
-        findings.append(Finding(Level.WARNING, "recovering", text))
-    elif path is Path.GATEWAY_NEEDED:
-        text = f"its services with a waypoint need its east-west gateway{_affected(affected)}"
-        findings.append(Finding(Level.ERROR, "gateway needed", text, "data"))
-    elif path is Path.WORKLOADS_UNREACHABLE:
-        text = f"its gateway answers, but the Pods behind it do not{_affected(affected)}"
-        findings.append(Finding(Level.ERROR, "Pods silent", text, "calls"))
-    elif path is Path.UNKNOWN and snapshot.counts.services:
-        text = "no address of its east-west gateway is known, so requests do not reach its services"
-        findings.append(Finding(Level.WARNING, "no gateway", text, "data"))
+    fault = path_problem(with_affected(PathFacts(path), affected))
+    if fault is not None and (path is not Path.UNKNOWN or snapshot.counts.services):
+        findings.append(Finding(fault.severity, _word_of(path, flat=flat), fault.status_text))
     elif path is Path.PROBING and snapshot.connected:
         findings.append(Finding(Level.UNKNOWN, "checking", "no answer to a probe yet"))
     return worst_first(*findings)
 
 
-def _silent(affected: Affected, *, flat: bool) -> Finding:
-    if flat:
-        return Finding(
-            Level.ERROR, "Pods silent", f"its Pods do not answer probes{_affected(affected)}", "pods-silent"
-        )
-    text = f"none of its east-west gateways answers with the expected identity{_affected(affected)}"
-    return Finding(Level.ERROR, "gateway silent", text, "data")
-
-
-def _affected(affected: Affected) -> str:
-    return with_affected(PathFacts(), affected).message
+def _word_of(path: Path, *, flat: bool) -> str:
+    words = {
+        Path.UNKNOWN: "no gateway",
+        Path.UNREACHABLE: "Pods silent" if flat else "gateway silent",
+        Path.WORKLOADS_UNREACHABLE: "Pods silent",
+    }
+    return words.get(path, path.name.lower().replace("_", " "))
 
 
 def _draining(share: int) -> Finding:
@@ -197,7 +206,8 @@ def _connection(snapshot: PeerSnapshot) -> Finding:
     state, error, refused = snapshot.status.state, snapshot.status.last_error, snapshot.counts.refused
     if state is PeerState.LIVE and refused:
         text = f"{len(refused)} not imported, such as {refused[0][0]}: {refused[0][1]}"
-        return Finding(CheckProblem.ImportsRefused.severity, "incomplete", text, "imports")
+        advice = "Correct the refused resources in the peer's cluster. `/debug/peers` lists them all."
+        return Finding(CheckProblem.ImportsRefused.severity, "incomplete", text, advice)
     if (fault := connection_problem(state, error)) is None:
         return _STATES[state]
     word = "not connected" if state is PeerState.CONNECTING else state.value
@@ -251,20 +261,25 @@ def pair(counts: Pair) -> Finding:
     if UNKNOWN in {counts.source, counts.destination}:
         text += "; ztunnels do not know to which cluster the gateway belongs"
     level = Level.ERROR if share >= _MOST and counts.failed >= _SOME else Level.WARNING
-    return Finding(level, f"{share:.0%} fail", text, "traffic")
+    advice = _see(
+        "data", "Look at the cluster's row under Peers. The callers' ztunnels log each failed connection."
+    )
+    return Finding(level, f"{share:.0%} fail", text, advice)
 
 
 def traffic(answer: Traffic) -> Finding | None:
     """Return why our own numbers are missing or incomplete, or None if they are complete."""
     if answer.gap:
-        return Finding(Level.UNKNOWN, "incomplete", f"not counted: {answer.gap}", "ztunnel-metrics")
+        return Finding(Level.UNKNOWN, "incomplete", f"not counted: {answer.gap}", _REACH_ZTUNNELS)
     if answer.fault and not answer.server:
-        return Finding(Level.UNKNOWN, "unknown", answer.fault, "ztunnel-metrics")
+        return Finding(Level.UNKNOWN, "unknown", answer.fault, _REACH_ZTUNNELS)
     if answer.fault:
-        return Finding(Level.UNKNOWN, "unknown", f"Prometheus {answer.server}: {answer.fault}", "prometheus")
+        return Finding(
+            Level.UNKNOWN, "unknown", f"Prometheus {answer.server}: {answer.fault}", _MEND_PROMETHEUS
+        )
     if not answer.counted:
         text = f"Prometheus {answer.server} has no metrics of this cluster's ztunnels"
-        return Finding(Level.UNKNOWN, "unknown", text, "prometheus")
+        return Finding(Level.UNKNOWN, "unknown", text, _MEND_PROMETHEUS)
     return None
 
 
@@ -272,19 +287,33 @@ def traffic(answer: Traffic) -> Finding | None:
 
 
 _NO_FAULTS = frozenset(
-    {Reason.SERVING, Reason.DRAINED, Reason.NO_ENDPOINTS, Reason.STANDBY, Reason.NO_WEIGHT, Reason.FEW_READY}
+    {
+        Reason.SERVING,
+        Reason.DRAINED,
+        Reason.NO_ENDPOINTS,
+        Reason.STANDBY,
+        Reason.NO_WEIGHT,
+        Reason.FEW_READY,
+        Reason.NO_GLOBAL_NAMES,
+    }
 )
 
 
 def served_name(name: ServedName) -> tuple[Finding, ...]:
     found = [_service(name.clusters, name.effect)]
     if name.conflict:
-        found.append(
-            Finding(ConflictProblem.DefinitionsDiffer.severity, "conflict", name.conflict, "conflict")
+        advice = _see(
+            "services", "Make the Services equal in all clusters. Until then the oldest Service wins."
         )
+        found.append(Finding(ConflictProblem.DefinitionsDiffer.severity, "conflict", name.conflict, advice))
     if name.differences:
         text = f"it has {'; '.join(map(str, name.differences))}"
-        found.append(Finding(CheckProblem.PoliciesDiffer.severity, "differs", text, "differences"))
+        advice = _see(
+            "differences",
+            "Run `peerd multicluster check --only differences` with the contexts of these clusters to see"
+            " how. If it is meant, annotate the Service with `peering.peerd.io/may-differ`.",
+        )
+        found.append(Finding(CheckProblem.PoliciesDiffer.severity, "differs", text, advice))
     return worst_first(*found)
 
 
@@ -302,28 +331,29 @@ def serving(cluster: ServingCluster) -> Finding:
 def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Finding:
     faults = [f"{each.cluster} {each.reason.text}" for each in clusters if each.reason not in _NO_FAULTS]
     if effect is Effect.FAILING:
-        return Finding(
-            CheckProblem.CallsHaveNoPath.severity, "not reachable", some(faults), "services-unreachable"
-        )
+        return Finding(CheckProblem.CallsHaveNoPath.severity, "not reachable", some(faults), _SEE_SILENT_PEER)
     called = [each for each in clusters if each.healthy and each.share]
     if not called:
         if any(each.healthy is None for each in clusters):
             return Finding(Level.UNKNOWN, "unknown", "its endpoints are not counted yet")
         level = ReachProblem.SelectorMatchesNothing.severity  # it may be scaled to zero
-        return Finding(level, "not served", "no cluster has a healthy endpoint", "services")
+        advice = _see(
+            "services", "In each cluster, read the condition Reachable: `kubectl get service NAME -o yaml`."
+        )
+        return Finding(level, "not served", "no cluster has a healthy endpoint", advice)
     if effect is Effect.MOVED:
         text = f"{some(faults)}; calls go to {some([each.cluster for each in called])}"
-        return Finding(CheckProblem.CallsAvoidCluster.severity, "moved", text, "services-unreachable")
+        return Finding(CheckProblem.CallsAvoidCluster.severity, "moved", text, _SEE_SILENT_PEER)
     return _staleness(clusters, called)
 
 
 def _staleness(clusters: Sequence[ServingCluster], called: Sequence[ServingCluster]) -> Finding:
     if all(each.reason is Reason.STALE for each in called):
         text = "every cluster that serves it has stopped answering"
-        return Finding(Level.ERROR, "stale", text, "services-stale")
+        return Finding(Level.ERROR, "stale", text, _SEE_STALE_PEER)
     if stale := [each.cluster for each in clusters if each.stale]:
         text = f"calls go on, but changes in {some(stale)} do not arrive"
-        return Finding(Level.WARNING, "partly stale", text, "services-stale")
+        return Finding(Level.WARNING, "partly stale", text, _SEE_STALE_PEER)
     return Finding(Level.OK, "served")
 
 
@@ -347,22 +377,24 @@ def client(stream: StreamView, now: float) -> Finding:
 def ztunnel(missing: MissingZtunnel) -> Finding:
     pods = f"{missing.pods:,} Pod{'s' * (missing.pods > 1)} of the mesh on this node"
     if missing.is_ready:
-        return Finding(Level.WARNING, "not connected", f"changes do not reach {pods}", "ztunnel-silent")
+        advice = "If this lasts, look at the ztunnel's log. It says why it cannot connect."
+        return Finding(Level.WARNING, "not connected", f"changes do not reach {pods}", advice)
     text = f"{pods} can neither call nor be called"
-    return Finding(Level.ERROR, "not ready" if missing.pod else "missing", text, "ztunnel-missing")
+    advice = "Look at the DaemonSet ztunnel: its Pods, their logs, and the node's taints."
+    return Finding(Level.ERROR, "not ready" if missing.pod else "missing", text, advice)
 
 
 def _subscription(view: TypeView, now: float) -> Finding:
     kind = SHORT_NAMES.get(view.type_url, view.type_url)
     match view.status:
         case "ERROR":
-            return Finding(Level.ERROR, "rejected", f"{kind}: {view.error}", "clients")
+            advice = "Correct the object that the reason names, or update the client."
+            return Finding(Level.ERROR, "rejected", f"{kind}: {view.error}", advice)
         case "NOT_SENT":
             return Finding(Level.UNKNOWN, "not sent", f"{kind}: nothing has been sent yet")
         case "STALE" if now - view.sent_at > _CONFIRM_SECONDS:
-            return Finding(
-                Level.WARNING, "stale", f"{kind}: the last update is not confirmed", "clients-stale"
-            )
+            advice = "If the client stays stale, look at its log and restart the client."
+            return Finding(Level.WARNING, "stale", f"{kind}: the last update is not confirmed", advice)
         case "STALE":
             return Finding(Level.OK, "updating")
         case _:
@@ -377,7 +409,7 @@ def cluster_findings(snapshot: Snapshot, clusters: Sequence[MeshCluster]) -> Ite
     now, certificates = snapshot.taken_at, snapshot.certificates
     yield "State", readiness(snapshot)
     yield "Writes status", writer(snapshot.publishing)
-    yield "CA certificate", expiry(certificates.chain, now, "certs")
+    yield "CA certificate", expiry(certificates.chain, now, _NEW_CA)
     yield "Root certificates", root_expiry(certificates, now)
     rotating = rotation(stages(clusters, now))
     if rotating is not None:

@@ -11,7 +11,6 @@ from urllib.parse import urlencode
 
 from peerd.limits import PAGE_ROWS
 from peerd.model.diagnostic import Level
-from peerd.observe.advice import ADVICE
 from peerd.observe.page.findings import Finding
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose
 
@@ -124,7 +123,7 @@ def reasons(findings: Iterable[Finding], about: str, fix: str = "") -> Markup:
             parts.append(_long(finding.reason))
         if finding.advice:
             title = element("summary", "What to do", element("span", " about ", about, class_="hidden"))
-            parts.append(element("details", title, element("p", prose(str(ADVICE[finding.advice])))))
+            parts.append(element("details", title, element("p", prose(finding.advice))))
     if fix:
         parts.append(element("p", element("b", "To do: "), element("bdi", prose(fix))))
     return join(*parts)

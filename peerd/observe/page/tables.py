@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 from operator import attrgetter
 
+from peerd.derive.names.scope import sharing_label
 from peerd.derive.routing.served_names import ServedNames
 from peerd.limits import PAGE_NAMES, STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic, Level
@@ -92,7 +93,7 @@ def global_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
         if served is not None:
             rows.append(Row(findings.served_name(served)[0].level, key, key))
             room -= 1 + len(served.clusters)
-    empty = "No Service is shared between clusters. To share one, label it solo.io/service-scope=global."
+    empty = f"No Service is shared between clusters. To share one, label it {sharing_label(snapshot.mode)}."
     return Table(
         "names",
         "Global names",

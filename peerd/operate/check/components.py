@@ -34,6 +34,9 @@ def licence(_here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that DNS capture is on. Without it, global names do not resolve."""
+    if not here.has_global_names:
+        yield only(Level.INFO, "global names are off, so only shared headless Services need DNS capture")
+        return
     maps = here.items("istio-cni configuration")
     if not maps:
         raise UnknownError(

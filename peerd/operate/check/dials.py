@@ -5,6 +5,8 @@ A dial is a new test connection from a peerd to one of its peers.
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from peerd.model.diagnostic import Level
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.dial_fixes import fix_of_dial, relink
@@ -13,6 +15,7 @@ from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.links import Link
 from peerd.operate.trees import Tree, conditions
 from peerd.publish.conditions import CONNECTED, DATA_PLANE
+from peerd.publish.gateway_conditions import Path, PathFacts, path_problem
 from peerd.transport.dial import Step
 
 _CONDITIONS = {"controlPlane": CONNECTED, "dataPlane": DATA_PLANE}
@@ -25,7 +28,20 @@ def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
     if not findings:
         yield only(Level.INFO, "no other cluster is linked")
         return
+    if plane == "dataPlane":
+        answering = {finding.object for finding in findings if finding.level is Level.OK}
+        findings += filter(None, (_past_the_dial(link) for link in here.links if link.object in answering))
     yield line_of(findings, f"every peer's {_NAMES[plane]} answers")
+
+
+def _past_the_dial(link: Link) -> Finding | None:
+    """Return a fault that only peerd's probes see, because a dial ends at the gateway."""
+    condition = conditions(link.tree).get(DATA_PLANE) or {}
+    for path in (Path.WORKLOADS_UNREACHABLE, Path.GATEWAY_NEEDED):
+        if condition.get("reason") == path.value[0] and (fault := path_problem(PathFacts(path), link.object)):
+            finding = found(fault, since=condition["lastTransitionTime"], details=(condition["message"],))
+            return replace(finding, text=f"{link.peer}: {fault.message}")
+    return None
 
 
 def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
@@ -68,6 +84,8 @@ def _describe_steps(dial: Tree) -> str:
 
 def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
     """Use the Gateway's status for a link that was not dialled. A good status may be outdated."""
+    if plane == "dataPlane" and (finding := _past_the_dial(link)):
+        return finding
     condition = conditions(link.tree).get(_CONDITIONS[plane]) or {}
     if condition.get("status") == "False":
         fix = here.describe(link.tree)

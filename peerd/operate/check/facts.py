@@ -123,6 +123,14 @@ class ClusterFacts(Record, frozen=True):
             return RunMode.STANDALONE
 
     @property
+    def has_global_names(self) -> bool:
+        """Whether peerd has global names on. One that does not say has them."""
+        try:
+            return bool(self.page("overview").get("globalNames", True))
+        except UnknownError:
+            return True
+
+    @property
     def links(self) -> tuple[Link, ...]:
         """The Gateways that lead to other clusters; raises UnknownError."""
         rows: dict[str, dict[str, Tree]] = {}

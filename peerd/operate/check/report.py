@@ -5,8 +5,8 @@ from typing import Any
 
 from peerd.model.diagnostic import Level
 from peerd.model.problems.catalogue import manual_of
+from peerd.model.problems.checks import CHECKS_PAGE
 from peerd.model.record import Record
-from peerd.observe.advice import PAGE
 from peerd.operate.check.catalogue import CHECKS, MESH_CHECKS, Check
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Finding, Line, only
@@ -127,7 +127,7 @@ def _result(
         for detail in _explain(finding, now, verbose=verbose):
             yield f"        {detail}"
     if line.level >= Level.WARNING:
-        yield f"     more: {PAGE}#{result.check.id}"
+        yield f"     more: {CHECKS_PAGE}#{result.check.id}"
 
 
 def _explain(finding: Finding, now: float, *, verbose: bool) -> Iterator[str]:
@@ -192,7 +192,7 @@ def _checks(section: Section) -> Iterator[dict[str, str]]:
             reason = f"; {finding.reason}" if finding.reason else ""
             entry["error" if bad else "message"] = f"{finding.text}{reason}"
             more = {
-                "hint": f"{PAGE}#{result.check.id}" if bad else "",
+                "hint": f"{CHECKS_PAGE}#{result.check.id}" if bad else "",
                 "code": finding.code,
                 "object": finding.object,
                 "field": finding.field,

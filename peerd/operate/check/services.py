@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from peerd.derive.names.scope import sharing_label
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.problems.catalogue import AREAS
 from peerd.model.problems.exports import ReachProblem
@@ -45,7 +46,7 @@ def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     # A Service that a mistake keeps from being global has only the condition PROBLEM.
     findings = [finding for tree in here.items("services") for finding in _service(here, tree, problems)]
     if not shared and not findings:
-        fix = "kubectl label service NAME solo.io/service-scope=global"
+        fix = f"kubectl label service NAME {sharing_label(here.mode)}"
         yield only(Level.INFO, "no service is shared with other clusters yet", fix=fix)
         return
     names = Finding(
@@ -68,6 +69,7 @@ def _service(
             continue
         if condition["status"] != bad and condition["reason"] != WAITING:
             continue
+        still = "calls within this cluster" if kind == TAKEOVER and not here.has_global_names else works
         level = _LEVELS.get(condition["reason"], Level.ERROR)
         found = [*map(finding_of, problems.get((name, kind), ()))]
         # A further problem does not change the condition's time, so only the oldest of them began then.
@@ -77,7 +79,7 @@ def _service(
             if each.code == ReachProblem.NamespaceOutsideMesh.code:
                 ambient = tree["metadata"]["namespace"], "istio.io/dataplane-mode=ambient"
                 fix = here.kubectl("label", "namespace", *ambient)
-            yield replace(each, level=level, since=since, works=works, fix=fix)
+            yield replace(each, level=level, since=since, works=still, fix=fix)
 
 
 def exported(here: ClusterFacts) -> list[Tree]:

@@ -5,7 +5,7 @@ from importlib.resources import files
 
 from peerd.kube import resources
 from peerd.kube.resources import Resource, resource_of
-from peerd.model.keys import SCOPE, TEST_RUN
+from peerd.model.keys import ISTIO_GLOBAL, SCOPE, TEST_RUN
 from peerd.model.kube import kinds
 from peerd.operate.connectivity.plan import CLIENT, GUARDED, NEIGHBOUR, OPEN, ROLES, SERVER, Direction, Member
 from peerd.operate.trees import Tree
@@ -34,10 +34,11 @@ def contents(
     def named(name: str, labels: Tree | None = None, **fields: object) -> Tree:
         return {"metadata": {"name": name, "namespace": namespace, "labels": labels or {}}, **fields}
 
-    def service(name: str, role: str) -> tuple[Resource, Tree]:
+    def service(name: str, role: str, *, by_global_name: bool) -> tuple[Resource, Tree]:
         ports = [{"name": f"tcp-{port}", "port": port} for port in (OPEN, GUARDED)]
         spec = {"selector": {"app": role}, "ports": ports}
-        return resources.SERVICE, named(name, {SCOPE.name: "global"}, spec=spec)
+        labels = {SCOPE.name: "global"} if by_global_name else {ISTIO_GLOBAL: "true"}
+        return resources.SERVICE, named(name, labels, spec=spec)
 
     callers = [member, *(each.source for each in directions if each.target is member)]
     domains = sorted({each.side.overview.trust_domain for each in callers})
@@ -56,10 +57,13 @@ def contents(
 
     for direction in directions:
         if direction.source is member:
-            yield service(direction.shared_service, NEIGHBOUR)
+            yield service(direction.shared_service, NEIGHBOUR, by_global_name=direction.has_global_names)
+            if not direction.has_global_names:  # a cluster-local name needs a Service, but no Pod
+                yield service(direction.target.service, "nobody", by_global_name=False)
         elif direction.target is member:
-            yield service(direction.shared_service, SERVER)
-    yield service(member.service, SERVER)
+            yield service(direction.shared_service, SERVER, by_global_name=direction.has_global_names)
+    all_have_names = all(caller.side.overview.global_names for caller in callers)
+    yield service(member.service, SERVER, by_global_name=all_have_names)
     for role in ROLES:
         yield resources.SERVICE_ACCOUNT, named(role)
     for role in ROLES:

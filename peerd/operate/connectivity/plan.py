@@ -69,6 +69,17 @@ class Direction(Record, frozen=True):
         return f"failover-{self.source.word}--{self.target.word}"
 
     @property
+    def has_global_names(self) -> bool:
+        """Whether both clusters have them. If not, the calls use cluster-local names."""
+        return self.source.side.overview.global_names and self.target.side.overview.global_names
+
+    def host(self, owner: Member, service: str, namespace: str) -> str:
+        """Return the name by which the source calls a Service of *owner*."""
+        if self.has_global_names:
+            return owner.host(service, namespace)
+        return f"{service}.{namespace}.svc.{self.source.side.overview.cluster_domain}"
+
+    @property
     def on_one_network(self) -> bool:
         return self.source.side.overview.network == self.target.side.overview.network != ""
 

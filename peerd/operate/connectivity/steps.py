@@ -54,11 +54,11 @@ class Steps:
         self.direction = direction
         self._pods = pods
         self._patience = patience
-        self._remote = target.host(target.service, namespace)
-        self._shared = Call(CLIENT, source.host(direction.shared_service, namespace))
+        self._remote = direction.host(target, target.service, namespace)
+        self._shared = Call(CLIENT, direction.host(source, direction.shared_service, namespace))
         self._server, self._neighbour = answerer(target, SERVER), answerer(source, NEIGHBOUR)
-        # On one network, a ready neighbour is not preferred. It only gets a part of the calls.
-        self._near = 1 if direction.on_one_network else _STEADY
+        # On one network, or by a cluster-local name, a ready neighbour only gets a part of the calls.
+        self._near = 1 if direction.on_one_network or not direction.has_global_names else _STEADY
 
     async def first_answers(self) -> Figures:
         """Wait until the name that only the target serves has arrived everywhere."""

@@ -64,7 +64,8 @@ class Mesh:
     With *trusted*, each cluster has its name as its trust domain, and lists these trust domains.
     """
 
-    def __init__(self, networks=None, trusted=None, mode=RunMode.STANDALONE, **trees):
+    def __init__(self, networks=None, trusted=None, mode=RunMode.STANDALONE, without_names=(), **trees):
+        self._without_names = without_names
         self._mode = mode
         self.trees = {name: [kube_objects.namespace("shop"), *each] for name, each in trees.items()}
         self.home, *self.others = trees
@@ -83,7 +84,9 @@ class Mesh:
             listed = tuple(ListedDomain(each) for each in trusted or () if each != name)
             trust = Trust((Root("root", trust_domain=domain),), "root", listed=listed, signs=True)
             changes += [system(networks[name]), TrustChange(trust), IstiodChange(IstiodFlags(safe=True))]
-            self.clusters[name] = Cluster(name, changes, mode=mode, trust_domain=domain)
+            self.clusters[name] = Cluster(
+                name, changes, mode=mode, trust_domain=domain, global_names=name not in without_names
+            )
             self.clusters[name].info = msgspec.structs.replace(self.clusters[name].info, trust=trust)
         for number, name in enumerate(self.others, 1):
             self.clusters[self.home].apply([remote_gateway(name, networks[name], f"198.51.100.{number}")])
@@ -118,6 +121,7 @@ class Mesh:
             name,
             cluster.network,
             cluster.info.trust_domain,
+            global_names=name not in self._without_names,
             mode=self._mode,
             placeholders=bool(cluster.info.trust.listed),
             links=tuple(self.links.values()) if name == self.home else (),

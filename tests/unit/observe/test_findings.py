@@ -8,10 +8,10 @@ import pytest
 
 from peerd.model.diagnostic import Level
 from peerd.model.federation import PeerInfo
+from peerd.model.problems.checks import CHECKS_PAGE
 from peerd.model.resource import ADDRESS, DEBUG
 from peerd.model.routing import Reason
 from peerd.model.traffic import Pair
-from peerd.observe.advice import ADVICE, PAGE
 from peerd.observe.debug import CertificatesView, PublishingView
 from peerd.observe.mesh import mesh
 from peerd.observe.page import findings
@@ -85,7 +85,8 @@ def test_an_outdated_address_is_reported():
     west = peer("w")
     moved = msgspec.structs.replace(west.remote, outdated="the gateway is no longer at 203.0.113.7")
     drifted, live = judge(msgspec.structs.replace(west, remote=moved), Path.REACHED)
-    assert (drifted.level, drifted.word, drifted.advice) == (Level.WARNING, "old address", "drift")
+    assert (drifted.level, drifted.word) == (Level.WARNING, "old address")
+    assert "peerd multicluster link" in drifted.advice
     assert live.word == "live"
 
 
@@ -105,7 +106,7 @@ def test_an_outdated_address_is_reported():
 def test_global_name(clusters, conflict, level, word):
     judged = findings.served_name(name("a", *clusters, conflict=conflict))[0]
     assert (judged.level, judged.word) == (level, word)
-    assert judged.advice in ADVICE or level < Level.WARNING
+    assert judged.advice or level < Level.WARNING
 
 
 @pytest.mark.parametrize(
@@ -160,10 +161,9 @@ def test_a_cluster_without_a_writer_or_a_certificate_is_not_well():
 
 
 def test_each_advice_leads_to_a_section_of_the_manual():
-    sections = re.findall(r"^## (\w+)$", (ROOT / PAGE).read_text(), re.MULTILINE)
-    assert {each.section for each in ADVICE.values()} - {""} <= set(sections)
-    code = pathlib.Path(findings.__file__).read_text()
-    assert [topic for topic in ADVICE if f'"{topic}"' not in code] == []
+    sections = re.findall(r"^## (\w+)$", (ROOT / CHECKS_PAGE).read_text(), re.MULTILINE)
+    named = re.findall(r'_see\(\s*"(\w+)"', pathlib.Path(findings.__file__).read_text())
+    assert set() < set(named) <= set(sections)
 
 
 @pytest.mark.parametrize(

@@ -72,6 +72,12 @@ async def test_ready_is_503_with_a_reason_and_then_200(served):
     assert await get(served, "/ready") == (200, "ready\n")
 
 
+@pytest.mark.parametrize("path", ["/", "/debug/peers"])
+async def test_a_view_that_raises_answers_500(served, path):
+    del served.state
+    assert (await get(served, path, "Authorization: Bearer good"))[0] == 500
+
+
 async def test_metrics_need_no_token(served):
     """/ready needs no token either (decision D42)."""
     assert await get(served, "/metrics") == (200, "metric 1\n")

@@ -13,7 +13,7 @@ from peerd.observe.page.findings import Paths
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
 from peerd.peering.core.session import PeerState
-from peerd.publish.gateway_conditions import Path, PathFacts
+from peerd.publish.gateway_conditions import Path, PathFacts, path_problem
 from tests.support.builders import kube_objects
 from tests.support.builders.page_facts import NOW, peer, snapshot, stream
 from tests.support.oracles.html_page import read_page
@@ -90,6 +90,32 @@ def items(document, section, tag="li"):
 
 
 # -- a name and a peer -----------------------------------------------------------------------------------
+
+
+@pytest.mark.provokes("PeerGatewayUnknown", "PeerRecovering", "PeerFailsProbes", "PeerPodsSilent")
+@pytest.mark.provokes("PeerGatewayNeeded", "PeerDistrustsUs", "PeerAwaitsRenewal")
+@pytest.mark.parametrize("state", [*Path, *PeerState, *Reason], ids=repr)
+async def test_every_view_shows_every_state(state, monkeypatch):
+    path = state if isinstance(state, Path) else Path.REACHED
+    connection = state if isinstance(state, PeerState) else PeerState.LIVE
+    route = Route(state, 0, last=True) if isinstance(state, Reason) else Route()
+    rig, west = Rig(REVIEWS), linked_peer(connection, "timed out")
+    served = rig.east.world.served_names.get(NAME)
+    clusters = tuple(msgspec.structs.replace(found, reason=route.reason) for found in served.clusters)
+    served = msgspec.structs.replace(served, clusters=clusters, effect=route.effect)
+    monkeypatch.setattr(rig.east.world.served_names, "get", lambda _key: served)
+    rig.peer(Path.REACHED)
+    rig.peer(path, connection)
+    rig.route([NAME], route)
+    facts = {"peers": (west,), "paths": {west.key: path}}
+    front, of_peer, of_name = [
+        await rig.show(query, **facts) for query in ({}, {"peer": LINK}, {"name": NAME})
+    ]
+    assert route.reason.replace("-", " ") in of_name.text
+    if path.value[1] == "False":
+        code = path_problem(PathFacts(path)).code
+        assert code in front.find(id="peers").text
+        assert code in of_peer.text
 
 
 async def test_the_tables_lead_to_the_views():

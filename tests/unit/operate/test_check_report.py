@@ -61,5 +61,5 @@ def test_a_precheck_leaves_out_what_needs_links():
 
 
 def test_each_check_has_its_section_in_the_docs():
-    page = (Path(__file__).parents[3] / report.PAGE).read_text("utf-8")
+    page = (Path(__file__).parents[3] / report.CHECKS_PAGE).read_text("utf-8")
     assert re.findall(r"^## (.+)$", page, re.MULTILINE) == [each.id for each in (*CHECKS, *MESH_CHECKS)]

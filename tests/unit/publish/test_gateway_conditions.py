@@ -71,7 +71,9 @@ def test_every_condition_of_a_gateway_is_described():
 @pytest.mark.parametrize("path", Path)
 def test_the_condition_of_the_data_plane_is_the_result_of_the_probe(path):
     condition = conditions(PeerFacts(PeerState.LIVE, synced=True), PathFacts(path, "why"))[gw.DATA_PLANE]
-    assert (condition.reason, condition.status, condition.message) == (*path.value, "why")
+    assert (condition.reason, condition.status) == path.value
+    assert "why" in condition.message
+    assert condition.status != "False" or gw.path_problem(PathFacts(path)).code in condition.message
 
 
 @pytest.mark.parametrize(

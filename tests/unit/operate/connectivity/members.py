@@ -9,8 +9,11 @@ from peerd.operate.links import Link, Side
 _numbers = count(1)
 
 
-def member(name, *linked, network="", trust_domain="cluster.local", domain="mesh.internal"):
+def member(
+    name, *linked, network="", trust_domain="cluster.local", domain="mesh.internal", global_names=True
+):
     overview = SimpleNamespace(cluster=name, network=network or f"{name}-net", trust_domain=trust_domain)
+    overview.global_names, overview.cluster_domain = global_names, "cluster.local"
     links = tuple(Link({"metadata": {"namespace": "istio-system", "name": "peer"}}, each) for each in linked)
     replica = {"spec": {"nodeName": "node", "containers": [{"name": "peerd", "image": "peerd:1"}]}}
     return Member(

@@ -38,6 +38,18 @@ def test_only_the_client_may_call_the_guarded_port(theirs, ours, mesh_wide):
     assert not [each for each in diagnostics(seen) if each.object.startswith("AuthorizationPolicy/shop")]
 
 
+@pytest.mark.parametrize("off", ["east", "west"])
+def test_without_global_names_both_clusters_share_the_called_services_by_their_local_names(off):
+    both = member("east", "west", global_names=off != "east"), member("west", global_names=off != "west")
+    (direction,) = linked_directions(both)
+    assert direction.host(both[1], "server-west", "shop") == "server-west.shop.svc.cluster.local"
+    for cluster, role in zip(both, ("nobody", "server"), strict=True):
+        trees = (tree for _, tree in contents(cluster, [direction], "shop", ()))
+        shared = {t["metadata"]["name"]: t for t in trees if "istio.io/global" in t["metadata"]["labels"]}
+        assert shared["server-west"]["spec"]["selector"] == {"app": role}
+        assert direction.shared_service in shared
+
+
 def test_any_cluster_ids_give_valid_and_different_names_of_services():
     ids = ["Kubernetes", "eu.prod", "1", "a", "a-b", "b-c", "c", "a--b", "x" * 24, "y" * 24, "z" * 63]
     members = [member(name, *ids) for name in ids]

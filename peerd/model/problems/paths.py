@@ -1,0 +1,37 @@
+"""Problems of the way to a peer's endpoints. There is one for each `Path` that is not good."""
+
+from peerd.model.problems.base import Area, Error, Warn
+from peerd.model.routing import WORKLOADS_FIX
+
+
+class PathProblem(Area):
+    """Paths to the endpoints of peers."""
+
+    guide = "reference/checks.md#data"
+
+    PeerGatewayUnknown = Warn[str](
+        "no address of its east-west gateway is known{details}",
+        "`peerd multicluster check --only data` prints the command that links it again",
+    )
+    PeerRecovering = Warn[str](
+        "it answers again{details}", "wait: it gets its calls back when it has been stable"
+    )
+    PeerFailsProbes = Error[str](
+        "it does not answer probes{details}",
+        "look at its gateway and load balancer, or on a shared network at the routes to its Pods, and at"
+        " firewalls and NetworkPolicies for port 15008",
+    )
+    PeerPodsSilent = Error[str](
+        "its gateway answers, but the Pods behind it do not{details}",
+        WORKLOADS_FIX.format(cluster="that cluster"),
+    )
+    PeerGatewayNeeded = Error[str](
+        "some of its services need an east-west gateway that works{details}",
+        "run `peerd multicluster expose` there, or look at its gateway, load balancer and firewalls",
+    )
+    PeerDistrustsUs = Error[str](
+        "it would refuse our certificates{details}", "see `peerd multicluster check --only trust`"
+    )
+    PeerAwaitsRenewal = Warn[str](
+        "not all proxies have the new trust domain or root yet{details}", PeerDistrustsUs.fix
+    )
