@@ -270,7 +270,7 @@ class World:
         self._commit_as("routes", calls.unusual.table)
         self._commit_as("affected", calls.unusual.affected)
         self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
-        self._report(*calls.steering.diagnostics, calls.routing.diagnostics, calls.conflicts.diagnostics)
+        self._report(*calls.steering.diagnostics, *calls.routing.diagnostics, calls.conflicts.diagnostics)
         return calls
 
     def _choose_probes(self, given: GivenNames) -> None:
@@ -281,6 +281,13 @@ class World:
 
     def _compare_policies(self, given: GivenWorkloads, calls: Calls) -> None:
         engine, offers = self.engine, calls.drained.offers
+        if given.settings.mode.has_mirrors:
+            past = PastWaypoints(engine, given, calls.exports)
+            self._commit_as("gateway_clusters", past.clusters)
+            self._commit_as("gateway_endpoints", past.endpoints)
+            self._report(past.diagnostics)
+            if given.settings.sends_digests:
+                offers = past.add_to(engine, offers)
         groups = Groups(engine, given)
         digests = Digests(engine, given, groups=groups, summaries=calls.exports)
         self._commit_as("exports", digests.add_to(engine, offers) if given.settings.sends_digests else offers)
@@ -304,11 +311,6 @@ class World:
         self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters, own.bridges.clusters)
         self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, bypasses.diagnostics)
-        if given.settings.mode.has_mirrors:
-            past = PastWaypoints(self.engine, given, exports)
-            self._commit_as("gateway_clusters", past.clusters)
-            self._commit_as("gateway_endpoints", past.endpoints)
-            self._report(past.diagnostics)
 
     def _generate(self, given: GivenWorkloads, calls: Calls) -> None:
         engine = self.engine

@@ -26,6 +26,7 @@ AUTHORITY = "[a-z0-9][a-z0-9.-]*[.][a-z][a-z0-9-]*:[1-9][0-9]*"
 # Names of routes. They appear in the access log and say what happened to a request.
 EXPORTED, MALFORMED, NOT_CONNECT, REVOKED = "exported", "malformed-authority", "not-connect", "revoked"
 NOT_CHOSEN, FROM_WAYPOINT = "cluster-not-chosen", "past-waypoint"
+WAYPOINT_REFUSED = "waypoint-refused"
 
 SERIALS_HEADER = "x-peerd-serials"
 """This header has the serial numbers of the caller's certificate and its issuers. Pods do not get it."""
@@ -64,8 +65,9 @@ def encode_route(
         audiences: who may call a name, by `<host>:<port>`.
     """
     first, last = refusals(revoked)
-    first.append(_if_script_says("past_waypoint", CLUSTER_HEADER))  # watch_tunnel.lua
+    first.append(_if_script_says("past_waypoint", _forward(CLUSTER_HEADER)))  # watch_tunnel.lua
     first[-1].name = FROM_WAYPOINT
+    first.append(_if_script_says("waypoint_refused", refusal(WAYPOINT_REFUSED, 503, connect())))
     if importers is None:
         others = [_forward(":authority")]
     else:
@@ -114,11 +116,11 @@ def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
     metadata.update(lists)
     refused.metadata.filter_metadata[LUA_FILTER].CopyFrom(metadata)
     add_script(refused, issuer_script())
-    return [_if_script_says("allowed", cluster_header), refused]
+    return [_if_script_says("allowed", _forward(cluster_header)), refused]
 
 
-def _if_script_says(key: str, cluster_header: str) -> pb.Route:
-    route, path = _forward(cluster_header), [pb.MetadataMatcher.PathSegment(key=key)]
+def _if_script_says(key: str, route: pb.Route) -> pb.Route:
+    path = [pb.MetadataMatcher.PathSegment(key=key)]
     route.match.dynamic_metadata.add(filter=METADATA, path=path).value.bool_match = True
     return route
 

@@ -71,6 +71,10 @@ def encode_rules(
     for cluster in past_waypoints:
         issuers = ",".join((cluster.audience or Audience()).issuers)
         rules |= {f"{cluster.authority}/{identity}": issuers for identity in cluster.waypoints if issuers}
+        for caller in cluster.refused:
+            rules.setdefault(f"{cluster.authority}/{caller.identity}", "")
+            cause = "hides" if caller.hides_callers else "circle"
+            rules[f"{cause}/{cluster.authority}/{caller.identity}/{caller.issuer}"] = ""
     text = "".join(f"{quote(key, '/:')} {quote(value, ',')}\n" for key, value in rules.items())
     source = script("write_rules", RULES_FILE=RULES, RULES=text, VERSION=version_of(text.encode()))
     route = refusal(RULES, 404, pb.RouteMatch(prefix="/"))

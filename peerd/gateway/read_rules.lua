@@ -4,8 +4,8 @@
 local NEW_SECONDS = 5
 
 local rules, first_line, read_at = {}, nil, nil
-local function current_rules(now)
-  local file = now ~= read_at and io.open(RULES_FILE)
+local function current_rules(now, afresh)
+  local file = (afresh or now ~= read_at) and io.open(RULES_FILE)
   read_at = now
   if file then
     local first = file:read("*l")

@@ -5,15 +5,30 @@
 -- A script cannot reset a stream. But each tunnel carries TLS, and the Pod closes that at the first bad record.
 local BAD_RECORD = ("\0"):rep(2 ^ 15) -- longer than the rest of any record that has begun
 
--- A peer's waypoint may go past ours if the rules list its identity and its CA (past_waypoints.py).
-local function may_pass_waypoint(handle, rules, authority)
-  local identity = handle:streamInfo():downstreamSslConnection():uriSanPeerCertificate()[1]
-  local issuers = identity and rules[PAST_WAYPOINT .. authority .. "/" .. identity]
-  return issuers ~= nil and issuers:find(issuer_of(handle), 1, true) ~= nil
+-- What happens to a tunnel of a peer's waypoint, by its identity and its CA (past_waypoints.py).
+local PASSES, ENTERS, HIDES_CALLERS, MAY_CIRCLE = 1, 2, 3, 4
+local function way_of(handle, rules, authority, now)
+  local identity = handle:streamInfo():downstreamSslConnection():uriSanPeerCertificate()[1] or ""
+  local key = PAST_WAYPOINT .. authority .. "/" .. identity
+  if not rules[key] then return ENTERS end
+  local is_known, issuer = pcall(issuer_of, handle)
+  if not is_known then return HIDES_CALLERS end
+  if rules[key]:find(issuer, 1, true) then return PASSES end
+  if rules["hides/" .. key .. "/" .. issuer] then return HIDES_CALLERS end
+  local from = tonumber(rules["circle/" .. key .. "/" .. issuer])
+  return from and now >= from and MAY_CIRCLE or ENTERS
+end
+
+-- A waypoint reuses its tunnel, so the old way would last. But a fail-over may finish its requests.
+local function has_other_way(handle, rules, tunnel, now)
+  local way = way_of(handle, rules, tunnel.authority, now)
+  return way ~= tunnel.way and not (way == MAY_CIRCLE and tunnel.way == ENTERS)
 end
 
 local function reason_to_end(handle, tunnel, now)
   local rules = current_rules(now)
+  local changed = tunnel.way and has_other_way(handle, rules, tunnel, now) and "waypoint-changed" or nil
+  if math.abs(now - tunnel.opened) < NEW_SECONDS then return changed end
   for serial in tunnel.serials:gmatch("%x+") do
     if rules["revoked/" .. serial] then return "revoked" end
   end
@@ -21,10 +36,7 @@ local function reason_to_end(handle, tunnel, now)
   if rules["withdrawn/" .. tunnel.authority] then return "not-exported" end
   local issuers = rules[rules["chosen/" .. tunnel.authority] or "importers"]
   if issuers and not issuers:find(issuer_of(handle), 1, true) then return "cluster-not-chosen" end
-  -- A waypoint reuses its tunnel, so the old way would last. For other callers, past_waypoint is nil.
-  if tunnel.past_waypoint ~= nil and tunnel.past_waypoint ~= may_pass_waypoint(handle, rules, tunnel.authority) then
-    return "waypoint-changed"
-  end
+  if changed then return changed end
   if is_drained(rules, tunnel.opened, now) then return "drained" end
 end
 
@@ -36,10 +48,11 @@ function envoy_on_request(handle)
     headers:replace("x-envoy-upstream-stream-duration-ms", ("%.0f"):format(age * math.random(800, 1000)))
   end
   if DIRECTION == "inbound" and headers:get("x-istio-source") == "waypoint" then
-    tunnel.past_waypoint = may_pass_waypoint(handle, current_rules(opened), tunnel.authority)
+    tunnel.way = way_of(handle, current_rules(opened, true), tunnel.authority, opened)
   end
-  if tunnel.past_waypoint then
-    handle:streamInfo():dynamicMetadata():set(NAMESPACE, "past_waypoint", true)
+  if tunnel.way and tunnel.way ~= ENTERS then
+    local verdict = tunnel.way == PASSES and "past_waypoint" or "waypoint_refused"
+    handle:streamInfo():dynamicMetadata():set(NAMESPACE, verdict, true)
     headers:replace(CLUSTER_HEADER, PAST_WAYPOINT .. tunnel.authority) -- Envoy then chooses the route again
   end
   local judged, reason = opened, nil
@@ -47,7 +60,7 @@ function envoy_on_request(handle)
     local now = os.time()
     if reason then
       chunk:setBytes("")
-    elseif now ~= judged and (tunnel.past_waypoint or math.abs(now - opened) >= NEW_SECONDS) then
+    elseif now ~= judged and (tunnel.way or math.abs(now - opened) >= NEW_SECONDS) then
       -- After an error, the reason is its text. So a tunnel that cannot be judged ends too.
       judged, reason = now, select(2, pcall(reason_to_end, handle, tunnel, now))
       if reason then

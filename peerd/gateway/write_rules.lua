@@ -2,11 +2,26 @@
 --
 -- The first line has their version, and the time when this replica first saw the current drain.
 
+-- When a peer's Pods return, its waypoint may learn that after us. So it may enter ours a little longer.
+local RETURN_SECONDS = 5
+local CIRCLE = "(circle/(" .. PAST_WAYPOINT:gsub("%p", "%%%0") .. "%S+)/(%x+)) \n"
+
+-- Gives each rule against a circle the time from which it holds: at once, if it follows a grant.
+local function with_times(old_text)
+  local old = {}
+  for key, value in (old_text or ""):gmatch("(%S+) (%S*)\n") do old[key] = value end
+  return (RULES:gsub(CIRCLE, function(key, grant, issuer)
+    local at_once = not old_text or (old[grant] or ""):find(issuer, 1, true)
+    return ("%s %s\n"):format(key, old[key] or at_once and 0 or os.time() + RETURN_SECONDS)
+  end))
+end
+
 local function write()
-  local version, since
+  local version, since, old_text
   local old = io.open(RULES_FILE)
   if old then
     version, since = (old:read("*l") or ""):match("^(%S+) (%d*)$")
+    old_text = old:read("*a")
     old:close()
   end
   if version == VERSION then return end
@@ -14,7 +29,7 @@ local function write()
   -- Each thread of Envoy runs this, so each needs a name of its own.
   local name = RULES_FILE .. ("%p"):format(_G)
   local new = assert(io.open(name, "w"))
-  local written = new:write(VERSION, " ", since, "\n", RULES)
+  local written = new:write(VERSION, " ", since, "\n", with_times(old_text))
   if not (new:close() and written and os.rename(name, RULES_FILE)) then
     os.remove(name)
     error("cannot write " .. name)

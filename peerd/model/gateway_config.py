@@ -107,6 +107,14 @@ class GatewayBridge(Record, frozen=True):
         return f"{self.host}:{self.port}"
 
 
+class RefusedWaypoint(Record, frozen=True, order=True):
+    """A peer's waypoint that may neither go past ours nor enter it."""
+
+    identity: str
+    issuer: str
+    hides_callers: bool  # from our policies; otherwise its requests could go in a circle
+
+
 class GatewayCluster(Record, frozen=True):
     """A name that workloads in other clusters can call."""
 
@@ -121,6 +129,7 @@ class GatewayCluster(Record, frozen=True):
     way: Way | None = None
     callees: tuple[str, ...] = ()
     waypoints: tuple[str, ...] = ()  # only after PAST_WAYPOINT: the identities in the audience that may call
+    refused: tuple[RefusedWaypoint, ...] = ()  # only after PAST_WAYPOINT
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):

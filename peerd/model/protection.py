@@ -1,5 +1,7 @@
 """What a cluster must know to call a service without passing its policies (docs/apps/waypoints.md)."""
 
+from hashlib import sha256
+
 from peerd.model.record import Record
 
 
@@ -12,6 +14,14 @@ class Protection(Record, frozen=True):
     needs_caller: bool = False
     # A policy refuses a whole principal, and misses it if the certificate has placeholders (D63).
     needs_single_uri: bool = False
+    spreads: bool = False  # while it has ready Pods, its waypoint calls other waypoints only by their grants
+    grants: tuple[int, ...] = ()  # the waypoints of peers that go straight to its Pods, sorted
+    restricted: bool = False  # only chosen clusters may call; set only together with `spreads`
 
 
 UNPROTECTED = Protection()
+
+
+def grant_for(cluster: str, identity: str) -> int:
+    """Return how `Protection.grants` names a waypoint. All peers get that list, so it spells out no name."""
+    return int.from_bytes(sha256(f"{cluster} {identity}".encode()).digest()[:8])

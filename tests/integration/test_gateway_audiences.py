@@ -2,25 +2,25 @@
 
 import asyncio
 import contextlib
-import re
 import time
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from peerd.gateway.open_tunnels import RULES, encode_rules
+from peerd.gateway.open_tunnels import encode_rules
 from peerd.gateway.revocations import revoked
 from peerd.identity import pem, x509_builder
 from peerd.identity.x509_builder import Issuer, utc
 from peerd.limits import GATEWAY_ISSUERS
 from peerd.model.audience import Audience, KnownCluster
-from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, GatewayCluster
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, GatewayCluster, RefusedWaypoint
 from peerd.transport.tls import TlsMaterial, public_key_sha256
 from tests.support.builders import cas
 from tests.support.builders.identities import START
 from tests.support.fakes import hand_made
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import until
 
 OPEN, CHOSEN, NOBODYS = (f"{name}.shop.mesh.internal:80" for name in ("open", "chosen", "nobodys"))
 GUARDED = "guarded.shop.svc.cluster.local:80"
@@ -53,7 +53,13 @@ def audience(*authorities):
 @contextlib.asynccontextmanager
 async def running(directory, chosen, *, importers=None, serials=()):
     pod = f"{address_block()}.10"
-    names = (OPEN, CHOSEN_CLUSTERS + CHOSEN, CHOSEN_CLUSTERS + NOBODYS, PAST_WAYPOINT + GUARDED)
+    names = (
+        OPEN,
+        CHOSEN_CLUSTERS + CHOSEN,
+        CHOSEN_CLUSTERS + NOBODYS,
+        PAST_WAYPOINT + GUARDED,
+        PAST_WAYPOINT + OPEN,
+    )
     gateway = StaticEnvoy(directory, {name: [pod] for name in names})
     roots = pem.write_certificates(ROOT.certificate, OWN_ROOT.certificate).decode()
     gateway.other_pem = (("east.example", roots), ("north.example", roots))
@@ -126,11 +132,42 @@ async def test_only_a_listed_waypoint_of_a_listed_cluster_goes_past_ours(tmp_pat
     """Our waypoint is down, so only a call that goes past it gets the status 200."""
     listed = ("spiffe://east.example/ns/shop/sa/client",)
     cluster = GatewayCluster(PAST_WAYPOINT + GUARDED, "", audience(EAST), waypoints=listed)
-    script = encode_rules((), None, {}, (), (), past_waypoints=[cluster]).frame
     said, forged = {"x-istio-source": "waypoint"}, {"x-peerd-cluster": cluster.authority}
     async with running(tmp_path, audience(EAST)) as gateway:
-        (tmp_path / RULES).write_bytes(b"1 \n%b\n" % re.search(rb" RULES = '(.*?)\\n'", script)[1])
+        await gateway.load_rules(encode_rules((), None, {}, (), (), past_waypoints=[cluster]))
         assert await statuses(gateway, EAST, GUARDED, NOBODYS, headers=said) == [200, 503]
         assert await statuses(gateway, EAST, GUARDED, headers=forged) == [503]
         assert await statuses(gateway, NORTH, GUARDED, headers=said | forged) == [503]
         assert await statuses(gateway, EAST, GUARDED, headers=said, domain="north.example") == [503]
+
+
+def rules_for_easts_waypoint(way, withdrawn=()):
+    identity = "spiffe://east.example/ns/shop/sa/client"
+    refused = RefusedWaypoint(identity, public_key_sha256(EAST.certificate), hides_callers=way == "hides")
+    cluster = GatewayCluster(
+        PAST_WAYPOINT + OPEN,
+        "",
+        audience(EAST) if way == "passes" else Audience(),
+        waypoints=(identity,),
+        refused=(refused,) if way in {"hides", "circle"} else (),
+    )
+    return encode_rules((), None, {}, withdrawn, (), past_waypoints=[cluster])
+
+
+async def test_a_waypoint_is_refused_at_once_after_its_grant_and_later_after_a_fail_over(tmp_path):
+    async def is_refused(signer=EAST, source="waypoint"):
+        [status] = await statuses(gateway, signer, OPEN, headers={"x-istio-source": source})
+        return {200: False, 503: True}[status]
+
+    async with running(tmp_path, audience(EAST)) as gateway:
+        for way in ("circle", "passes", "circle", "enters", "hides", "enters"):
+            await gateway.load_rules(rules_for_easts_waypoint(way))
+            assert await is_refused() == (way in {"circle", "hides"}), way
+            assert not await is_refused(NORTH)
+            assert not await is_refused(source="gateway")
+        await gateway.load_rules(rules_for_easts_waypoint("circle"))
+        assert not await is_refused()
+        await until(is_refused, what="the refusal", pause=0.5)
+        await gateway.load_rules(rules_for_easts_waypoint("circle", withdrawn=[NOBODYS]))
+        assert await is_refused()
+        await gateway.until_logged('"route":"waypoint-refused"')

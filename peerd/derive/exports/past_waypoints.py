@@ -2,10 +2,15 @@
 
 istiod sends each call to the caller's own waypoint first. Behind that, ours would run routes again and take
 that waypoint for the caller. Istio's gateway therefore lets every waypoint pass. Ours lets a peer's pass only
-if it has the policies and the identity of our own.
+if it has the policies and the identity of our own. Our summary announces these grants, and peers then spread
+their requests (peer_waypoints.py).
+
+Waypoints and gateways learn of a grant at different times. A waypoint that spreads without one enters ours,
+which may send the request back. Each such circle has a step from a greater cluster id to a smaller one, so
+the gateway refuses those steps alone. That rule holds before and after a grant, and needs no order of events.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -14,15 +19,18 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.gateways.gateway_endpoints import Member, places
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.workloads.endpoints import takes_names
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.audience import Audience
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.gateway_config import PAST_WAYPOINT, GatewayCluster, GatewayEndpoints
+from peerd.model.federation import FederatedService, count_healthy
+from peerd.model.gateway_config import PAST_WAYPOINT, GatewayCluster, GatewayEndpoints, RefusedWaypoint
 from peerd.model.problems.addon import AddonProblem
+from peerd.model.protection import grant_for
 from peerd.model.record import Record
 
 
@@ -30,6 +38,7 @@ class _Passage(Record, frozen=True):
     clusters: dict[str, GatewayCluster]
     endpoints: dict[str, GatewayEndpoints]
     problems: dict[str, Diagnostic]
+    grants: dict[str, tuple[int, ...]]  # by `<namespace>/<name>`
 
 
 class PastWaypoints:
@@ -37,6 +46,7 @@ class PastWaypoints:
 
     def __init__(self, engine: Engine, given: GivenWorkloads, exports: Summaries) -> None:
         self._mesh = given.mesh
+        self._cluster = given.settings.cluster_id
         self._names = names = given.global_services
         self._exports = exports
         self._imports = engine.index("imports behind a waypoint", names.imports, _if_behind_waypoint)
@@ -46,6 +56,21 @@ class PastWaypoints:
         self.clusters = engine.derive_many("clusters past waypoints", table, lambda _c, _k, way: way.clusters)
         self.endpoints = engine.derive_many("Pods past waypoints", table, lambda _c, _k, way: way.endpoints)
         self.diagnostics = engine.derive_many("waypoints in series", table, lambda _c, _k, way: way.problems)
+        self._grants = engine.derive_many("grants to waypoints", table, lambda _c, _k, way: way.grants)
+
+    def add_to(
+        self, engine: Engine, offers: Collection[str, FederatedService]
+    ) -> Collection[str, FederatedService]:
+        """Return *offers* with their grants."""
+        return engine.derive("offers with grants", offers, self._offer, joined=(self._grants,))
+
+    def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
+        if not offer.waypoint:
+            return offer
+        audience = offer.audience or ctx.get(self._exports.audiences.importers, ONLY)
+        grants = ctx.same(self._grants) or ()
+        told = replace(offer.protection, spreads=True, grants=grants, restricted=audience is not None)
+        return replace(offer, protection=told)
 
     def _own(self, ctx: Context, service: str, _imports: object) -> dict[str, ScopedService]:
         scoped = ctx.get(self._names.scoped, service)
@@ -62,23 +87,30 @@ class PastWaypoints:
         ]
         waypoints = self._exports.waypoint_identities(ctx, scoped.info)
         own = ctx.get(self._names.protections.table, key)
+        digest = 0 if own is None else own.digest
         alike = {
             each.origin.cluster
             for each in imports
-            if each.service.protection.waypoint_digest == (0 if own is None else own.digest)
+            if each.service.protection.waypoint_digest == digest
             and (not waypoints or not waypoints.isdisjoint(each.service.identities))
         }
         served = [
             (pod, each) for pod in ctx.find(self._pods, key) for each in pod.services if each.service == key
         ]
         network = self._mesh.of(ctx).network
-        if not all(
-            pod.addresses and pod.network == network and takes_names(pod, each) for pod, each in served
-        ):
+        reached = [
+            (pod, name)
+            for pod, name in served
+            if pod.addresses and pod.network == network and takes_names(pod, name)
+        ]
+        if len(reached) < len(served):
             alike.clear()  # only our waypoint reaches all endpoints
         audience = Audience(self._exports.audiences.among(ctx, alike).clusters)
-        way = _Passage({}, {}, {})
-        if others := tuple(sorted({each.origin.cluster for each in imports}.difference(audience.names))):
+        grants = sorted(grant_for(cluster, identity) for cluster in audience.names for identity in waypoints)
+        way = _Passage({}, {}, {}, {export.resource_name: tuple(grants)})
+        ungranted = [imported for imported in imports if imported.origin.cluster not in audience.names]
+        refused = sorted(self._refused(ctx, export, ungranted, digest))
+        if others := tuple(sorted({imported.origin.cluster for imported in ungranted})):
             kind = (
                 AddonProblem.WaypointTakenForCaller
                 if own and own.names_callers
@@ -88,17 +120,42 @@ class PastWaypoints:
             way.problems.update(keyed([replace(problem, clusters=others)]))
         for port in export.ports:
             name = f"{PAST_WAYPOINT}{export.resource_name}:{port.number}"
-            pods = (
-                pod for pod, each in served if alike and port.number in (p.service_port for p in each.ports)
-            )
+            # The Pods are in place before a grant comes, because Envoy gets rules and endpoints apart.
+            pods = (pod for pod, to in reached if port.number in (p.service_port for p in to.ports))
             members = places([Member.of(pod, export.ip_family) for pod in pods])
             way.endpoints[name] = GatewayEndpoints(name, members, hosts=export.open_hosts())
             for host in export.open_hosts():
                 authority = f"{PAST_WAYPOINT}{host}:{port.number}"
                 way.clusters[authority] = GatewayCluster(
-                    authority, name, audience, waypoints=tuple(sorted(waypoints))
+                    authority,
+                    name,
+                    audience,
+                    waypoints=tuple(sorted(waypoints)),
+                    refused=tuple(
+                        caller for caller in refused if caller.hides_callers or host == export.local_host
+                    ),
                 )
         return way
+
+    def _refused(
+        self, ctx: Context, export: FederatedService, imports: list[Import], digest: int
+    ) -> Iterator[RefusedWaypoint]:
+        """Yield the waypoints that would not call ours if they were up to date.
+
+        A stale peer may have lost its Pods since, and then needs ours.
+        """
+        known = self._exports.audiences.among(ctx, {imported.origin.cluster for imported in imports})
+        for imported in imports:
+            origin, theirs = imported.origin, imported.service
+            hides = export.protection.needs_caller and theirs.protection.waypoint_digest != digest
+            may_circle = (
+                origin.cluster > self._cluster and count_healthy(theirs.capacity) and not origin.stale
+            )
+            if theirs.protection.spreads and (hides or may_circle):
+                issuers = (peer.issuer for peer in known.clusters if peer.cluster == origin.cluster)
+                yield from (
+                    RefusedWaypoint(uri, issuer, hides) for issuer in issuers for uri in theirs.identities
+                )
 
 
 def _if_behind_waypoint(key: tuple[str, str], imported: Import) -> Iterable[str]:

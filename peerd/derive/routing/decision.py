@@ -18,6 +18,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed
+from peerd.derive.routing.peer_waypoints import PeerWaypoints
 from peerd.derive.routing.ranks import BEST, DRAINED, FAILING, Ranks, detour_key, rank_of
 from peerd.derive.routing.shares import Candidate, Plan, plan
 from peerd.derive.routing.steering_policies import SteeringPolicy
@@ -76,10 +77,14 @@ class Routing:
         self._need_callers = engine.aggregate(
             "peers that must see the caller", (given.global_services.guarded_imports,), _needs_caller
         )
+        self._waypoints = PeerWaypoints(engine, given, exports, steering) if self._is_addon else None
         self._own = engine.memo("our own part in names", self._find_own)
         self.plans = engine.derive_many("plans of steering names", steering, self._plans)
         self.steered = engine.derive_many("imports that plans name", self.plans, _imports_of)
-        self.diagnostics = engine.derive_many("steering that has no effect", steering, self._check)
+        self.diagnostics = (
+            engine.derive_many("steering that has no effect", steering, self._check),
+            *(self._waypoints.diagnostics if self._waypoints else ()),
+        )
 
     def own(self, ctx: Context, service: str, key: str) -> Reason:
         """Return our own state: SERVING, NO_ENDPOINTS or WAYPOINT_DOWN. *service* is `<namespace>/<name>`."""
@@ -112,6 +117,17 @@ class Routing:
         names_callers = (protection and protection.names_callers) or ctx.get(self._need_callers, service)
         return bool(backends or names_callers) and not any(each.leaves_ready_pods for each in objects)
 
+    def stand_ins(self, ctx: Context, service: str, key: str) -> dict[str, Route]:
+        """Return the routes of our waypoint's own Service, by peer. Mode addon has no other detour."""
+        info = self._local(ctx, service, key)
+        if info is None or self._waypoints is None:
+            return {}
+        return {
+            imported.origin.peer: self.route(ctx, imported, waypoint)
+            for waypoint in self._waypoints.services_of_waypoints(ctx, info)
+            for imported in self._waypoints.imports_of(ctx, waypoint)
+        }
+
     def is_idle(self, ctx: Context, host: str) -> bool:
         """Return whether *host* is a Service of this cluster without a ready endpoint."""
         services = (each for each in ctx.find(self._hostnames.by_host, host) if each.source == SERVICE)
@@ -137,13 +153,13 @@ class Routing:
 
     def _by_rank(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> Route:
         if imported.is_closed(key):
-            return Route(Reason.CLOSED, 0)
+            return Route(imported.service.why_closed(key.partition("/")[2]), 0)
         rank, share = rank_of(imported), imported.origin.share
         refusal = ranks.refusal(imported)
         if rank is None or refusal:
             is_last = not self._serves(ctx, imported, key) and not ranks.has(ctx, key)
             return Route(refusal or Reason.NO_GATEWAY, 0, last=is_last)
-        if (refusal := imported.refusal_of_envoys) and self.has_waypoint(ctx, key):
+        if refusal := self._refusal_of_waypoints(ctx, imported, key):
             return Route(refusal, 0, last=not self._serves(ctx, imported, key))
         if self._is_addon and rank == BEST and self._must_wait(ctx, imported, key):
             return Route(Reason.STANDBY, 0)
@@ -156,6 +172,12 @@ class Routing:
         route = Route(reason, share, scale, last=rank != BEST)
         return _USUAL if route == _USUAL else route
 
+    def _refusal_of_waypoints(self, ctx: Context, imported: Import, key: str) -> Reason | None:
+        if (refusal := imported.refusal_of_envoys) and self.has_waypoint(ctx, key):
+            return refusal
+        loses_policy = self._waypoints is not None and self._waypoints.loses_policy(ctx, imported, key)
+        return Reason.OTHER_POLICIES if loses_policy else None
+
     def _must_wait(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether an import must stay out of our Service, because istiod would mix it with our Pods.
 
@@ -164,7 +186,7 @@ class Routing:
         info = ctx.get(self._hostnames.table, key)
         if info is None or not self._serves(ctx, imported, key):
             return False
-        could_loop = info.service.has_waypoint and bool(imported.service.waypoint)
+        could_loop = self._waypoints is not None and self._waypoints.must_wait(ctx, info, imported)
         return could_loop or self.lacks_our_ports(ctx, imported)
 
     def lacks_our_ports(self, ctx: Context, imported: Import) -> bool:
@@ -231,7 +253,7 @@ class Routing:
         if info is not None and own is Reason.SERVING:
             if self._is_addon and key != info.key:
                 return {}  # the name's ServiceEntry selects only our Pods (global_detours.py)
-            if info.service.has_waypoint:
+            if info.service.has_waypoint and not self._is_addon:
                 # Our waypoint would also send on the calls that peers have steered to us, maybe in a circle.
                 steering = Steering(steering.failover)
             if not policy.binds_us or steering == Steering():
@@ -287,7 +309,7 @@ class Routing:
         where = f"{info.source}/{policy.service}"
         if _stays_on_node(info):
             return keyed([SteeringProblem.SteeringStaysOnNode(where, steering.field)])
-        if info.service.has_waypoint and (steering.weights or steering.min_ready):
+        if info.service.has_waypoint and not self._is_addon and (steering.weights or steering.min_ready):
             return keyed([SteeringProblem.SteeringBehindWaypoint(where, steering.field)])
         return {}
 

@@ -27,6 +27,7 @@ class DrainedExports:
         self._global_services = given.global_services
         self._hostnames = given.hostnames
         self._routing = routing
+        self._has_global_names = given.settings.global_names
         self._own_draining = given.info.draining
         drained = engine.aggregate("drained capacity", (given.global_services.drained_imports,), _drained)
         self.offers = engine.derive("offers", exports.table, self._offer)
@@ -41,28 +42,32 @@ class DrainedExports:
             return None  # peers build it from the whole service
         share = 100 - (ctx.get(self._own_draining, ONLY) or 0)
         if not share:
-            share = 0 if self._a_peer_serves(ctx, f"{service.namespace}/{service.global_host}") else 100
+            share = (
+                0
+                if self._a_peer_serves(ctx, service.namespace, service.global_host, service.local_host)
+                else 100
+            )
         return service if share == 100 else msgspec.structs.replace(service, offered=share)
 
-    def _a_peer_serves(self, ctx: Context, key: str) -> bool:
-        return self._routing.ranks.has(ctx, key, range(DRAINED))
+    def _a_peer_serves(self, ctx: Context, namespace: str, *hosts: str) -> bool:
+        return any(self._routing.ranks.has(ctx, f"{namespace}/{host}", range(DRAINED)) for host in hosts)
 
     def _check(self, ctx: Context, place: tuple[str, str], total: Total) -> dict[str, Diagnostic]:
         """Warn if draining has no effect because all clusters that serve one of our Services are drained."""
         service, key = place
-        if not total.amount or self._a_peer_serves(ctx, key):
+        namespace, _, rest = service.partition("/")
+        host = self._global_services.local_host(rest, namespace)
+        name = key.partition("/")[2] if self._has_global_names else host
+        if not total.amount or self._a_peer_serves(ctx, namespace, name, host):
             return {}
         if (
-            self._routing.own(ctx, service, key) is Reason.SERVING
+            self._routing.own(ctx, service, f"{namespace}/{name}") is Reason.SERVING
             and ctx.get(self._own_draining, ONLY) != 100
         ):
             return {}
-        namespace, _, rest = service.partition("/")
-        host = self._global_services.local_host(rest, namespace)
         local = ctx.get(self._hostnames.table, f"{namespace}/{host}")
         if local is None or local.source != SERVICE:
             return {}
-        name = key.partition("/")[2]
         return keyed([SteeringProblem.AllClustersDrained(f"Service/{service}", "(endpoints)", name)])
 
 

@@ -57,14 +57,13 @@ class UnusualRoutes:
         return None if local is None or self._routing.route(ctx, imported, local.key).share else imported
 
     def _of_import(self, ctx: Context, _key: tuple[str, str], imported: Import) -> _Routes:
-        origin, service = imported.origin, imported.service
-        aliases = self._global_services.owned_aliases(ctx, service.resource_name, imported.aliases)
+        origin, keys = imported.origin, self._global_services.global_keys(ctx, imported)
         local = ctx.same(self._global_services.taken_over)
         return {
             (key, origin.peer): ClusterRoute(
                 origin.cluster, origin.peer, self._routing.route(ctx, imported, key)
             )
-            for key in (imported.key, *aliases, *(() if local is None else (local.key,)))
+            for key in (*keys, *(() if local is None else (local.key,)))
             if ctx.get(self._detours.down, key) is None
         }
 
@@ -78,19 +77,30 @@ class UnusualRoutes:
         """All calls of this name need a waypoint, so only the peers that have one can get them."""
         detour = self._detours.of(ctx, key)
         own = self._routing.own(ctx, f"{service.namespace}/{service.name}", key)
-        routes = {(key, ""): ClusterRoute(self._cluster, "", Route(own, 0, last=detour is None))}
+        stand_ins = self._routing.stand_ins(ctx, f"{service.namespace}/{service.name}", key)
+        routes: _Routes = {}
         for each in ctx.find(self._global_services.definitions, key):
             imported = ctx.get(self._global_services.imports, (each.peer, f"{each.namespace}/{each.name}"))
             if imported is not None:
                 route = Route(Reason.NO_WAYPOINT, 0)
                 if imported.is_closed(key):
-                    route = Route(Reason.CLOSED, 0)
+                    route = Route(imported.service.why_closed(key.partition("/")[2]), 0)
                 elif not imported.pairing.in_place_of_ours:
                     route = Route(Reason.OTHER_POLICIES, 0)
                 elif detour is not None and imported.service.waypoint:
                     route = self._routing.route(ctx, imported, detour.service)
+                elif each.peer in stand_ins:
+                    route = _through(stand_ins[each.peer], imported)
                 routes[key, each.peer] = ClusterRoute(each.cluster, each.peer, route)
-        return routes
+        is_last = detour is None and not any(to.route.is_called for to in routes.values())
+        return {(key, ""): ClusterRoute(self._cluster, "", Route(own, 0, last=is_last)), **routes}
+
+
+def _through(stand_in: Route, imported: Import) -> Route:
+    """Return the route of an import whose calls follow the route of our waypoint's own Service."""
+    if not stand_in.is_called:
+        return Route(stand_in.reason, 0)
+    return stand_in if count_healthy(imported.service.capacity) else Route(Reason.NO_ENDPOINTS, 0)
 
 
 def _of_plan(_ctx: Context, key: str, plan: Plan) -> _Routes:

@@ -77,6 +77,20 @@ class WaypointProblem(Area):
         " So calls there pass the routes of both, and fail while ours is down",
         "give both waypoints the same policies" + _RESTORE,
     )
+    WaypointHasNoStandIn = Warn[str, str](
+        "no call goes to the waypoint in {clusters} while this one is down: it may lack our policies"
+        " for {services}",
+        "share these services with the same policies in both clusters, or give them another waypoint",
+    )
+    WaypointDoesNotSpread = Warn[str](
+        "no request goes to {clusters} while a Pod is ready here, because our waypoint may not pass theirs",
+        "give both waypoints the same name and policies, and pin the links (docs/apps/waypoints.md)",
+    )
+    IngressKeepsCallsHere = Warn[()](
+        "requests stay with ready Pods here, because an ingress gateway skips our waypoint but would"
+        " pass those of other clusters",
+        "label the Namespace istio.io/ingress-use-waypoint=true, and let the policies admit the gateway",
+    )
     PortNeedsName = Warn[str](
         "waypoints and ingress gateways do not reach other clusters by {host}, because its port has no name",
         "name the port, for example http",

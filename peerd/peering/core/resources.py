@@ -85,6 +85,7 @@ def service_payload(service: FederatedService) -> bytes:
             affinity_seconds=service.affinity_seconds,
             ip_family=_FAMILIES.get(service.ip_family, ""),
             cluster_name=service.cluster_name,
+            no_global_names=service.no_global_names,
             pods=[
                 pb.NamedPod(hostname=p.hostname, ready=p.ready, workloads=p.workloads) for p in service.pods
             ],
@@ -133,6 +134,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         affinity_seconds=summary.affinity_seconds,
         ip_family=_FAMILIES_BY_VALUE.get(summary.ip_family, IPFamilies.AUTOMATIC),
         cluster_name=summary.cluster_name,
+        no_global_names=summary.no_global_names,
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
         steering=parse_steering(summary.failover, summary.weights, summary.min_ready),
         policies=decode_digests(summary.policies),
@@ -141,7 +143,15 @@ def decode_federated_service(payload: bytes) -> FederatedService:
 
 
 def _decode_protection(told: pb.Protection) -> Protection:
-    return Protection(tuple(told.closed), told.waypoint_digest, told.needs_caller, told.needs_single_uri)
+    return Protection(
+        closed=tuple(told.closed),
+        waypoint_digest=told.waypoint_digest,
+        needs_caller=told.needs_caller,
+        needs_single_uri=told.needs_single_uri,
+        spreads=told.spreads,
+        grants=tuple(told.grants),
+        restricted=told.restricted,
+    )
 
 
 def split_summary(payload: bytes) -> tuple[bytes, bytes]:

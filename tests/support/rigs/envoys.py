@@ -24,6 +24,7 @@ from peerd.gateway.envoy_clusters import encode_cluster, encode_endpoints
 from peerd.gateway.envoy_listeners import encode_listener
 from peerd.gateway.envoy_routes import encode_route
 from peerd.gateway.envoy_secrets import write, write_secrets
+from peerd.gateway.open_tunnels import RULES
 from peerd.identity.ca_bundle import CaBundle
 from peerd.identity.certificate_client import Identity, read_identity
 from peerd.model.address import Locality, parse_ip
@@ -40,7 +41,7 @@ from peerd.model.gateway_config import (
     envoy_command,
 )
 from peerd.model.identity import SpiffeId
-from peerd.model.resource import LISTENER
+from peerd.model.resource import LISTENER, ROUTE, Resource
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.builders import identities
 from tests.support.builders.identities import material
@@ -163,7 +164,11 @@ class StaticEnvoy:
         path = self._directory / BOOTSTRAP_FILE
         tree = json.loads(path.read_text())
         tree["dynamic_resources"] = {"lds_config": {"path_config_source": {"path": "./listeners.pb"}}}
-        tree["static_resources"]["listeners"].pop()  # it asks peerd for the rules for open tunnels
+        asks_for_rules = tree["static_resources"]["listeners"][-1]["filter_chains"][0]["filters"][0]
+        asks_for_rules["typed_config"]["rds"]["config_source"] = {
+            "path_config_source": {"path": "./rules.pb"}
+        }
+        (self._directory / "rules.pb").write_bytes(DiscoveryResponse(version_info="0").SerializeToString())
         (self._directory / "listeners.pb").write_bytes(self._listeners())
         for authority_, addresses in self._clusters.items():
             places = self._places or (
@@ -215,6 +220,16 @@ class StaticEnvoy:
         for bridge in self.bridges:
             response.resources.add(type_url=LISTENER, value=decode_frame(encode_bridge(bridge).frame).payload)
         return response.SerializeToString()
+
+    async def load_rules(self, rules: Resource) -> None:
+        """Let Envoy load a result of `encode_rules`, which it would get from peerd."""
+        written, new = self._directory / RULES, self._directory / "rules.new"
+        before = written.exists() and written.read_text()
+        response = DiscoveryResponse()
+        response.resources.add(type_url=ROUTE, value=decode_frame(rules.frame).payload)
+        new.write_bytes(response.SerializeToString())
+        new.rename(self._directory / "rules.pb")
+        await until(lambda: written.exists() and written.read_text() != before, what="the rules")
 
     async def statistics(self) -> str:
         return await ask(self._directory, "GET", "/stats/prometheus")

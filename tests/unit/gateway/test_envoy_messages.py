@@ -126,11 +126,12 @@ def test_the_route_names_no_service():
     assert list(host.domains) == ["*"]
     assert [each.name for each in host.routes] == [
         "past-waypoint",
+        "waypoint-refused",
         "exported",
         "malformed-authority",
         "not-connect",
     ]
-    assert host.routes[1].route.cluster_header == ":authority"
+    assert host.routes[2].route.cluster_header == ":authority"
 
 
 @pytest.mark.parametrize("name", [NAME, "a.b:1", "x-1.y.z.example:65535", "a.b.svc.cluster.local:80"])

@@ -27,7 +27,7 @@ class FederatedService(_message.Message):
     def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ...) -> None: ...
 
 class Summary(_message.Message):
-    __slots__ = ("name", "namespace", "global_host", "local_host", "scope", "takeover", "aliases", "ports", "identities", "distribution", "waypoint", "created", "headless", "affinity_seconds", "failover", "weights", "min_ready", "ip_family", "cluster_name", "pods", "policies", "bridge", "protection")
+    __slots__ = ("name", "namespace", "global_host", "local_host", "scope", "takeover", "aliases", "ports", "identities", "distribution", "waypoint", "created", "headless", "affinity_seconds", "failover", "weights", "min_ready", "ip_family", "cluster_name", "pods", "policies", "bridge", "protection", "no_global_names")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     GLOBAL_HOST_FIELD_NUMBER: _ClassVar[int]
@@ -51,6 +51,7 @@ class Summary(_message.Message):
     POLICIES_FIELD_NUMBER: _ClassVar[int]
     BRIDGE_FIELD_NUMBER: _ClassVar[int]
     PROTECTION_FIELD_NUMBER: _ClassVar[int]
+    NO_GLOBAL_NAMES_FIELD_NUMBER: _ClassVar[int]
     name: str
     namespace: str
     global_host: str
@@ -74,19 +75,26 @@ class Summary(_message.Message):
     policies: Policies
     bridge: _containers.RepeatedScalarFieldContainer[str]
     protection: Protection
-    def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ...) -> None: ...
+    no_global_names: bool
+    def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ..., no_global_names: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
-    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri")
+    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted")
     CLOSED_FIELD_NUMBER: _ClassVar[int]
     WAYPOINT_DIGEST_FIELD_NUMBER: _ClassVar[int]
     NEEDS_CALLER_FIELD_NUMBER: _ClassVar[int]
     NEEDS_SINGLE_URI_FIELD_NUMBER: _ClassVar[int]
+    SPREADS_FIELD_NUMBER: _ClassVar[int]
+    GRANTS_FIELD_NUMBER: _ClassVar[int]
+    RESTRICTED_FIELD_NUMBER: _ClassVar[int]
     closed: _containers.RepeatedScalarFieldContainer[str]
     waypoint_digest: int
     needs_caller: bool
     needs_single_uri: bool
-    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ...) -> None: ...
+    spreads: bool
+    grants: _containers.RepeatedScalarFieldContainer[int]
+    restricted: bool
+    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ...) -> None: ...
 
 class Policies(_message.Message):
     __slots__ = ("scheme", "authorization", "authentication", "selectors", "unlisted", "at_waypoint", "in_namespace", "may_differ")

@@ -1,0 +1,161 @@
+"""Whether our waypoint may pass a peer's, and whether a peer's may stand in for ours (`--mode=addon`).
+
+Our waypoint cannot tell the requests of peers from our own, so two waypoints could send one back and forth.
+While we have ready Pods, it therefore calls only peers that let it go straight to theirs (past_waypoints.py).
+
+If the waypoint's own Service is global, ztunnels send the calls of all its services to a peer's waypoint when
+ours is down. So that waypoint needs our policies for each of them.
+"""
+
+from collections.abc import Iterable
+
+from peerd.derive.attachments.protections import ATTACHED_FIELD, OwnProtection
+from peerd.derive.attachments.routes import read_traffic_object
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import keyed, some_of
+from peerd.derive.routing.steering_policies import SteeringPolicy
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.kube.attached import Attached
+from peerd.model.problems.waypoints import WaypointProblem
+from peerd.model.protection import grant_for
+
+
+class PeerWaypoints:
+    """A *key* is the resource name of a cluster-local name."""
+
+    def __init__(
+        self, engine: Engine, given: GivenNames, exports: Summaries, steering: Collection[str, SteeringPolicy]
+    ) -> None:
+        self._settings = given.settings
+        self._hostnames = given.hostnames.table
+        self._names = names = given.global_services
+        self._exports = exports
+        self._steering = steering
+        routes = engine.derive("backends of ingress routes", given.inputs.attached, self._ingress_backends)
+        self._behind_ingress = engine.index("hosts behind an ingress", routes, lambda _key, hosts: hosts)
+        bindings = engine.derive_many("policies bound to waypoints", names.protections.table, self._bindings)
+        self._guarded = engine.index("services that a waypoint guards", bindings, lambda key, _info: key[:1])
+        self.diagnostics = (
+            engine.derive_many("waypoints without a stand-in", self._guarded, self._check_stand_ins),
+            engine.derive_many("waypoints that do not spread", names.scoped, self._check_spreading),
+        )
+
+    def must_wait(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
+        """Return whether the import may get calls only while our service *info* has no ready Pod."""
+        if not info.service.has_waypoint or not imported.service.waypoint:
+            return False
+        return not self._may_pass(ctx, info, imported) or self._is_skipped_by_ingress(ctx, info)
+
+    def loses_policy(self, ctx: Context, imported: Import, key: str) -> bool:
+        """Return whether calls to the import would skip a policy. Here, *key* may be any of its names."""
+        return self._has_outdated_grant(ctx, imported) or bool(
+            self._unguarded_by(ctx, imported.origin.peer, key)
+        )
+
+    def services_of_waypoints(self, ctx: Context, info: ServiceInfo) -> list[str]:
+        """Return the keys of the Services of the waypoints of *info*."""
+        return [key for to in waypoints_of(info) for key in self._exports.waypoint_services(ctx, to)]
+
+    def imports_of(self, ctx: Context, key: str) -> list[Import]:
+        definitions = ctx.find(self._names.definitions, key)
+        keys = ((theirs.peer, f"{theirs.namespace}/{theirs.name}") for theirs in definitions)
+        return [imported for place in keys if (imported := ctx.get(self._names.imports, place))]
+
+    def _may_pass(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
+        told, needed = imported.service.protection, self._grants(ctx, info)
+        return (
+            self._settings.sends_digests
+            and not told.restricted
+            and bool(needed)
+            and needed.issubset(told.grants)
+            and told.waypoint_digest == self._digest(ctx, info)
+        )
+
+    def _has_outdated_grant(self, ctx: Context, imported: Import) -> bool:
+        """Return whether the peer still lets our waypoint pass, although that has other policies now."""
+        told = imported.service.protection
+        scoped = ctx.get(self._names.scoped, imported.service.resource_name) if told.grants else None
+        if scoped is None or told.waypoint_digest in {0, self._digest(ctx, scoped.info)}:
+            return False
+        return not self._grants(ctx, scoped.info).isdisjoint(told.grants)
+
+    def _is_skipped_by_ingress(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Return whether an ingress gateway goes past policies or routes of our waypoint.
+
+        It has the same endpoints as the waypoint, but no grant. So a peer would treat its requests otherwise.
+        """
+        host = info.service.hostname
+        if info.service.ingress_use_waypoint or not ctx.find(self._behind_ingress, host):
+            return False
+        objects = self._names.traffic.of(ctx, info, host)
+        return bool(self._digest(ctx, info)) or any(route.rules for route in objects)
+
+    def _unguarded_by(self, ctx: Context, peer: str, key: str) -> list[ServiceInfo]:
+        """Return the services that would lose a policy if *peer* served the waypoint's own Service *key*."""
+        return [info for info in ctx.find(self._guarded, key) if not self._guards(ctx, peer, info)]
+
+    def _guards(self, ctx: Context, peer: str, info: ServiceInfo) -> bool:
+        service = str(info.object)
+        scoped, imported = ctx.get(self._names.scoped, service), ctx.get(self._names.imports, (peer, service))
+        is_compared = scoped is not None and scoped.info.key == info.key
+        return is_compared and imported is not None and imported.replaces_waypoint
+
+    def _grants(self, ctx: Context, info: ServiceInfo) -> set[int]:
+        identities = self._exports.waypoint_identities(ctx, info)
+        return {grant_for(self._settings.cluster_id, identity) for identity in identities}
+
+    def _digest(self, ctx: Context, info: ServiceInfo) -> int:
+        own = ctx.get(self._names.protections.table, info.key)
+        return 0 if own is None else own.digest
+
+    def _ingress_backends(self, _ctx: Context, name: str, route: Attached) -> Iterable[str] | None:
+        parents = {parent.get("kind") for parent in route.spec.get("parentRefs", ())}
+        if parents <= {SERVICE, SERVICE_ENTRY} and set(route.spec.get("gateways") or ()) <= {"mesh"}:
+            return None
+        rules = read_traffic_object(name.partition("/")[0], route, self._settings.domain).rules
+        return tuple(sorted({backend.host for rule in rules for backend in rule.backends}))
+
+    def _bindings(self, ctx: Context, key: str, own: OwnProtection) -> dict[tuple[str, str], ServiceInfo]:
+        info = ctx.get(self._hostnames, key)
+        if info is None or not own.digest or own.allows_gaps:
+            return {}
+        return {(waypoint, key): info for waypoint in self.services_of_waypoints(ctx, info)}
+
+    def _check_spreading(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """A peer that stands by is a problem only if the owner wants to move calls, or can mend it here."""
+        info = scoped.info
+        imports = self.imports_of(ctx, info.key) if scoped.waypoint else ()
+        waiting = [imported for imported in imports if self.must_wait(ctx, info, imported)]
+        if not waiting or not self._grants(ctx, info):
+            return {}
+        if any(self._may_pass(ctx, info, imported) for imported in waiting):
+            return keyed([WaypointProblem.IngressKeepsCallsHere(info.where, ATTACHED_FIELD)])
+        policy = ctx.get(self._steering, info.key)
+        objects = self._names.traffic.of(ctx, info, info.service.hostname)
+        if policy is not None and policy.binds_us and (policy.steering.weights or policy.steering.min_ready):
+            field = policy.steering.field
+        elif any(rule.leaves_ready_pods for rule in objects):
+            field = ATTACHED_FIELD
+        else:
+            return {}
+        clusters = some_of(imported.origin.cluster for imported in waiting)
+        return keyed([WaypointProblem.WaypointDoesNotSpread(info.where, field, clusters)])
+
+    def _check_stand_ins(self, ctx: Context, key: str, _guarded: object) -> dict[str, Diagnostic]:
+        waypoint = ctx.get(self._hostnames, key)
+        gaps = [
+            (imported.origin.cluster, str(info.object))
+            for imported in self.imports_of(ctx, key)
+            for info in self._unguarded_by(ctx, imported.origin.peer, key)
+        ]
+        if waypoint is None or not gaps:
+            return {}
+        clusters, services = (some_of(set(column)) for column in zip(*gaps, strict=True))
+        return keyed(
+            [WaypointProblem.WaypointHasNoStandIn(waypoint.where, ATTACHED_FIELD, clusters, services)]
+        )

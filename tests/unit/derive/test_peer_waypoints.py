@@ -1,0 +1,235 @@
+"""In mode addon, requests spread behind equal waypoints, never in a circle and never past a policy."""
+
+from itertools import product
+
+import pytest
+
+from peerd.model.changes import IstiodChange
+from peerd.model.federation import Freshness
+from peerd.model.gateway_config import PAST_WAYPOINT
+from peerd.model.generated import IstiodFlags
+from peerd.model.mode import RunMode
+from peerd.model.routing import Effect, Reason
+from peerd.peering.core.resources import decode_federated_service, service_payload
+from tests.support.builders import audiences
+from tests.support.builders.attached import (
+    HTTP,
+    ORDINARY,
+    SERVER,
+    TO_ENTRY,
+    TO_SERVICE,
+    attached,
+    labelled,
+    policy,
+    route,
+    waypoint,
+)
+from tests.support.builders.kube_objects import namespace, pod, service
+from tests.support.rigs.clusters import Cluster, put, system
+
+GLOBAL, BOUND = {"istio.io/global": "true"}, {"istio.io/use-waypoint": "wp"}
+NAME, WAYPOINT, SERVICE = f"shop/{ORDINARY}", "shop/wp.shop.svc.cluster.local", "Service/shop/reviews"
+DENY, OTHER_DENY = policy(TO_SERVICE, TO_ENTRY), policy(TO_SERVICE, TO_ENTRY, paths=["/other"])
+UNREADY = pod("reviews-1", "reviews", "10.1.0.1", ports={"http": 8080}, ready=False)
+SHARED_WAYPOINT, DEAD_WAYPOINT = labelled(waypoint()[1], GLOBAL), waypoint(ready=False)[2]
+
+
+def reviews(**notes):
+    annotations = {f"peering.peerd.io/{key}": value for key, value in notes.items()}
+    return service("reviews", GLOBAL | BOUND, ports=[HTTP], annotations=annotations)
+
+
+def write(cluster, *trees):
+    cluster.apply([put(tree["kind"], tree) for tree in trees])
+
+
+def learn(cluster, peer, freshness=Freshness.FRESH):
+    for name, export in peer.exports.items():
+        peer.exports[name] = decode_federated_service(service_payload(export))
+    cluster.pull(f"istio-remote-peer-{peer.info.cluster}", peer, freshness)
+
+
+def settle(east, west):
+    for cluster, peer in ((east, west), (west, east), (east, west)):
+        learn(cluster, peer)
+
+
+def new_cluster(name, peer, trees, *, mode=RunMode.ADDON, ca=None):
+    changes = [system(f"{name}-net"), IstiodChange(IstiodFlags(safe=True)), audiences.link(peer, ca=ca)]
+    cluster = Cluster(name, changes, mode=mode)
+    write(cluster, namespace("shop"), *waypoint(), reviews(), SERVER)
+    write(cluster, *trees)
+    return cluster
+
+
+def linked(east=(), west=(), **of_west):
+    clusters = new_cluster("east", "west", east), new_cluster("west", "east", west, **of_west)
+    settle(*clusters)
+    return clusters
+
+
+def calls_peer(cluster, name=NAME):
+    return any(workload.network_gateway and not workload.addresses for workload in cluster.workloads_of(name))
+
+
+def gateway(cluster):
+    """Return what the gateway does with the other cluster's waypoint."""
+    way = cluster.gateway_clusters[f"{PAST_WAYPOINT}{ORDINARY}:80"]
+    if way.audience.issuers:
+        return "passes"
+    return "refused" if any(caller.identity in way.waypoints for caller in way.refused) else "enters"
+
+
+def routes(cluster, name=NAME):
+    return {to.cluster: to.route for (key, _), to in cluster.routes.items() if key == name}
+
+
+@pytest.mark.parametrize("policies", [[], [DENY]])
+def test_equal_waypoints_call_the_pods_of_both_clusters(policies):
+    for cluster in linked(policies, policies):
+        assert (calls_peer(cluster), gateway(cluster), routes(cluster)) == (True, "passes", {})
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"west": [DENY]},
+        {"east": [DENY]},
+        {"mode": RunMode.SPLIT},
+        {"ca": ""},
+        {"west": [pod("plain", "reviews", "10.1.0.7", ambient=False)]},
+        {"west": [reviews(**{"export-to": "east"})]},
+    ],
+    ids=["their policy", "our policy", "another mode", "no pin", "a Pod outside ambient", "export-to"],
+)
+def test_otherwise_the_peer_gets_calls_only_when_our_pods_are_gone(options):
+    east, _ = linked(**options)
+    assert not calls_peer(east)
+    assert routes(east)["west"].reason is Reason.STANDBY
+    write(east, UNREADY)
+    assert calls_peer(east)
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_no_lag_of_waypoints_and_gateways_makes_a_circle_while_a_policy_rolls_out(order):
+    """Each proxy may still have any earlier state."""
+    first, second = linked([DENY], [DENY])[::order]
+    seen = [{gateway(first)}, {gateway(second)}]
+    for changed, other in ((first, second), (second, first)):
+        write(changed, OTHER_DENY)
+        assert not calls_peer(changed)
+        for cluster, peer in ((changed, other), (other, changed), (changed, other)):
+            learn(cluster, peer)
+            seen[cluster is second].add(gateway(cluster))
+    assert ("enters", "enters") not in product(*seen)
+    assert "enters" in seen[0] | seen[1]  # one direction loses no call
+    assert all(map(calls_peer, (first, second)))
+
+
+def test_the_gateway_admits_a_waypoint_that_may_need_our_pods():
+    east, west = linked([DENY])
+    assert gateway(east) == "refused"
+    learn(east, west, Freshness.STALE)
+    assert gateway(east) == "enters"
+    write(west, UNREADY)
+    learn(east, west)
+    assert gateway(east) == "enters"
+    assert gateway(linked([DENY], mode=RunMode.SPLIT)[0]) == "enters"
+
+
+def test_a_new_rule_for_callers_holds_while_the_callers_peerd_is_away():
+    east, west = linked()
+    write(west, policy(TO_SERVICE, TO_ENTRY, source={"namespaces": ["guests"]}))
+    learn(west, east, Freshness.STALE)
+    assert (calls_peer(east), gateway(west)) == (True, "refused")
+
+
+def test_we_use_no_grant_that_was_given_for_our_earlier_policies():
+    east, west = linked([DENY, UNREADY], [DENY])
+    write(east, OTHER_DENY)
+    assert (calls_peer(east), gateway(west)) == (False, "passes")
+    assert routes(east)["west"].reason is Reason.OTHER_POLICIES
+    settle(east, west)
+    assert (calls_peer(east), gateway(west)) == (True, "enters")
+
+
+def test_a_grant_to_another_cluster_is_not_ours():
+    _, west = linked()
+    north = new_cluster("north", "west", ())
+    learn(north, west)
+    assert routes(north)["west"].reason is Reason.STANDBY
+
+
+@pytest.mark.provokes("WaypointDoesNotSpread")
+def test_weights_apply_behind_the_waypoint_as_long_as_the_grant():
+    east, west = linked([reviews(weights="east=10,west=90")])
+    assert {cluster: to.percent for cluster, to in routes(east).items()} == {"east": 10, "west": 90}
+    assert not {"SteeringBehindWaypoint", "WaypointDoesNotSpread"}.intersection(east.codes(SERVICE))
+    write(west, DENY)
+    settle(east, west)
+    assert not calls_peer(east)
+    assert "WaypointDoesNotSpread" in east.codes(SERVICE)
+
+
+def test_outlier_detection_has_the_peer_or_a_warning():
+    rule = attached("DestinationRule", host=ORDINARY, trafficPolicy={"outlierDetection": {}})
+    assert calls_peer(linked([rule], [rule])[0])
+    assert "WaypointDoesNotSpread" in linked([rule], [DENY])[0].codes(SERVICE)
+
+
+@pytest.mark.provokes("IngressKeepsCallsHere")
+@pytest.mark.parametrize(
+    "ingress",
+    [
+        route(parents=[{"name": "ingress", "namespace": "edge"}]),
+        attached(
+            "VirtualService", gateways=["edge/in"], http=[{"route": [{"destination": {"host": "reviews"}}]}]
+        ),
+    ],
+    ids=["HTTPRoute", "VirtualService"],
+)
+def test_an_ingress_that_skips_our_policies_is_not_sent_into_those_of_a_peer(ingress):
+    assert calls_peer(linked([ingress])[0])
+    east, _ = linked([DENY, ingress], [DENY])
+    assert not calls_peer(east)
+    assert "IngressKeepsCallsHere" in east.codes(SERVICE)
+    write(east, labelled(namespace("shop"), {"istio.io/ingress-use-waypoint": "true"}))
+    assert calls_peer(east)
+
+
+LOCAL = service("ledger", BOUND, ports=[HTTP])
+LOCAL_DENY = policy(TO_SERVICE | {"name": "ledger"}, name="ledger")
+ACCEPTED = service("ledger", BOUND, ports=[HTTP], annotations={"peering.peerd.io/policy-gaps": "allow"})
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs"), [([DENY], [DENY]), ([], [DENY]), ([LOCAL], []), ([ACCEPTED, LOCAL_DENY], [])]
+)
+def test_a_waypoint_with_all_our_policies_stands_in_for_ours(ours, theirs):
+    east, _ = linked([SHARED_WAYPOINT, DEAD_WAYPOINT, *ours], [SHARED_WAYPOINT, *theirs])
+    assert calls_peer(east, WAYPOINT)
+    assert routes(east)["west"].is_called
+    assert east.federation[NAME].effect is Effect.MOVED
+
+
+@pytest.mark.provokes("WaypointHasNoStandIn")
+@pytest.mark.parametrize(
+    ("ours", "theirs"),
+    [
+        ([DENY], []),
+        ([DENY], [OTHER_DENY]),
+        ([DENY], [DENY, service("reviews", GLOBAL, ports=[HTTP])]),
+        ([LOCAL, LOCAL_DENY], []),
+        ([LOCAL, LOCAL_DENY], [labelled(LOCAL, GLOBAL)]),
+    ],
+    ids=["no policy", "another policy", "not bound there", "a local Service", "exported only there"],
+)
+def test_a_waypoint_that_lacks_a_policy_of_any_service_never_stands_in(ours, theirs):
+    east, _ = linked([SHARED_WAYPOINT], [SHARED_WAYPOINT, *theirs])
+    assert calls_peer(east, WAYPOINT)
+    for change in (ours, [DEAD_WAYPOINT]):
+        write(east, *change)
+        assert not calls_peer(east, WAYPOINT)
+        assert "WaypointHasNoStandIn" in east.codes("Service/shop/wp")
+    assert routes(east)["west"].reason is Reason.OTHER_POLICIES
+    assert east.federation[NAME].effect is Effect.FAILING
