@@ -85,6 +85,7 @@ test-real: $(STAMP)  ## make faults in three real clusters: CONTEXTS=east,west,n
 	PEERD_TEST_CONTEXTS=$(CONTEXTS) PEERD_TEST_IMAGE=$(IMAGE) PEERD_TEST_SYSTEM_NAMESPACE=$(SYSTEM_NAMESPACE) PEERD_TEST_NAMESPACE="$(TEST_NAMESPACE)" \
 		PEERD_TEST_ETCD_IMAGE=$(ETCD_IMAGE) PEERD_TEST_EMPTY=$(EMPTY) PEERD_TEST_HELMS=$(HELMS) PEERD_TEST_PLACES=$(PLACES) \
 		PEERD_TEST_ISTIOD=$(ISTIOD) PEERD_TEST_NEW_IMAGE=$(NEW_IMAGE) PEERD_TEST_OLD_IMAGE=$(OLD_IMAGE) \
+		PEERD_TEST_JOIN=$(JOIN) PEERD_TEST_ENTRIES_IMAGE=$(ENTRIES_IMAGE) \
 		$(BIN)/pytest tests/real --verbose --capture=no -k "$(ONLY)"
 
 # These tests mostly compute, so one process runs them. The other tests start programs and wait for them.

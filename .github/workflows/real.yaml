@@ -17,7 +17,7 @@ jobs:
       fail-fast: false
       matrix:
         istio: ["1.30.3", "1.31.0"] # one for each supported version in docs/start/compatibility.md
-        setup: [three, addon, split, empty]
+        setup: [three, addon, split, empty, joined]
     steps:
       - uses: actions/checkout@v5
         with:

@@ -49,13 +49,15 @@ def _time_of_day(moment):
 
 
 class Caller:
-    def __init__(self, program):
+    def __init__(self, program, stream=None):
         self._program = program
+        self._stream = stream
         self._since = -math.inf
 
     def calls(self):
         """Return the calls that have ended. Once the caller has stopped, these are all calls."""
-        lines = sorted(self._program.lines, key=lambda line: line["began"])
+        ours = (line for line in self._program.lines if line.get("stream") == self._stream)
+        lines = sorted(ours, key=lambda line: line["began"])
         calls = (
             Call(
                 self._program.our_time(each["began"]),

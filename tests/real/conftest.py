@@ -1,4 +1,4 @@
-"""Three real clusters with the sample application. CONTRIBUTING.md says what they need."""
+"""Three real clusters with the sample application. README.md says what they need."""
 
 import os
 from typing import NamedTuple
@@ -27,7 +27,7 @@ def empty():
 @pytest.fixture(scope="session")
 def mesh():
     contexts = os.environ.get("PEERD_TEST_CONTEXTS", "").split(",")
-    if contexts == [""] and (os.environ.get("PEERD_TEST_EMPTY") or os.environ.get("PEERD_TEST_ISTIOD")):
+    if contexts == [""] and any(os.environ.get(f"PEERD_TEST_{name}") for name in ("EMPTY", "ISTIOD", "JOIN")):
         pytest.skip("needs three clusters with peerd: CONTEXTS=east,west,north")
     if not len(contexts) == len(set(filter(None, contexts))) == 3:
         pytest.exit("name three contexts of kubectl: make test-real CONTEXTS=east,west,north", 2)

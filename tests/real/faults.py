@@ -84,6 +84,18 @@ def vanished(cluster, pods):
     return _firewall(cluster, [(pod, _closed(_HBONE, VANISH)) for pod in pods])
 
 
+def silent(cluster, pods):
+    """Drop all packets of *pods*, as when their node dies."""
+    return _firewall(cluster, [(pod, [f"INPUT {VANISH}", f"OUTPUT {VANISH}"]) for pod in pods], 300)
+
+
+def api_server_away(cluster, pods):
+    """Keep *pods* from their own API server. The tests still reach it."""
+    address = cluster.get("service", "kubernetes", "default")["spec"]["clusterIP"]
+    rules = [f"OUTPUT --destination {address} {VANISH}", f"INPUT --source {address} {VANISH}"]
+    return _firewall(cluster, [(pod, rules) for pod in pods], 420)
+
+
 def far_away(cluster, *, delay, loss, seconds):
     """Add *delay* to each round trip of calls into *cluster*, and lose a share of packets both ways."""
     held = f"OUTPUT --protocol tcp --sport {_HBONE} --jump NFQUEUE --queue-bypass"

@@ -26,11 +26,14 @@ def _cpu(amount):
     return {"resources": {"requests": {"cpu": amount, "memory": "100Mi"}}}
 
 
-def install(cluster, name="", network="", *, ca=None, env=None, revision="", proxy_env=None, helm=HELMS[0]):
+def install(
+    cluster, name="", network="", *, ca=None, env=None, revision="", proxy_env=None, helm=HELMS[0], only=""
+):
     """Install Istio into an empty cluster, and wait until it is ready.
 
     By default the cluster is called Kubernetes, has no network, and gets a self-signed root. *ca* is a folder
     of `peerd certs cluster`, *env* has flags for istiod, and *proxy_env* variables for all proxies.
+    With *only*, that chart alone is added to a mesh.
     """
     if not cluster.get("crd", GATEWAYS):
         cluster.kubectl("apply", "--server-side", "--filename", SOURCES.gateway_api)
@@ -51,6 +54,8 @@ def install(cluster, name="", network="", *, ca=None, env=None, revision="", pro
         ("istio-cni", "cni", ambient),
         ("ztunnel", "ztunnel", ztunnel | mesh),
     ):
+        if only and chart_name != only:
+            continue
         source = chart(
             SOURCES, Release(release, "", SOURCES.istio_charts, chart_name, SOURCES.version, "", {})
         )

@@ -1,4 +1,4 @@
-"""An operator's computer: an empty folder, one helm, and a kubeconfig with the contexts east and west."""
+"""An operator's computer: an empty folder, one helm, and a kubeconfig with a context for each role."""
 
 import json
 import os
@@ -11,7 +11,8 @@ import yaml
 
 from tests.support.rigs.documented import commands, run_in_bash
 
-NAMES = ("east", "west")
+ROLES = ("east", "west", "north")
+NAMES = ROLES[:2]
 NEW_IMAGE = os.environ.get("PEERD_TEST_NEW_IMAGE", "")
 _PLACES = os.environ.get("PEERD_TEST_PLACES", "")
 _GIVEN = yaml.safe_load(Path(_PLACES).read_text()) if _PLACES else None
@@ -35,7 +36,7 @@ class Operator:
         contexts = {each["name"]: each["context"] for each in config["contexts"]}
         config["contexts"] = [
             {"name": name, "context": contexts[cluster.context]}
-            for name, cluster in zip(NAMES, clusters, strict=True)
+            for name, cluster in zip(ROLES, clusters, strict=False)
         ]
         (tools / "config").touch(0o600)
         (tools / "config").write_text(json.dumps(config | {"current-context": ""}))

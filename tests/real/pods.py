@@ -14,7 +14,7 @@ from tests.real.clusters import NAMESPACE, until
 
 IMAGE = os.environ.get("PEERD_TEST_IMAGE") or "docker.io/nicolaka/netshoot:v0.14"
 OUTSIDE_MESH = {"istio.io/dataplane-mode": "none"}
-_numbers = itertools.count(1)
+_numbers = itertools.count(int(time.time()) % 100_000)  # a killed run may have left Pods
 
 
 def named(api_version, kind, name, labels=None, namespace=NAMESPACE):

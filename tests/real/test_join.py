@@ -182,7 +182,10 @@ def test_from_remote_secrets_to_peerd_and_back(with_secrets, operator):
         cluster.apply(shop.service("ratings", GLOBAL))
 
     def secrets():
-        return [len(each.items("secrets", "-l", "istio/multiCluster", "-A")) for each in with_secrets]
+        return [
+            len(each.items("secrets", "-l", "istio/multiCluster,!peerd.io/mirrors", "-A"))
+            for each in with_secrets
+        ]
 
     before = at_once(installed, with_secrets)
     callers = {

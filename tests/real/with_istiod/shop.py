@@ -42,6 +42,29 @@ def gateway(name, kind, /, **listener):
     return named(f"{GATEWAY_API}/v1", "Gateway", name) | {"spec": spec}
 
 
+def ingress(*hosts, name="door"):
+    """Return a route by which the ingress gateway sends a request to the host in its header `to`."""
+
+    def backend(host):
+        first = host.partition(".")[0]
+        return (
+            {"name": first}
+            if host == ordinary(first)
+            else {"group": "networking.istio.io", "kind": "Hostname", "name": host}
+        )
+
+    rules = [
+        {
+            "matches": [{"headers": [{"name": "to", "value": host}]}],
+            "backendRefs": [backend(host) | {"port": 80}],
+        }
+        for host in hosts
+    ]
+    return named(f"{GATEWAY_API}/v1", "HTTPRoute", name) | {
+        "spec": {"parentRefs": [{"name": "door"}], "rules": rules}
+    }
+
+
 def to_service(name):
     return {"group": "", "kind": "Service", "name": name}
 

@@ -14,7 +14,7 @@ from tests.real.calls import calling
 from tests.real.clusters import NAMESPACE, SYSTEM, until
 from tests.real.pods import named
 from tests.real.with_istiod import shop
-from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, GATEWAY_API, SCOPE, ordinary
+from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, SCOPE, ordinary
 
 NAMES = ordinary, sample.host
 SIDECAR = {"sidecar.istio.io/inject": "true", "istio.io/dataplane-mode": "none"}
@@ -74,29 +74,6 @@ def door(pair):
         east.roll_out(deployment)
 
 
-def _ingress(*hosts):
-    """Return a route by which the ingress gateway sends a request to the host in its header `to`."""
-
-    def backend(host):
-        name = host.partition(".")[0]
-        return (
-            {"name": name}
-            if host == ordinary(name)
-            else {"group": "networking.istio.io", "kind": "Hostname", "name": host}
-        )
-
-    rules = [
-        {
-            "matches": [{"headers": [{"name": "to", "value": host}]}],
-            "backendRefs": [backend(host) | {"port": 80}],
-        }
-        for host in hosts
-    ]
-    return named(f"{GATEWAY_API}/v1", "HTTPRoute", "door") | {
-        "spec": {"parentRefs": [{"name": "door"}], "rules": rules}
-    }
-
-
 def _peerd(*words):
     command = [
         Path(sys.executable).with_name("peerd"),
@@ -145,7 +122,7 @@ def test_who_reaches_whom(pair):
         west.applied(*services, *(_server(west, *each) for each in kinds.items())),
         east.applied(
             *(shop.service(each, EVERYWHERE) for each in kinds),
-            _ingress(*hosts),
+            shop.ingress(*hosts),
             legacy,
         ),
     ):
@@ -214,7 +191,9 @@ def test_a_peer_joins_no_other_service_and_may_have_named_ports_and_several_acco
     expected = {ordinary("shared"): everybody, ordinary("unnamed"): everybody, ordinary("twin"): ["here"]}
     with (
         west.applied(*services, *pods[1:]),
-        east.applied(*services, pods[0], shop.service("twin", {}, {"shared": "yes"}), _ingress(*expected)),
+        east.applied(
+            *services, pods[0], shop.service("twin", {}, {"shared": "yes"}), shop.ingress(*expected)
+        ),
     ):
         for host, answers in expected.items():
             _until_answered(east, host, answers)

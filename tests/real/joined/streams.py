@@ -1,0 +1,142 @@
+"""Several kinds of calls at once, from one Pod in each calling cluster."""
+
+import math
+import re
+import time
+from contextlib import ExitStack, contextmanager
+from typing import NamedTuple
+
+from tests.real import sample
+from tests.real.calls import Caller, Calls
+from tests.real.clusters import Cluster, at_once, conditions, until
+from tests.real.pods import pod_spec, running
+from tests.real.with_istiod.shop import ordinary
+
+DOOR, DENIED = ordinary("door-istio"), "denied"
+NAMES = {"ordinary name": ordinary, "global name": sample.host}
+CALLER = {"app": "streams"}
+
+
+class Stream(NamedTuple):
+    """One kind of call. *answers* are those that it gets at rest."""
+
+    cluster: Cluster
+    hosts: list[str]
+    answers: set[str]
+    path: str = "/"
+    door: str = ""
+    rate: float = 5
+
+
+def contexts(*clusters):
+    return {cluster.context for cluster in clusters}
+
+
+def in_all_ways(cluster, services, answering, names=NAMES, rate=5):
+    """Call by each name, from a Pod and through the ingress gateway."""
+    return {
+        f"{cluster}, {caller}, {name}": Stream(
+            cluster, list(map(NAMES[name], services)), contexts(*answering), door=door, rate=rate
+        )
+        for name in names
+        for caller, door in (("Pod", ""), ("ingress", DOOR))
+    }
+
+
+class Streams:
+    def __init__(self, plans, programs):
+        self.plans = plans
+        self._callers = {title: Caller(programs[plan.cluster], title) for title, plan in plans.items()}
+        self._steps = []
+
+    def calls(self, start=-math.inf, end=math.inf):
+        return {title: caller.calls().between(start, end) for title, caller in self._callers.items()}
+
+    def at_rest(self, seconds=120):
+        """Wait until each stream has had all its answers in 15 new calls, and nothing else."""
+        began, waiting = time.monotonic(), dict.fromkeys(self.plans)
+
+        def is_steady():
+            for title in list(waiting):
+                waiting[title] = latest = Calls(self._callers[title].calls().between(began)[-15:])
+                if len(latest) == 15 and {call.answer for call in latest} == self.plans[title].answers:
+                    del waiting[title]
+            return not waiting
+
+        try:
+            until(is_steady, "calls are as at rest", seconds)
+        except AssertionError as error:
+            error.add_note(listed(waiting))
+            raise
+
+    @contextmanager
+    def step(self, title):
+        """No call of this step may go wrong. That is judged at the end, so one run shows all steps."""
+        began = time.monotonic()
+        yield
+        self.at_rest()
+        self._steps.append((title, began, time.monotonic()))
+        self._report(*self._steps[-1])
+
+    def wrong(self, start, end=math.inf):
+        return {
+            title: wrong
+            for title, calls in self.calls(start, end).items()
+            if (wrong := Calls(call for call in calls if call.answer not in self.plans[title].answers))
+        }
+
+    def _report(self, title, start, end):
+        count = sum(map(len, self.calls(start, end).values()))
+        print(f"\n{title}: {count} calls in {end - start:.0f} s; wrong: {listed(self.wrong(start, end))}")
+
+    def judge(self):
+        failed = {title: listed(wrong) for title, *span in self._steps if (wrong := self.wrong(*span))}
+        assert not failed, listed(failed)
+
+
+def listed(by_title):
+    return "".join(f"\n  {title}: {value}" for title, value in by_title.items()) or "none"
+
+
+@contextmanager
+def streaming(plans, *, warm=True):
+    """Run the `Stream`s of *plans*, which has them by title."""
+    with ExitStack() as stack:
+
+        def start(cluster):
+            program = stack.enter_context(running(cluster, pod_spec("streams"), CALLER))
+            orders = {
+                title: {"hosts": plan.hosts, "path": plan.path, "door": plan.door, "rate": plan.rate}
+                for title, plan in plans.items()
+                if plan.cluster is cluster
+            }
+            program.order(1800, streams=orders)
+            program.first_line()
+            return cluster, program
+
+        streams = Streams(plans, dict(at_once(start, {plan.cluster for plan in plans.values()})))
+        if warm:
+            streams.at_rest()
+        yield streams
+    streams.judge()
+
+
+def expect_routed(cluster, service, calls):
+    """The Service's condition `Routed` must name exactly the clusters that answered *calls*."""
+    answered = {call.answer.split()[0] for call in calls if call.answer not in {"", DENIED}}
+    said = {}
+
+    def agrees():
+        found = conditions(cluster.get("service", service)).values()
+        said.update(next((one for one in found if one["type"].endswith("Routed")), {"message": ""}))
+        named = "".join(re.findall(" go to ([^;]+)", said["message"])[:1])
+        named = re.sub(r" \(.*?\)", "", named).replace("this cluster", cluster.id)
+        return set(filter(None, named.split(", "))) == ids
+
+    ids = {Cluster(context).id for context in answered}
+    try:
+        until(agrees, f"Routed of {service} in {cluster} names {ids}", seconds=60)
+    except AssertionError as error:
+        error.add_note(str(said))
+        raise
+    print(f"\n{cluster}: Routed={said['status']}: {said['message']}")

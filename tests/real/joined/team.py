@@ -1,0 +1,115 @@
+"""A team with three clusters that run Istio, and what it does with them."""
+
+import json
+import sys
+from pathlib import Path
+
+from tests.real import istio, sample
+from tests.real.clusters import SYSTEM, at_once, until
+from tests.real.empty import helm, releases
+from tests.real.joined.streams import CALLER, NAMES, Stream, contexts, in_all_ways
+from tests.real.operators import NEW_IMAGE, ROLES, Operator
+from tests.real.pods import pod_spec
+from tests.real.with_istiod import shop
+from tests.support.rigs.documented import commands
+
+ROOT = Path(__file__).parents[3]
+SERVERS = {"app": "witness"}
+LOCAL, REMOTE = "local", "remote"
+"""Services of all clusters. The first is not global. The second is, and has Pods only in west."""
+_VALUES = {
+    "peerd": {"resources": {"requests": {"cpu": "100m"}}},
+    "peering": {"eastwest": {"sidecars": True, "deployment": {"replicas": 1}}},
+}
+
+
+class Team:
+    """East and north call, so one run can try two versions of istiod."""
+
+    def __init__(self, clusters, folder):
+        self.east, self.west, self.north = self.clusters = clusters
+        self.callers = self.east, self.north
+        self.operator = Operator(folder, clusters, istio.HELMS[0])
+        (folder / "venv").symlink_to(sys.prefix)
+        (folder / "small.yaml").write_text(json.dumps(_VALUES))
+
+    def prepare(self):
+        """Install Istio, unless an earlier run has, and the application with one, two and two Pods."""
+        roles = dict(zip(self.clusters, ROLES, strict=True))
+
+        def install(cluster):
+            name = roles[cluster]
+            istio.install(cluster, name, f"{name}-net", ca=self.operator.folder / "certs" / name)
+
+        if bare := [cluster for cluster in self.clusters if "ztunnel" not in releases(cluster)]:
+            self.run("peerd certs root --dir certs")
+            self.run(f"peerd certs cluster {' '.join(ROLES)} --root certs --dir certs")
+            at_once(install, bare)
+        at_once(self._open_shop, self.clusters)
+
+    def _open_shop(self, cluster):
+        sample.install(cluster, 0, [])
+        until(lambda: cluster.get("serviceaccount", "default"), "the namespace has its account")
+        cluster.kubectl("delete", "pod", f"--selector=app={CALLER['app']}")
+        names = ["one"] if cluster is self.east else ["one", "two"]
+        labels = SERVERS | ({REMOTE: "yes"} if cluster is self.west else {})
+        spec = pod_spec("witness", cluster.context) | {"terminationGracePeriodSeconds": 0}
+        cluster.apply(
+            *(shop.pod(name, "", labels) | {"spec": spec} for name in names),
+            shop.service(LOCAL, {}, SERVERS),
+            shop.service(REMOTE, shop.EVERYWHERE),
+        )
+        if cluster in self.callers:
+            cluster.apply(shop.ingress(*(name(REMOTE) for name in NAMES.values()), name=REMOTE))
+            start(cluster, shop.gateway("door", "istio", name="http", port=80, protocol="HTTP"), "door-istio")
+        shop.ready(cluster, *names)
+
+    def usual_calls(self):
+        plans = {}
+        for cluster in self.callers:
+            plans |= in_all_ways(cluster, [REMOTE], [self.west])
+            plans[f"{cluster}, {LOCAL}"] = Stream(cluster, [shop.ordinary(LOCAL)], contexts(cluster))
+        return plans
+
+    def run(self, text, source=ROOT):
+        """Run commands with the peerd of the checkout *source*."""
+        return self.operator.run(f"export PYTHONPATH='{source}'; {text}")
+
+    def join(self, image=NEW_IMAGE, source=ROOT):
+        (text,) = (block for block in commands("README.md", "Install") if "peerd join" in block)
+        text = text.replace("east,west", ",".join(ROLES)).replace("registry.example.com/peerd:0.1.0", image)
+        self.run(f"{text.rstrip()} --values small.yaml <<< y", source)
+        at_once(lambda cluster: cluster.settle(cluster.peerd()), self.clusters)
+
+    def leave(self):
+        self.run(f"peerd leave --contexts {','.join(ROLES)} <<< y")
+
+    def images(self):
+        """Return the images of peerd in the clusters, and None if one has no peerd."""
+        trees = at_once(lambda cluster: cluster.get("deployment", "peerd", SYSTEM), self.clusters)
+        return {tree and tree["spec"]["template"]["spec"]["containers"][0]["image"] for tree in trees}
+
+    def set_global_names(self, value):
+        def change(cluster):
+            release = "peerd", f"--namespace={SYSTEM}"
+            values = json.loads(helm(cluster, "get", "values", *release, "--output=json"))
+            if values["settings"].get("global-names", "on") != value:
+                chart, setting = ROOT / "manifests/charts/peerd", f"settings.global-names={value}"
+                helm(cluster, "upgrade", *release, chart, "--reuse-values", "--set-string", setting)
+                cluster.settle(cluster.peerd())
+
+        at_once(change, self.clusters)
+
+
+def start(cluster, gateway, deployment):
+    cluster.apply(gateway)
+    cluster.settle(until(lambda: cluster.get("deployment", deployment), f"istiod makes {deployment}"))
+
+
+def istiod(cluster):
+    return cluster.get("deployment", "istiod", SYSTEM)
+
+
+def generated(cluster, kinds=f"serviceentries,workloadentries,services,gateways.{shop.GATEWAY_API}"):
+    """Return kind/name of each object that peerd wrote into the tests' namespace."""
+    return set(cluster.kubectl("get", kinds, "--selector=peerd.io/generated", "--output=name").split())
