@@ -5,13 +5,17 @@ from functools import partial
 import pytest
 
 from peerd.model.changes import IstiodChange
+from peerd.model.config import ServeConfig
+from peerd.model.forms import ConfigError
 from peerd.model.mode import RunMode
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED, service_conditions
+from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import SAFE
+from tests.support.rigs import explained
 from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
-from tests.support.rigs.clusters import Cluster, namespace, service, system
+from tests.support.rigs.clusters import Cluster, namespace, put, service, system
 from tests.support.rigs.routing import HOST, SERVICE, Mesh, change, notes, percent, pods, reviews
-from tests.unit.derive.builders import GLOBAL
+from tests.unit.derive.builders import GLOBAL, manifest
 
 SHARED = partial(reviews, labels=BY_RULE)
 everywhere = pytest.mark.parametrize("flat", [False, True], ids=["gateways", "flat"])
@@ -46,6 +50,9 @@ def test_a_peer_calls_us_only_by_the_cluster_local_name(flat):
     mesh = with_west_off(flat=flat)
     assert percent(mesh, ORDINARY) == {"west": 50, "north": 50}
     assert percent(mesh, HOST) == {"north": 100}
+    assert [*mesh.peers["west"].gateway_clusters] == [f"{ORDINARY}:80"]
+    assert all(found.places for found in mesh.peers["west"].gateway_endpoints.values())
+    assert mesh.east.probed_services["istio-system/west", "shop/reviews"].host == ("" if flat else ORDINARY)
 
 
 @pytest.mark.provokes("GlobalNamesOff")
@@ -60,3 +67,39 @@ def test_a_service_that_asks_for_a_global_name_is_told(asking):
 def test_conflicts_between_clusters_are_still_reported():
     mesh = off(service("reviews", BY_RULE, ports=(81,)), *pods("east"))
     assert "DefinitionsDiffer" in mesh.east.codes(SERVICE)
+
+
+@pytest.mark.provokes("ExportWithoutGlobalNames")
+def test_a_service_export_and_a_service_entry_are_told():
+    spec = {"hosts": ["db.example.com"], "ports": [{"number": 80, "name": "tcp"}], "resolution": "DNS"}
+    export = put("ServiceExport", kube_objects.kube_object("ServiceExport", "reviews", "shop"))
+    east = off(service("reviews"), export, manifest("ServiceEntry", "db", spec, labels=GLOBAL)).east
+    assert east.codes("ServiceExport/shop/reviews") == ["ExportWithoutGlobalNames"]
+    assert east.codes("ServiceEntry/shop/db") == ["GlobalNamesOff"]
+    assert {name: export.aliases for name, export in east.exports.items()} == {"shop/reviews": ()}
+
+
+def test_policies_and_routes_need_not_name_the_global_name():
+    guarded = kube_objects.service(
+        "reviews", BY_RULE | {"istio.io/use-waypoint": "wp"}, ports=[attached.HTTP]
+    )
+    trees = [guarded, *attached.waypoint(), attached.policy(attached.TO_SERVICE), attached.route()]
+    east = [*(put(tree["kind"], tree) for tree in trees), *pods("east")]
+    assert {"AddedNameClosed", "RouteMissesName"} <= {*Addon(*east, objects=SHARED).east.codes(SERVICE)}
+    assert off(*east).east.codes(SERVICE) == []
+
+
+@pytest.mark.parametrize("developer", [False, True])
+@pytest.mark.parametrize("cluster", ["east", "west"])
+def test_explain_follows_the_local_name_and_says_why_the_global_one_fails(cluster, developer):
+    shared = kube_objects.service("reviews", BY_RULE, ports=[attached.HTTP])
+    trees = {"east": [attached.CLIENT, shared], "west": [attached.SERVER, shared]}
+    mesh = explained.Mesh(mode=RunMode.ADDON, without_names=[cluster], **trees)
+    assert explained.outcome(mesh.explain(ORDINARY, developer=developer)) == "works"
+    assert f"{cluster} has global names off" in mesh.explain(HOST, developer=developer).verdict
+
+
+@pytest.mark.parametrize("mode", ["standalone", "split", "beside", "both"])
+def test_other_modes_refuse_the_setting(mode):
+    with pytest.raises(ConfigError, match="use --mode addon"):
+        ServeConfig("kube", "state", mode=mode, global_names=False)
