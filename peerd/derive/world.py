@@ -67,6 +67,7 @@ from peerd.derive.problems import fault, keyed
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.hop_routes import HopRoutes
+from peerd.derive.routing.istiod_routes import IstiodRoutes
 from peerd.derive.routing.name_status import NameStatus
 from peerd.derive.routing.probe_targets import ProbeTargets
 from peerd.derive.routing.served_names import ServedNames
@@ -105,13 +106,15 @@ class World:
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics)
         self._choose_probes(given)
-        self._compare_policies(given, calls)
+        differences = self._compare_policies(given, calls)
         self._configure_gateways(given, exports)
+        istiod = None
         if settings.mode.writes_objects:
-            self._commit_as("federation", NameStatus(self.engine, given, calls, obstacles).table)
-            self._generate(given, calls)
+            istiod = self._generate(given, calls)
+            self._commit_as("federation", NameStatus(self.engine, given, calls, obstacles, istiod).table)
         else:
             self._commit_as("takeovers", self.global_services.takeovers)
+        self.served_names = ServedNames(given, calls, differences, istiod)
         self.engine.submit([(self.mesh.anchor, ONLY, "mesh")])
 
     def _commit_as(self, field: str, *tables: Collection[Any, Any]) -> None:
@@ -279,7 +282,7 @@ class World:
         self._commit_as("probed_services", targets.services)
         self._commit_as("probed_endpoints", targets.endpoints)
 
-    def _compare_policies(self, given: GivenWorkloads, calls: Calls) -> None:
+    def _compare_policies(self, given: GivenWorkloads, calls: Calls) -> Differences:
         engine, offers = self.engine, calls.drained.offers
         if given.settings.mode.has_mirrors:
             past = PastWaypoints(engine, given, calls.exports)
@@ -291,8 +294,7 @@ class World:
         groups = Groups(engine, given)
         digests = Digests(engine, given, groups=groups, summaries=calls.exports)
         self._commit_as("exports", digests.add_to(engine, offers) if given.settings.sends_digests else offers)
-        differences = Differences(engine, given, groups, digests, calls.exports)
-        self.served_names = ServedNames(given, calls, differences)
+        return Differences(engine, given, groups, digests, calls.exports)
 
     def _configure_gateways(self, given: GivenWorkloads, exports: Summaries) -> None:
         own = GatewayConfig(
@@ -312,7 +314,7 @@ class World:
         self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, bypasses.diagnostics)
 
-    def _generate(self, given: GivenWorkloads, calls: Calls) -> None:
+    def _generate(self, given: GivenWorkloads, calls: Calls) -> IstiodRoutes | None:
         engine = self.engine
         generation = Generation(
             engine,
@@ -337,6 +339,8 @@ class World:
                 engine, given, of_peers=self._trust.in_placeholders, sidecars=callers.by_namespace
             )
             self._report(misread.diagnostics)
+        mirrors = generation.mirrors
+        return None if mirrors is None else IstiodRoutes(engine, given, calls, mirrors.shares)
 
     @property
     def transformations(self) -> int:

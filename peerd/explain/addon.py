@@ -1,39 +1,56 @@
 """Where the calls of istiod's proxies in mode addon differ from the records that peerd derives."""
 
+from fractions import Fraction
+
 from peerd.explain import name, waypoint
 from peerd.explain.caller import Caller
 from peerd.explain.hostnames import object_of
-from peerd.explain.records import identity_of
+from peerd.explain.records import Chosen, by_weight, identity_of
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import SCOPE, TAKEOVER
 from peerd.model.problems.addon import AddonProblem as Addon
-from peerd.model.problems.waypoints import WaypointProblem
+from peerd.model.routing import Reason
 
-_OF_BOTH = {Addon.TooManyAccounts.code, Addon.IstiodIgnoresPeers.code}
-_OF_ORDINARY = _OF_BOTH | {Addon.NotGlobalToIstiod.code}
 _IN_SERIES = {Addon.WaypointsInSeries.code, Addon.WaypointTakenForCaller.code}
-_OF_GLOBAL = _OF_BOTH | {Addon.NamespaceNeeded.code, Addon.NoGlobalScope.code, Addon.IstiosGatewayRuns.code}
-
-
-def obstacles(service: Service, home: View) -> list[Diagnostic]:
-    """Return the problems that keep peers out of a name. One without `clusters` concerns all peers."""
-    if not home.served.mode.has_mirrors:
-        return []
-    codes = _OF_GLOBAL
-    if name.is_ordinary(service.hostname, home):
-        codes = _OF_ORDINARY | ({WaypointProblem.PortNeedsName.code} if service.has_waypoint else set())
-    return [each for each in _problems(service, home) if each.code in codes]
 
 
 def given_by_istiod(service: Service, endpoints: list[Workload], home: View) -> list[Workload]:
+    """Return the *endpoints* of the clusters that get calls. A global name has our Pods or the peers."""
+    if not home.served.mode.has_mirrors:
+        return endpoints
     own = list(filter(home.owns, endpoints))
-    if own and home.served.mode.has_mirrors and not name.is_ordinary(service.hostname, home):
+    if own and not name.is_ordinary(service.hostname, home):
         return own
-    for problem in obstacles(service, home):
-        peers = problem.clusters
-        endpoints = [each for each in endpoints if each.cluster_id not in peers] if peers else own
-    return endpoints
+    idle = {
+        share.cluster for share in home.served.shares if not share.called or share.reason == Reason.FARTHER
+    }
+    return [endpoint for endpoint in endpoints if home.owns(endpoint) or endpoint.cluster_id not in idle]
+
+
+def choose(service: Service, endpoints: list[Workload], share: Fraction, home: View) -> Chosen:
+    """Divide *share* among *endpoints*. If mirrors weigh their clusters, each cluster gets that weight."""
+    weights = {found.cluster: found.weight for found in home.served.shares}
+    clusters = dict.fromkeys(endpoint.cluster_id for endpoint in endpoints)
+    is_whole = len(endpoints) == sum(ready.cluster_id in clusters for ready in home.records.ready(service))
+    if not is_whole or not all(map(weights.get, clusters)):
+        return home.records.choose(service.resource_name, endpoints, share)
+    chosen: Chosen = {}
+    for cluster in clusters:
+        part = share * weights[cluster] / sum(weights[called] for called in clusters)
+        chosen |= by_weight((endpoint for endpoint in endpoints if endpoint.cluster_id == cluster), part)
+    return chosen
+
+
+def obstacles(service: Service, home: View) -> list[Diagnostic]:
+    """Return the reported causes, if istiod is known to lack the peers of a name. The worst comes first."""
+    problems = sorted(filter(Addon.has, _problems(service, home)), key=lambda p: p.severity, reverse=True)
+    if any(share.reason == Reason.LEFT_OUT for share in home.served.shares):
+        return problems
+    has_peers = any(share.link for share in home.served.shares)
+    is_local = not has_peers and name.is_ordinary(service.hostname, home)
+    return [problem for problem in problems if is_local and problem.field in {TAKEOVER.field, SCOPE.field}]
 
 
 def passes_waypoint(caller: Caller, service: Service, home: View, far: View) -> bool:

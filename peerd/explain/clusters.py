@@ -13,8 +13,6 @@ from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.links import PeerProblem
 from peerd.model.routing import WORKLOADS_FIX, Reason
 
-_FARTHER = "farther"
-
 
 def unseen(cluster: str, home: View) -> str:
     return f"name the context of {cluster} too: --contexts {home.context or home.cluster},{cluster}"
@@ -37,7 +35,10 @@ def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home
         if not share and reason == Reason.SERVING:
             reason, text = Reason.NO_ENDPOINTS.value, Reason.NO_ENDPOINTS.text
             if cluster in offered and scopes:
-                reason, text = _FARTHER, f"stands by, because the name prefers the caller's {scopes}"
+                reason, text = (
+                    Reason.FARTHER.value,
+                    f"stands by, because the name prefers the caller's {scopes}",
+                )
         destinations.append(Destination(cluster, share, reason, text))
     total = sum(shares.values(), Fraction())
     text = listed(f"{cluster} gets {percent(share)}" for cluster, share in shares.items())

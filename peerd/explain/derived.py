@@ -156,7 +156,9 @@ def routed(service: Service, view: View, *, has_own: bool = False) -> Routed:
     listed = (dig(entry, "metadata", "annotations", ENTRY_CLUSTERS) or "").split(", ")
     exporters = tuple(each for each in listed if forms.fits(forms.CLUSTER_ID, each))
     status, details = condition(tree, ROUTED), details_of(tree)
-    if status and (entry is not None or service.hostname in details.hosts):
+    if details.routed_host not in {"", service.hostname}:
+        exporters = details.exporters if service.hostname in details.hosts else exporters
+    elif status and (entry is not None or service.hostname in details.hosts):
         scopes = () if service.load_balancing is None else service.load_balancing.routing_preference
         stays = has_own and details.called_here and scopes[:1] == (Scope.NETWORK,) and not details.steered
         return Routed(

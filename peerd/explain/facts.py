@@ -31,6 +31,8 @@ class Share(Record, frozen=True):
     link: str  # the key of its istio-remote Gateway; empty for the cluster that decides
     reason: str  # a `Reason`, or one that only a newer peerd knows
     text: str  # the end of a sentence that begins with the cluster's name
+    called: bool = True
+    weight: int = 0  # in mode addon: of all its endpoints together, if mirrors set it
 
 
 class LinkStatus(Record, frozen=True, rename="camel"):

@@ -186,13 +186,18 @@ def _of_ordinary(call: Call, home: View) -> Iterator[_Cause]:
     yield text, f"perhaps you mean {close}" if close else "check the name, or create the Service"
 
 
+def names_off(view: View) -> _Cause:
+    """Return why a cluster has no global name at all."""
+    fix = f"label the Service {ISTIO_GLOBAL}=true in each cluster, and call its cluster-local name"
+    return f"{view.cluster} has global names off", fix
+
+
 def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[_Cause]:
     """Yield possible causes, the likeliest first."""
     namespace, name = service_of(call.host, call.namespace)
     for view in (home, *others):
         if not view.served.global_names and (view is home or view.objects.get("Service", namespace, name)):
-            fix = f"call {name}.{namespace}.svc.{home.served.domain}, with the label {ISTIO_GLOBAL}=true"
-            yield f"{view.cluster} has global names off", f"{fix} on the Service in each cluster"
+            yield names_off(view)
     if home.records.service(call) is not None:
         yield "it has no address yet", "if that lasts, run `peerd multicluster check --only writer`"
     for far in others:

@@ -79,7 +79,7 @@ def _of_peer(cluster: str, share: Share | None, service: Service, port: int, hom
     """Return the cause if *home* itself knows why it does not call a peer."""
     if any(each.cluster_id == cluster and not each.addresses for each in home.records.ready(service)):
         problem = CallProblem.ClusterLacksPort.of(cluster, port)
-    elif share is None or share.reason in {Reason.SERVING, Reason.NO_ENDPOINTS}:
+    elif share is None or share.reason in {Reason.SERVING, Reason.NO_ENDPOINTS, Reason.FARTHER}:
         return None
     else:
         problem = CallProblem.NoPathToCluster.of(f"{cluster} {share.text}", _FIXES.get(share.reason, CHECK))

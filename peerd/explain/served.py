@@ -49,6 +49,7 @@ def collect(
     service = Records(records, (), cluster).service(call)
     namespace, name = service_of(call.host, call.namespace) if service is None else object_of(service)
     served = None if service is None else names.get(service.resource_name)
+    weights = {} if service is None else names.weights(service.resource_name)
     objects = {
         f"Namespace/{namespace}",
         *(f"{kind}/{namespace}/{name}" for kind in ("Service", "ServiceEntry", "ServiceExport")),
@@ -63,7 +64,14 @@ def collect(
         addresses=tuple(payloads[key] for key in sorted(payloads)),
         policies=tuple(policies.values()),
         shares=tuple(
-            Share(each.cluster, each.gateway, each.reason.value, each.reason.text)
+            Share(
+                each.cluster,
+                each.gateway,
+                each.reason.value,
+                each.reason.text,
+                each.share > 0,
+                weights.get(each.cluster, 0),
+            )
             for each in (() if served is None else served.clusters)
         ),
         root_namespace=names.root_namespace,

@@ -240,7 +240,7 @@ class _Trace:
             return
         usable = [each for each in home.records.ready(service) if target_port(service, each, self._port)]
         nearest = home.records.nearest(service, addon.given_by_istiod(service, usable, home), caller.workload)
-        chosen = home.records.choose(service.resource_name, nearest, share)
+        chosen = addon.choose(service, nearest, share, home)
         if home.from_objects and (status := routed(service, home, has_own=bool(chosen))).message:
             yield from self.by_status(caller, service, status, share, chosen)
         elif chosen:
@@ -346,7 +346,9 @@ class _Trace:
             yield closed
             return
         if service is None or all(each.service_port != self._port for each in service.ports):
-            if service is None:
+            if not far.served.global_names and far.is_global(called.hostname):
+                problem = CallProblem.NoPathToCluster.of(*name.names_off(far))
+            elif service is None:
                 problem = CallProblem.ImportOutdated.of(f"{cluster} no longer serves {called.hostname}")
             else:
                 problem = CallProblem.ClusterLacksPort.of(cluster, self._port)

@@ -10,6 +10,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.differences import Difference, NotCompared, PolicyDigests
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
 from peerd.model.protection import UNPROTECTED, Protection
 from peerd.model.record import Record
 from peerd.model.routing import ClusterRoute, Effect, Health, Reason
@@ -137,6 +138,7 @@ class FederatedName(Record, frozen=True):
     others: int  # the number of all other clusters that export it
     obstacles: tuple[Diagnostic, ...] = ()  # between other clusters and our endpoints, the worst first
     bridge: Bridge | None = None
+    mode: RunMode = RunMode.STANDALONE
     is_local: bool = False  # the host is the Service's cluster-local name
     # Clusters that export the service, but have no usable endpoint:
     idle_here: bool = False
@@ -149,6 +151,7 @@ class FederatedName(Record, frozen=True):
     unusual: tuple[ClusterRoute, ...] = ()  # clusters that do not simply serve it; at most STATUS_NAMES
     effect: Effect = Effect.NONE
     steered_by: str = ""  # the cluster whose annotations decide where calls go
+    diverted_by: str = ""  # the routes, if our waypoint sends all requests to other services
 
 
 class ServingCluster(Record, frozen=True, order=True):

@@ -82,6 +82,8 @@ class Reason(StrEnum):
     RENEWING = "renewing"
     OTHER_CA = "other-ca"
     NO_GLOBAL_NAMES = "no-global-names"
+    FARTHER = "farther"  # its endpoints are in place
+    LEFT_OUT = "left-out"
     # These protect policies:
     CLOSED = "closed"
     OTHER_POLICIES = "other-policies"
@@ -90,6 +92,7 @@ class Reason(StrEnum):
     STANDBY = "standby"
     NO_WEIGHT = "no-weight"
     FEW_READY = "few-ready"
+    SMALL_SHARE = "small-share"
 
     @property
     def text(self) -> str:
@@ -117,11 +120,14 @@ _TEXTS = {
     Reason.RENEWING: "has a new trust domain or root, which not all proxies have yet",
     Reason.OTHER_CA: "has a trust domain or root that needs certificates from peerd's own CA",
     Reason.NO_GLOBAL_NAMES: "has global names off, and takes calls only by the cluster-local name",
+    Reason.FARTHER: "stands by, because the name prefers nearer endpoints",
+    Reason.LEFT_OUT: "has endpoints that istiod cannot use for this name",
     Reason.CLOSED: "gets no calls by this name, because they would skip a policy",
     Reason.OTHER_POLICIES: "has other policies at its waypoint than we have at ours",
     Reason.WHOLE_PRINCIPAL: "has a policy for a whole principal, which would miss our callers",
     Reason.STANDBY: "stands by",
     Reason.NO_WEIGHT: "has no weight",
+    Reason.SMALL_SHARE: "gets no calls, because its share is smaller than that of one Pod here",
     Reason.FEW_READY: "has fewer ready Pods than min-ready",
 }
 WORKLOADS_FIX = "check the Pods and ztunnels of {cluster}, and that its gateway may reach their port 15008"
@@ -135,6 +141,7 @@ _BROKEN = REFUSALS | {
     Reason.NO_GATEWAY,
     Reason.WAYPOINT_DOWN,
 }
+_IDLE = (Reason.NO_ENDPOINTS, Reason.FARTHER)
 _AVOIDED = _BROKEN | {Reason.RECOVERING, Reason.STALE}
 
 
@@ -165,7 +172,7 @@ class Route(Record, frozen=True):
 
     @property
     def is_called(self) -> bool:
-        return self.share > 0 and self.part != 0 and self.reason is not Reason.NO_ENDPOINTS
+        return self.share > 0 and self.part != 0 and self.reason not in _IDLE
 
     @property
     def percent(self) -> float | None:

@@ -9,6 +9,7 @@ class ServiceDetails(Record, frozen=True, rename="camel", omit_defaults=True):
     cluster: str = ""
     hosts: tuple[str, ...] = ()
     exporters: tuple[str, ...] = ()  # other clusters that have the name
+    routed_host: str = ""  # if set, the next three fields hold only for this one of `hosts`
     called: tuple[str, ...] = ()  # other clusters that may get calls
     called_here: bool = False
     steered: bool = False  # annotations share the calls, so no cluster in `called` only stands by

@@ -1,6 +1,7 @@
 """Conditions of Services and ServiceExports: pure functions of derived data (decisions D25, D27, D32).
 
-The conditions contain no counts or Pod names, so they do not change while Pods come and go.
+The conditions contain no counts or Pod names, so they do not change while Pods come and go. Only the shares
+of a steered name may.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -8,6 +9,7 @@ from collections.abc import Collection, Iterable, Sequence
 import msgspec
 
 from peerd.derive.names.clusterset import DOMAIN
+from peerd.derive.names.scope import sharing_label
 from peerd.limits import STATUS_NAMES, hit
 from peerd.model import keys
 from peerd.model.bridge import Bridge
@@ -148,11 +150,12 @@ def _others(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
 
 
 def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
-    name = _worst(names) or names[0]
+    name = _main(names) or names[0]
     details = ServiceDetails(
         cluster=cluster,
         hosts=tuple(sorted({each.host for each in names})),
         exporters=max((each.clusters for each in names), key=len),
+        routed_host=name.host if name.mode.has_mirrors else "",
         called=name.called,
         called_here=name.here and bool(name.others),
         steered=bool(name.steered_by),
@@ -160,6 +163,11 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
         no_global_names=all(name.is_local for name in names),
     )
     return true(DETAILS, "Json", msgspec.json.encode(details).decode())
+
+
+def _main(names: Sequence[FederatedName]) -> FederatedName | None:
+    """Return the name that `Routed` describes. In mode addon, callers use the cluster-local one."""
+    return _worst(name for name in names if name.is_local and name.mode.has_mirrors) or _worst(names)
 
 
 def _worst(names: Iterable[FederatedName]) -> FederatedName | None:
@@ -182,15 +190,15 @@ def _federated(
         fix = (
             "an ExternalName Service has no endpoints to share"
             if external
-            else "label it solo.io/service-scope=global to serve it from here too"
+            else f"label it {sharing_label(most.mode)} to serve it from here too"
         )
         return false(FEDERATED, "NotExported", f"{served}; {fix}")
     return true(FEDERATED, "Exported" if most.others else "OnlyHere", served)
 
 
 def _routed(names: Sequence[FederatedName]) -> Condition | None:
-    """Say where calls from this cluster go. If a Service has several names, the worst one is shown."""
-    name = _worst(names)
+    """Say where calls from this cluster go. Further names are mentioned only if they fail."""
+    name = _main(names)
     if name is None:
         return None
     reason = _routed_reason(name)
@@ -204,6 +212,10 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
         return false(
             ROUTED, reason, "; ".join([f"calls to {name.host} have no path that works", *causes, *rest])
         )
+    if name.diverted_by and reason != CLOSED:
+        return true(ROUTED, "AsUsual", f"calls to {name.host} go to the backends of {name.diverted_by}")
+    if failing := sorted(other.host for other in names if other.effect is Effect.FAILING):
+        causes.append(f"calls to {some(failing)} have no path that works")
     if reason == CLOSED:
         return false(ROUTED, reason, "; ".join([f"{name.host} is closed", *causes]))
     if not called:
@@ -215,6 +227,8 @@ def _routed_reason(name: FederatedName) -> str:
     if name.effect is Effect.FAILING:
         return NO_WAY
     if not name.here and not name.called:
+        if any(to.route.reason is Reason.LEFT_OUT for to in name.unusual):
+            return NO_WAY
         return CLOSED if any(each.route.reason in _CLOSING for each in name.unusual) else "NoEndpoints"
     return "Moved" if name.effect is Effect.MOVED else "AsUsual"
 

@@ -9,6 +9,7 @@ from peerd.model.federation import FederatedName
 from peerd.model.routing import Effect
 
 SETTLE_SECONDS = 10.0
+_OURS = ""  # stands for our own Pods under a cluster-local name, which has no obstacles
 
 
 class SteadyNames:
@@ -35,7 +36,7 @@ class SteadyNames:
     def update(self, key: str, name: FederatedName | None, now: float) -> None:
         """Show a state at once, or keep it for `release`."""
         shown = self.shown.get(key)
-        if name is None or not (lacks := _lacks(name)):
+        if name is None or not (lacks := _lacks(name) - ({_OURS} if shown is None else set())):
             self.put(key, name)
             return
         due = self._waiting[key][1] if key in self._waiting else now + SETTLE_SECONDS
@@ -57,7 +58,8 @@ class SteadyNames:
 
 
 def _lacks(name: FederatedName) -> set[object]:
-    return {*name.obstacles, *(each.cluster for each in name.unusual if each.route.reason.is_of_pods)}
+    ours = [_OURS] if name.is_local and name.others and not name.here else []
+    return {*name.obstacles, *ours, *(each.cluster for each in name.unusual if each.route.reason.is_of_pods)}
 
 
 def _rest(name: FederatedName) -> object:

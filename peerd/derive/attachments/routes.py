@@ -8,11 +8,13 @@ import msgspec
 from peerd.derive.attachments.targets import HOSTNAME, targets_of
 from peerd.derive.local.services import hostname
 from peerd.derive.policy.normal_forms import Place
+from peerd.model import keys
 from peerd.model.kube.attached import Attached
 from peerd.model.kube.meta import TargetReference
 from peerd.model.record import Record
 
 _Tree = Mapping[str, Any]
+_PLACES = frozenset({keys.CLUSTER, keys.NETWORK, keys.REGION, keys.ZONE})
 _ISTIO_MATCHES = {"uri": ":path", "method": ":method", "authority": ":authority"}
 
 
@@ -54,6 +56,11 @@ class TrafficObject(Record, frozen=True):
     targets: tuple[Place, ...]
     rules: tuple[RouteRule, ...] = ()
     leaves_ready_pods: bool = False  # it can move requests away from Pods that are ready
+    subsets_by_place: tuple[str, ...] = ()  # the subsets that ask only where a Pod runs
+
+    @property
+    def backends(self) -> tuple[Backend, ...]:
+        return tuple(dict.fromkeys(backend for rule in self.rules for backend in rule.backends))
 
     def __str__(self) -> str:
         return f"{self.kind} {self.key}"
@@ -69,7 +76,11 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
             for each in (policy, *policy.get("portLevelSettings", ()))
         )
         target = Place(HOSTNAME, namespace, _full(spec.get("host", ""), namespace, domain))
-        return TrafficObject(*head, "spec.host", (target,), leaves_ready_pods=leaves)
+        subsets = spec.get("subsets", ())
+        by_place = tuple(s.get("name", "") for s in subsets if _PLACES.issuperset(s.get("labels", ())))
+        return TrafficObject(
+            *head, "spec.host", (target,), leaves_ready_pods=leaves, subsets_by_place=by_place
+        )
     if kind == "VirtualService":
         hosts = spec.get("hosts", ()) if "mesh" in (spec.get("gateways") or ["mesh"]) else ()
         targets = dict.fromkeys(Place(HOSTNAME, namespace, _full(each, namespace, domain)) for each in hosts)

@@ -27,6 +27,8 @@ class TrafficObjects:
         self._mesh = given.mesh
         objects = engine.derive("traffic objects", given.inputs.attached, self._read)
         self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
+        # The routes that lead to subsets of a host, also those of ingress gateways.
+        self.to_subsets = engine.index("routes by host of their subsets", objects, _hosts_of_subsets)
         self.diagnostics = engine.derive_many("routes that global names lack", scoped, self._check)
 
     def of(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
@@ -62,6 +64,10 @@ class TrafficObjects:
                     f"{info.source}/{key}", ATTACHED_FIELD, host, some_of(names), _change(field, info, host)
                 )
         return problems
+
+
+def _hosts_of_subsets(_key: str, route: TrafficObject) -> list[str]:
+    return sorted({backend.host for backend in route.backends if backend.subset})
 
 
 def _change(field: str, info: ServiceInfo, host: str) -> str:

@@ -7,17 +7,21 @@ from peerd.derive.attachments.routes import Backend
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.services import SERVICE, ServiceInfo
+from peerd.derive.names.global_names import global_load_balancing
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.steering_policies import SteeringPolicy
-from peerd.model.address import Mode
+from peerd.model.address import LoadBalancing, Mode
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.keys import DISTRIBUTION, TAKEOVER
+from peerd.model.key import Metadata
+from peerd.model.keys import DISTRIBUTION, SCOPE, TAKEOVER
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.base import Problem
+from peerd.model.problems.names import NameProblem
 
 
 class AddonLimits:
@@ -32,6 +36,9 @@ class AddonLimits:
         steering: Collection[str, SteeringPolicy],
     ) -> None:
         self._names = given.global_services
+        self._inputs = given.inputs
+        self._hostnames = given.hostnames
+        self._has_global_names = given.settings.global_names
         self._flags = given.inputs.istiod
         self._routing = routing
         self._steering = steering
@@ -39,41 +46,86 @@ class AddonLimits:
         self.diagnostics = engine.derive_many("limits of mode addon", self._names.scoped, self._check)
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        name = None if scoped.definition is None else ctx.get(self._names.names, scoped.definition.key)
-        if is_narrow(key) or (name is not None and not name.peers):
+        if is_narrow(key):
             return {}
+        name = None
+        if scoped.definition is not None:
+            main = scoped.definition.key if self._has_global_names else scoped.info.key
+            name = ctx.get(self._names.names, main)
+        if name is not None and not name.peers:
+            # Without global names, wrong labels hide the peers too.
+            return {} if self._has_global_names else keyed(self._of_labels(ctx, scoped))
         if name is not None and (flags := ctx.get(self._flags, ONLY)) is not None and not flags.safe:
             return keyed(
                 [AddonProblem.IstiodIgnoresPeers(scoped.info.where, "metadata.labels", flags.problem)]
             )
+        problems = keyed(self._of_labels(ctx, scoped))
         if scoped.reach.takeover:
-            return keyed(self._of_local_name(ctx, scoped))
-        if name is None:
-            return {}
+            return problems | keyed(self._of_local_name(ctx, scoped.info))
+        if name is None or not self._has_global_names:
+            return problems
         is_spread = name.distribution.lower() == "any"
         field = self._takes_our_calls(ctx, name.key) or (DISTRIBUTION.field if is_spread else "")
-        return keyed([AddonProblem.GlobalNameStaysHere(scoped.info.where, field, name.host)] if field else [])
+        return problems | keyed(
+            [AddonProblem.GlobalNameStaysHere(scoped.info.where, field, name.host)] if field else []
+        )
 
-    def _of_local_name(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
-        info = scoped.info
-        host, balancing = info.service.hostname, info.service.load_balancing
-        if not self._scope.is_global(ctx, info):
-            yield AddonProblem.NotGlobalToIstiod(info.where, TAKEOVER.field, host)
-        if balancing and balancing.mode is Mode.FAILOVER and (field := self._takes_our_calls(ctx, info.key)):
+    def _of_labels(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
+        """Report if only one of peerd and istiod would let the cluster-local name reach peers."""
+        info, is_global = scoped.info, self._scope.is_global(ctx, scoped.info)
+        if scoped.reach.takeover and not is_global:
+            yield AddonProblem.NotGlobalToIstiod(info.where, TAKEOVER.field, info.service.hostname)
+        elif is_global and scoped.definition and not scoped.reach.takeover:
+            metas = self._metadata(ctx, info)
+            if SCOPE.read(*metas) and not any(map(TAKEOVER.text, metas)) and not self._has_peers(ctx, info):
+                yield AddonProblem.ScopeOverridesGlobalLabel(info.where, SCOPE.field, info.service.hostname)
+
+    def _of_local_name(self, ctx: Context, info: ServiceInfo) -> Iterator[Diagnostic]:
+        host, mode = info.service.hostname, (info.service.load_balancing or LoadBalancing()).mode
+        if mode is Mode.FAILOVER and (field := self._takes_our_calls(ctx, info.key)):
             yield AddonProblem.DistributionBeforeSteering(info.where, field, host)
-        for route in self._names.traffic.of(ctx, info, host):
-            for backend in (each for rule in route.rules for each in rule.backends):
-                if kind := self._of_backend(ctx, backend):
+        distribution = DISTRIBUTION.read(*self._metadata(ctx, info))
+        if mode is Mode.UNSPECIFIED and global_load_balancing(distribution) and self._has_peers(ctx, info):
+            yield AddonProblem.DistributionIgnored(info.where, DISTRIBUTION.field, host, distribution)
+        if not info.service.addresses and self._has_far_peers(ctx, info):
+            yield NameProblem.TakeoverHeadless(info.where, TAKEOVER.field, host, "network")
+        own = self._names.traffic.of(ctx, info, host)
+        for route in dict.fromkeys((*own, *ctx.find(self._names.traffic.to_subsets, host))):
+            for backend in route.backends:
+                if (route in own or backend.host == host) and (kind := self._of_backend(ctx, backend)):
                     yield kind(info.where, ATTACHED_FIELD, str(route), str(backend))
 
     def _of_backend(self, ctx: Context, backend: Backend) -> Problem[str, str] | None:
-        """Peers do not share the labels of their Pods, so they are in no subset."""
-        if not self._routing.is_idle(ctx, backend.host):
+        """Return why a backend gets no remote endpoint, or None.
+
+        Peers send no Pod labels, so only a subset that asks for a cluster or a place can match their Pods.
+        """
+        found = ctx.find(self._hostnames.by_host, backend.host)
+        info = next((info for info in found if info.source == SERVICE), None)
+        if info is None:
             return AddonProblem.RouteStaysHere if backend.subset else None
-        has_peers = ctx.get(self._names.names, f"{backend.host.split('.')[1]}/{backend.host}") is not None
-        return (
-            AddonProblem.RouteHasNoEndpoint if backend.weight and (backend.subset or not has_peers) else None
-        )
+        rules = self._names.traffic.of(ctx, info, backend.host)
+        by_labels = backend.subset and all(backend.subset not in rule.subsets_by_place for rule in rules)
+        if not by_labels and self._has_peers(ctx, info):
+            return None
+        if self._routing.is_idle(ctx, backend.host):
+            return AddonProblem.RouteHasNoEndpoint if backend.weight else None
+        if by_labels:
+            return AddonProblem.RouteStaysHere
+        return AddonProblem.BackendStaysHere if backend.weight else None
+
+    def _has_peers(self, ctx: Context, info: ServiceInfo) -> bool:
+        name = ctx.get(self._names.names, info.key)
+        return name is not None and name.peers
+
+    def _has_far_peers(self, ctx: Context, info: ServiceInfo) -> bool:
+        links = (found.peer for found in ctx.find(self._names.definitions, info.key) if found.peer)
+        return any(ctx.get(self._names.flat_imports, (link, str(info.object))) is None for link in links)
+
+    def _metadata(self, ctx: Context, info: ServiceInfo) -> tuple[Metadata | None, Metadata | None]:
+        """Return that of a Service and of its Namespace."""
+        own = self._names.protections.metadata_of(ctx, info)
+        return own, ctx.get(self._inputs.namespaces, info.object.namespace)
 
     def _takes_our_calls(self, ctx: Context, key: str) -> str:
         """Return the field of the annotation that would take calls from our ready Pods, if there is one."""

@@ -109,8 +109,9 @@ class ScopedServices:
         reach = read_reach(meta, namespace, rules, has_export=exported)
         requests_takeover = reach.takeover and read_reach(meta, None, rules).takeover
         diagnostics: list[Diagnostic] = []
-        if reach.takeover and service.spec.cluster_ip == "None":
-            diagnostics.append(NameProblem.TakeoverHeadless(where, TAKEOVER.field, info.service.hostname))
+        if reach.takeover and service.spec.cluster_ip == "None" and not self._settings.mode.has_mirrors:
+            host = info.service.hostname
+            diagnostics.append(NameProblem.TakeoverHeadless(where, TAKEOVER.field, host, "cluster"))
         tcp_ports = ((port.port, port.name) for port in service.spec.ports if port.protocol == "TCP")
         ports = _federated_ports(info, tcp_ports)
         if reach.scope is not None and not ports:

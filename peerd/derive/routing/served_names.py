@@ -14,8 +14,9 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
 from peerd.derive.routing.calls import Calls
+from peerd.derive.routing.istiod_routes import IstiodRoutes
 from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
-from peerd.model.routing import WHOLE, Effect, Route, effect_of
+from peerd.model.routing import WHOLE, Effect, Reason, Route, effect_of
 
 
 class ServedNames:
@@ -25,7 +26,9 @@ class ServedNames:
     the number of healthy endpoints is not derived yet.
     """
 
-    def __init__(self, given: GivenNames, calls: Calls, differences: Differences) -> None:
+    def __init__(
+        self, given: GivenNames, calls: Calls, differences: Differences, istiod: IstiodRoutes | None
+    ) -> None:
         self._mesh = given.mesh.facts.values
         self.differences = differences
         self._cluster = given.settings.cluster_id
@@ -34,7 +37,8 @@ class ServedNames:
         self._imports = given.global_services.imports.values
         self._exports = calls.exports.table.values
         self._hostnames = given.hostnames.table.values
-        self._unusual = calls.unusual.by_name.values
+        self._unusual = (calls.unusual.by_name if istiod is None else istiod.by_name).values
+        self._shares = {} if istiod is None else istiod.shares.values
         self._plans = calls.routing.plans.values
 
     @property
@@ -57,6 +61,10 @@ class ServedNames:
             return False
         service = f"{name.namespace}/{name.name}"
         return (link, service) in self._imports if link else self.is_exported(service)
+
+    def weights(self, key: str) -> dict[str, int]:
+        """Return the weight of each cluster in the mirrors of a name; empty if it has none."""
+        return dict(self._shares.get(key, ()))
 
     def is_exported(self, service: str) -> bool:
         return service in self._exports
@@ -104,7 +112,7 @@ class ServedNames:
 def _routed(cluster: ServingCluster, route: Route | None) -> ServingCluster:
     if route is None:
         return cluster
-    share = math.ceil(100 * route.share / WHOLE) if route.is_called else 0
+    share = math.ceil(100 * route.share / WHOLE) if route.is_called or route.reason is Reason.FARTHER else 0
     return msgspec.structs.replace(cluster, share=share, reason=route.reason, percent=route.percent)
 
 

@@ -50,7 +50,18 @@ class AddonProblem(Area):
     )
     GlobalNameStaysHere = Warn[str](
         "calls to {host} stay in this cluster while it has ready Pods, whatever this field says",
-        "label the Service istio.io/global=true, and call its cluster-local name",
+        "label the Service istio.io/global=true in place of solo.io/service-scope, and call its"
+        " cluster-local name",
+    )
+    ScopeOverridesGlobalLabel = Warn[str](
+        "{host} does not reach other clusters: solo.io/service-scope wins over istio.io/global, and gives"
+        " only a global name",
+        "remove solo.io/service-scope from the Service and its Namespace, or label the Service"
+        " solo.io/service-takeover=true",
+    )
+    DistributionIgnored = Warn[str, str](
+        "calls to {host} spread over all clusters: istiod does not know {distribution}",
+        "write PreferClose, which prefers the caller's network, then its region and zone",
     )
     DistributionBeforeSteering = Warn[str](
         "calls to {host} prefer near endpoints, because istiod applies the traffic distribution first",
@@ -67,6 +78,10 @@ class AddonProblem(Area):
     RouteStaysHere = Warn[str, str](
         "{route} leads to {backend}, which gets no endpoints of other clusters",
         "route to Services with the label istio.io/global=true, one for each version",
+    )
+    BackendStaysHere = Warn[str, str](
+        "{route} leads to {backend}, which cannot fail over to another cluster",
+        "label that Service istio.io/global=true, here and in the other clusters",
     )
     RouteHasNoEndpoint = Error[str, str](
         "{route} leads to {backend}, which has no ready Pod here and gets none of other clusters",

@@ -57,7 +57,7 @@ class IstiodProblem(Area):
         'route them to the Service itself, or write "false" if they may skip the waypoint',
     )
     DistributionUnknownToIstiod = Warn[str](
-        "istiod serves {distribution} as PreferClose", "write PreferClose, which has the same effect"
+        "for the global name, istiod takes {distribution} as PreferClose", "write PreferClose"
     )
     NodeLocalOnlyPreferred = Warn[()](
         "a ServiceEntry has no such field: the global name only prefers endpoints on the same node",

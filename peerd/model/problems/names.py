@@ -43,9 +43,9 @@ class NameProblem(Area):
         "set solo.io/service-scope=global on a ServiceEntry for that host, or"
         " solo.io/service-scope=cluster on this Service",
     )
-    TakeoverHeadless = Error[str](
-        "{host} is headless: it resolves only to Pods of this cluster",
-        "call other clusters by the global name, or give the Service a cluster IP",
+    TakeoverHeadless = Error[str, str](
+        "{host} is headless: it resolves only to Pods of this {cluster_or_network}",
+        "give the Service a cluster IP, or call other clusters by its global name, if it has one",
     )
     NoTcpPort = Error[()](
         "has no TCP port, but other clusters can only be reached by TCP",

@@ -294,6 +294,8 @@ _NO_FAULTS = frozenset(
         Reason.STANDBY,
         Reason.NO_WEIGHT,
         Reason.FEW_READY,
+        Reason.FARTHER,
+        Reason.SMALL_SHARE,
         Reason.NO_GLOBAL_NAMES,
     }
 )
@@ -340,7 +342,10 @@ def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Finding:
         advice = _see(
             "services", "In each cluster, read the condition Reachable: `kubectl get service NAME -o yaml`."
         )
-        return Finding(level, "not served", "no cluster has a healthy endpoint", advice)
+        unused = [f"{found.cluster} {found.reason.text}" for found in clusters if found.healthy]
+        return Finding(
+            level, "not served", some(unused) if unused else "no cluster has a healthy endpoint", advice
+        )
     if effect is Effect.MOVED:
         text = f"{some(faults)}; calls go to {some([each.cluster for each in called])}"
         return Finding(CheckProblem.CallsAvoidCluster.severity, "moved", text, _SEE_SILENT_PEER)

@@ -1,6 +1,5 @@
 """In mode addon, istiod's proxies reach peers by ordinary and global names, and by no other name."""
 
-
 import pytest
 
 from peerd.limits import SELECTED_ACCOUNTS

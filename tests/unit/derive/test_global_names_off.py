@@ -8,13 +8,15 @@ from peerd.model.changes import IstiodChange
 from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
 from peerd.model.mode import RunMode
+from peerd.model.routing import Affected
+from peerd.peering.core.resources import decode_federated_service, service_payload
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED, service_conditions
 from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import SAFE
 from tests.support.rigs import explained
 from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
 from tests.support.rigs.clusters import Cluster, namespace, put, service, system
-from tests.support.rigs.routing import HOST, SERVICE, Mesh, change, notes, percent, pods, reviews
+from tests.support.rigs.routing import FAILING, HOST, SERVICE, Mesh, change, notes, percent, pods, reviews
 from tests.unit.derive.builders import GLOBAL, manifest
 
 SHARED = partial(reviews, labels=BY_RULE)
@@ -26,7 +28,7 @@ def off(*east, **options):
 
 
 def with_west_off(**options):
-    mesh = Mesh([service("reviews", BY_RULE)], objects=SHARED, **options)
+    mesh = Mesh([service("reviews", BY_RULE)], objects=SHARED, mode=RunMode.STANDALONE, **options)
     objects = [system(mesh.network("west")), namespace("shop"), IstiodChange(SAFE), *SHARED("west")]
     mesh.peers["west"] = Cluster("west", objects, mode=RunMode.ADDON, global_names=False)
     change(mesh, "west")
@@ -41,6 +43,7 @@ def test_only_the_cluster_local_name_exists_and_it_reaches_peers(flat):
     assert mesh.east.world.served_names.keys() == [f"shop/{ORDINARY}"]
     conditions = service_conditions("east", [*mesh.east.federation.values()], (), ())
     assert {FEDERATED, REACHABLE, ROUTED} <= {found.type for found in conditions if found.status == "True"}
+    assert not mesh.east.generated
     assert HOST not in str(conditions)
     assert mesh.east.codes(SERVICE) == []
 
@@ -50,6 +53,9 @@ def test_a_peer_calls_us_only_by_the_cluster_local_name(flat):
     mesh = with_west_off(flat=flat)
     assert percent(mesh, ORDINARY) == {"west": 50, "north": 50}
     assert percent(mesh, HOST) == {"north": 100}
+    assert "west has global names off" in mesh.conditions()[ROUTED][1]
+    export = mesh.peers["west"].exports["shop/reviews"]
+    assert decode_federated_service(service_payload(export)).main_host == ORDINARY
     assert [*mesh.peers["west"].gateway_clusters] == [f"{ORDINARY}:80"]
     assert all(found.places for found in mesh.peers["west"].gateway_endpoints.values())
     assert mesh.east.probed_services["istio-system/west", "shop/reviews"].host == ("" if flat else ORDINARY)
@@ -62,6 +68,12 @@ def test_a_peer_calls_us_only_by_the_cluster_local_name(flat):
 )
 def test_a_service_that_asks_for_a_global_name_is_told(asking):
     assert off(asking, *pods("east")).east.codes(SERVICE) == ["GlobalNamesOff"]
+
+
+def test_a_lost_peer_affects_only_the_names_that_exist():
+    mesh = off(*SHARED("east"))
+    mesh.probed("west", FAILING)
+    assert mesh.east.affected == {"istio-system/west": Affected(moved=1)}
 
 
 def test_conflicts_between_clusters_are_still_reported():
@@ -95,7 +107,8 @@ def test_explain_follows_the_local_name_and_says_why_the_global_one_fails(cluste
     shared = kube_objects.service("reviews", BY_RULE, ports=[attached.HTTP])
     trees = {"east": [attached.CLIENT, shared], "west": [attached.SERVER, shared]}
     mesh = explained.Mesh(mode=RunMode.ADDON, without_names=[cluster], **trees)
-    assert explained.outcome(mesh.explain(ORDINARY, developer=developer)) == "works"
+    outcome = "unknown policy west" if developer else "works"  # developers cannot read mesh-wide policies
+    assert explained.outcome(mesh.explain(ORDINARY, developer=developer)) == outcome
     assert f"{cluster} has global names off" in mesh.explain(HOST, developer=developer).verdict
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import CLIENT, HOST, HTTP, ORDINARY, SERVER, TO_SERVICE, policy, waypoint
@@ -52,14 +53,22 @@ def test_it_names_the_clusters_that_answer(east, host, clusters, networks):
 @pytest.mark.parametrize(
     ("code", "east"),
     [
-        ("SelectorsOverlap", [PLAIN, service("twin", BY_RULE, selector={"app": "reviews"})]),
-        ("SelectorNeeded", [service("reviews", BY_RULE, selector={})]),
+        ("NotGlobalToIstiod", [service("reviews", {"solo.io/service-scope": "global-only"})]),
+        ("ScopeOverridesGlobalLabel", [service("reviews", BY_RULE | {"solo.io/service-scope": "global"})]),
     ],
 )
 def test_it_names_what_keeps_a_peer_out_of_a_service(code, east):
     mesh = mesh_of(east)
     assert mesh.explain(ORDINARY).decisive.code == code
     assert answering(mesh.explain(HOST)) == {"west"}
+
+
+@pytest.mark.parametrize("host", [HOST, ORDINARY])
+def test_it_follows_no_call_to_a_peer_that_the_mirror_leaves_out(host):
+    many = [
+        pod(f"p{n}", "reviews", f"10.7.0.{n + 1}", account=f"a{n}") for n in range(SELECTED_ACCOUNTS.value)
+    ]
+    assert mesh_of([PLAIN], [PLAIN, *many]).explain(host).decisive.code == "TooManyAccounts"
 
 
 def passing(mesh):
@@ -91,3 +100,10 @@ def test_otherwise_the_second_waypoint_judges_too(more, ca):
         mesh.explain(ORDINARY, headers={":method": "GET", ":path": "/"}).decisive.code
         == "WaypointDoesNotAllow"
     )
+
+
+@pytest.mark.parametrize(("weights", "west"), [("east=90,west=10", 0), ("east=60,west=40", 50)])
+def test_it_gives_the_shares_that_whole_pods_allow(weights, west):
+    steered = service("reviews", BY_RULE, ports=[HTTP], annotations={"peering.peerd.io/weights": weights})
+    (hop,) = (hop for hop in mesh_of([steered, OURS]).explain(ORDINARY).hops if hop.destinations)
+    assert {to.cluster: 100 * to.share for to in hop.destinations} == {"east": 100 - west, "west": west}
