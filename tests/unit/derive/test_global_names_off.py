@@ -17,6 +17,7 @@ from tests.support.rigs import explained
 from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
 from tests.support.rigs.clusters import Cluster, namespace, put, service, system
 from tests.support.rigs.routing import FAILING, HOST, SERVICE, Mesh, change, notes, percent, pods, reviews
+from tests.unit.derive import sidecars
 from tests.unit.derive.builders import GLOBAL, manifest
 
 SHARED = partial(reviews, labels=BY_RULE)
@@ -74,6 +75,14 @@ def test_a_lost_peer_affects_only_the_names_that_exist():
     mesh = off(*SHARED("east"))
     mesh.probed("west", FAILING)
     assert mesh.east.affected == {"istio-system/west": Affected(moved=1)}
+
+
+def test_a_bridge_asks_our_proxies_for_the_cluster_local_name():
+    objects = sidecars.west(sidecars.AMBIENT).inputs
+    west = Cluster("west", objects, mode=RunMode.ADDON, global_names=False)
+    (way,) = {found.bridge for found in west.gateway_endpoints.values()} - {""}
+    assert west.gateway_bridges[way].authority == "old.shop.svc.cluster.local:80"
+    assert west.gateway_endpoints[west.gateway_clusters[way].endpoints].places
 
 
 def test_conflicts_between_clusters_are_still_reported():

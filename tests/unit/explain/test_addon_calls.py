@@ -65,9 +65,7 @@ def test_it_names_what_keeps_a_peer_out_of_a_service(code, east):
 
 @pytest.mark.parametrize("host", [HOST, ORDINARY])
 def test_it_follows_no_call_to_a_peer_that_the_mirror_leaves_out(host):
-    many = [
-        pod(f"p{n}", "reviews", f"10.7.0.{n + 1}", account=f"a{n}") for n in range(SELECTED_ACCOUNTS.value)
-    ]
+    many = [pod(f"p{n}", "reviews", f"10.7.{n}.1", account=f"a{n}") for n in range(SELECTED_ACCOUNTS.value)]
     assert mesh_of([PLAIN], [PLAIN, *many]).explain(host).decisive.code == "TooManyAccounts"
 
 

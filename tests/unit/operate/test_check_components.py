@@ -41,6 +41,12 @@ def test_dns_capture_must_be_on(data):
     assert "--namespace kube-system --reuse-values --set ambient.dnsCapture=true" in problem.fix
 
 
+def test_dns_capture_may_be_off_without_global_names():
+    east = cluster("east", istio_cni_configuration=({"metadata": metadata("istio-cni-config"), "data": {}},))
+    east.page("overview")["globalNames"] = False
+    assert all(line.level < Level.WARNING for line in lines(components.dns, east))
+
+
 def test_dns_capture_is_unknown_without_istios_cni():
     with pytest.raises(UnknownError, match="istio-cni-config"):
         lines(components.dns, cluster("east", istio_cni_configuration=()))
