@@ -51,7 +51,9 @@ def audience(*authorities):
 
 
 @contextlib.asynccontextmanager
-async def running(directory, chosen, *, importers=None, serials=()):
+async def running(
+    directory, chosen, *, importers=None, serials=(), pod_does=lambda _reader, writer: writer.close()
+):
     pod = f"{address_block()}.10"
     names = (
         OPEN,
@@ -65,19 +67,23 @@ async def running(directory, chosen, *, importers=None, serials=()):
     gateway.other_pem = (("east.example", roots), ("north.example", roots))
     gateway.audiences, gateway.importers = {CHOSEN: chosen, NOBODYS: Audience()}, importers
     gateway.revoked = serials
-    server = await asyncio.start_server(lambda _reader, writer: writer.close(), pod, 15008)
+    server = await asyncio.start_server(pod_does, pod, 15008)
     async with server, gateway.running():
         yield gateway
     assert "script log" not in gateway.log.read_text()
 
 
-async def statuses(gateway, signer, *names, attached=None, domain="east.example", headers=None):
-    """Call *names* with a certificate of *signer* and the *attached* CAs."""
+def certificate(gateway, signer, attached=None, domain="east.example"):
     key, now = pem.new_key(), time.time()
     uri = x509_builder.uri_san(f"spiffe://{domain}/ns/shop/sa/client")
     leaf = x509_builder.sign_leaf(signer, key.public_key(), [uri], utc(now), utc(now + 3600))
     chain = [each.certificate for each in ((signer,) if attached is None else attached)]
-    shown = TlsMaterial(pem.write_certificates(leaf, *chain), pem.write_key(key), gateway.ca.roots_pem)
+    return TlsMaterial(pem.write_certificates(leaf, *chain), pem.write_key(key), gateway.ca.roots_pem)
+
+
+async def statuses(gateway, signer, *names, attached=None, domain="east.example", headers=None):
+    """Call *names* with a certificate of *signer* and the *attached* CAs."""
+    shown = certificate(gateway, signer, attached, domain)
     return [await hand_made.connect(gateway.hbone, shown, name, headers=headers) for name in names]
 
 
@@ -171,3 +177,35 @@ async def test_a_waypoint_is_refused_at_once_after_its_grant_and_later_after_a_f
         await gateway.load_rules(rules_for_easts_waypoint("circle", withdrawn=[NOBODYS]))
         assert await is_refused()
         await gateway.until_logged('"route":"waypoint-refused"')
+
+
+async def echo(reader, writer):
+    with contextlib.closing(writer), contextlib.suppress(ConnectionError):
+        while data := await reader.read(1 << 16):
+            writer.write(data)
+
+
+async def test_an_open_tunnel_of_a_waypoint_ends_when_its_way_changes_but_a_fail_over_may_finish(tmp_path):
+    said = {"x-istio-source": "waypoint"}
+
+    def opened():
+        return hand_made.open_tunnel(gateway.hbone, certificate(gateway, EAST), OPEN, said)
+
+    async def has_ended():
+        await tunnel.write(b"ping")
+        return await tunnel.read() != b"ping"
+
+    async def is_refused():
+        return await statuses(gateway, EAST, OPEN, headers=said) == [503]
+
+    async with running(tmp_path, audience(EAST), pod_does=echo) as gateway:
+        for way in ("passes", "enters", "hides"):
+            async with opened() as tunnel:
+                assert not await has_ended()
+                await gateway.load_rules(rules_for_easts_waypoint(way))
+                await until(has_ended, what=f"the end after {way}", pause=0.2)
+        await gateway.load_rules(rules_for_easts_waypoint("enters"))
+        async with opened() as tunnel:
+            await gateway.load_rules(rules_for_easts_waypoint("circle"))
+            await until(is_refused, what="the refusal", pause=0.5)
+            assert not await has_ended()

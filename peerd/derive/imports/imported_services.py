@@ -187,6 +187,7 @@ class Source(Record, frozen=True):
     same_segment: bool
     namespaces: frozenset[str] | None  # the allowed ones; None: all
     origin: Origin
+    network: str  # as the peer itself names it
     bridges: bool = False  # whether our callers can use the peer's bridges
     service_health: Mapping[str, Health] = {}  # of the services that are not good
 
@@ -270,12 +271,25 @@ class Imports:
         if (health := source.service_health.get(key[1])) is not None:
             origin = shared(msgspec.structs.replace(source.origin, service_health=health))
             imported = msgspec.structs.replace(imported, origin=origin)
+        if service.capacity and all(place.network != source.network for place in service.capacity):
+            imported = self._in_other_networks(ctx, imported)
         if service.waypoint:
             imported = msgspec.structs.replace(imported, pairing=shared(self._pairing(ctx, service)))
         if not service.bridge or not source.bridges:
             return imported
         direct = ctx.get(self.endpoints, key)
         return _with_bridge(imported, has_direct_pods=direct is not None and direct.amount > 0)
+
+    def _in_other_networks(self, ctx: Context, imported: Import) -> Import:
+        """Judge an import by the gateways into the networks of its endpoints, which a peer may have left."""
+        origin, networks = imported.origin, sorted({place.network for place in imported.service.capacity})
+        health = min(self._gateways.best_health(ctx, origin.peer, network) for network in networks)
+        origin = msgspec.structs.replace(
+            origin,
+            gateway_health=max(health, origin.gateway_health),
+            pod_health=max(health, origin.pod_health),
+        )
+        return msgspec.structs.replace(imported, origin=shared(origin))
 
     def _accept(self, ctx: Context, source: Source | None, service: FederatedService) -> Import | None:
         imported = None if source is None else accept(source, service, self._settings.system_namespace)
@@ -321,6 +335,7 @@ def source_of(
         same_segment=info.segment == segment.name,
         namespaces=IMPORT_NAMESPACES.read(meta),
         origin=origin,
+        network=info.network,
     )
 
 

@@ -1,6 +1,7 @@
 """A caller that makes its own tunnels through a test's gateway, so it can do what a ztunnel never would."""
 
 import asyncio
+import contextlib
 
 from peerd.demo.pipes import HboneError, Http2, RefusedError, SocketPipe, TlsPipe
 from peerd.transport.tls import client_context
@@ -28,6 +29,15 @@ async def connect(gateway, material, outer, inner="", headers=None):
         return refused.status
     except (HboneError, ConnectionError) as error:
         return f"broken: {error}"
+    finally:
+        await http.close()
+
+
+@contextlib.asynccontextmanager
+async def open_tunnel(gateway, material, authority, headers):
+    http = await _open(SocketPipe(*await asyncio.open_connection(*gateway)), material)
+    try:
+        yield await http.connect(authority, headers)
     finally:
         await http.close()
 

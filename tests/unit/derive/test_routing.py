@@ -3,16 +3,18 @@
 import pytest
 
 from peerd.model.address import Locality
+from peerd.model.changes import PeerChange
 from peerd.model.diagnostic import Level
-from peerd.model.federation import Freshness
+from peerd.model.federation import Freshness, PeerView
 from peerd.model.generated import GeneratedWorkloadEntry
+from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.routing import DATA_PLANE, Affected, Effect, Probed, ProbedAddress, Reason
 from peerd.observe.page import findings
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
 from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import RefusedError
-from tests.support.rigs.clusters import gone, put, service
+from tests.support.rigs.clusters import gone, put, remote_gateway, service, system
 from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
@@ -248,3 +250,17 @@ def test_status_and_page_say_where_calls_go_and_are_not_green_while_they_fail():
 def test_the_status_says_if_no_cluster_has_an_endpoint():
     mesh = Mesh(objects=lambda _name: [service("reviews", GLOBAL)], mode=RunMode.STANDALONE)
     assert mesh.conditions()[ROUTED] == ("False, NoEndpoints", f"no cluster has a ready endpoint for {HOST}")
+
+
+@pytest.mark.parametrize("network", ["elsewhere", "east"])
+def test_endpoints_in_a_network_that_the_peer_has_left_take_no_last_path_away(network):
+    """A peer's description arrives before its services, which still name the old network."""
+    mesh, link = Mesh(), ObjectKey("istio-system", "west")
+    mesh.probed("north", FAILING)
+    west = mesh.peers["west"]
+    west.apply([system(network)])
+    moved = PeerChange(link, PeerView(link, west.info, Freshness.FRESH))
+    mesh.east.apply([remote_gateway("west", network, ADDRESSES["west"]), moved])
+    assert mesh.shares() == {"north": 1}
+    mesh.east.pull("west", west)
+    assert mesh.shares() == {"west": 1}
