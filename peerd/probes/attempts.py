@@ -80,7 +80,7 @@ class WorkloadCheck:
             self._failure = failure
         else:
             target.position = position  # stay with what answers
-            group.note_answer(target)
+            group.note_answer(target, self._dialling.clock.monotonic())
         return failure
 
     async def _ask_endpoint(self, target: Target, endpoint: Workload) -> str:

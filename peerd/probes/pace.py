@@ -11,7 +11,9 @@ from peerd.model.retry import TokenBucket
 from peerd.probes.checks import Checks
 
 _AFTER_FAILURE = 0.2
-_STEP = 0.25  # seconds; a longer pause of our own process counts only this much against a path
+_STEP = 0.25  # seconds; a longer pause of our own process counts about this much against a path
+_JITTER = 0.05  # seconds by which a step may end late although peerd ran
+_PAUSED = 1.0  # seconds; a check in which peerd lost more time gets a second run
 _ROUND = 0.125  # seconds; waking up for each check alone would cost more than the check (D54)
 _WHOLE_RATE = PROBES.value / 2  # handshakes a second for failed paths, and as many for all others
 _PROVEN_SECONDS = 9.0  # the shortest time between two whole handshakes, if those between them are partial
@@ -26,8 +28,17 @@ async def check(attempt: Attempt, waits: Sequence[float]) -> str:
     *waits* says how long each attempt may take before the next one starts beside it. So lost packets do not
     count, and the check takes no longer than its first attempt. The time passes in short steps. So a peerd
     that is too busy to read the answer waits longer, instead of moving calls away from a healthy cluster.
+    A far end may hang up on a peerd that pauses, so a failure after a pause must happen again to count.
     """
-    loop = asyncio.get_running_loop()
+    failure, lost = await _run(attempt, waits)
+    if failure and lost > _PAUSED:
+        failure, _ = await _run(attempt, waits)
+    return failure
+
+
+async def _run(attempt: Attempt, waits: Sequence[float]) -> tuple[str, float]:
+    """Also return the seconds in which peerd did not run."""
+    loop, lost = asyncio.get_running_loop(), 0.0
     running: list[asyncio.Task[str]] = []
     failure = ""
     try:
@@ -39,17 +50,19 @@ async def check(attempt: Attempt, waits: Sequence[float]) -> str:
             while running and left > 0:
                 step, began = min(left, _STEP), loop.time()
                 done, _ = await asyncio.wait(running, timeout=step, return_when=asyncio.FIRST_COMPLETED)
-                left -= min(step, loop.time() - began) if done else step
+                took = loop.time() - began
+                counted = min(took if done else max(took, step), step + _JITTER)
+                left, lost = left - counted, lost + took - counted
                 if not done:
                     continue
                 results = [task.result() for task in running if task in done]
                 if not all(results):
-                    return ""
+                    return "", lost
                 failure, running = results[0], [task for task in running if task not in done]
     finally:
         for task in running:
             task.cancel()
-    return failure or f"no answer within {sum(waits):.1f} s"
+    return failure or f"no answer within {sum(waits):.1f} s", lost
 
 
 class Rate:

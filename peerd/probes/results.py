@@ -65,6 +65,13 @@ class LinkResults:
     def is_empty(self) -> bool:
         return not (self.addresses or self.targets or self.endpoints) and self.known == ProbedLink()
 
+    def was_watched(self, time: float) -> bool:
+        """Whether we have known the peer since *time*: its gateway was good, or its Pods were probed."""
+        gateways = (checks for address in self.addresses.values() for checks in address.records.values())
+        return any(checks.health is Health.GOOD and checks.since <= time for checks in gateways) or any(
+            group.checks.health is not None and group.checks.since <= time for group in self.groups.values()
+        )
+
     def entrances(self) -> list[tuple[str, int, str]]:
         """Return the IP address, port and identity of each gateway address that is in use and answers."""
         return [

@@ -1,5 +1,6 @@
 """The services of a peer as probes see them: which one is asked next, and what their silence proves."""
 
+import math
 from collections import OrderedDict
 from collections.abc import Iterator
 from enum import Enum
@@ -15,6 +16,8 @@ from peerd.probes.checks import Checks
 
 SAMPLE = 20
 """If so many namespaces have stopped answering, and no other one answers, the rest need not be asked."""
+NEW_SECONDS = 30.0
+"""How long a peer's gateway and ztunnels may take to learn of a service that it has announced."""
 
 
 class Kind(Enum):
@@ -41,6 +44,7 @@ class Target(msgspec.Struct, eq=False, gc=False):
     position: int = 0  # chooses the Pod, or the port and gateway address, of the next attempt
     asked: int = 0  # the number that its group gave to the last attempt
     answered: int = 0  # the same for the last attempt with an answer
+    known_at: float = -math.inf  # when the peer's proxies must know it
 
     @property
     def namespace(self) -> str:
@@ -49,6 +53,10 @@ class Target(msgspec.Struct, eq=False, gc=False):
     @property
     def answers(self) -> bool:
         return self.answered == self.asked > 0
+
+    def is_new(self, now: float) -> bool:
+        """Whether its silence proves nothing yet."""
+        return not self.answered and now < self.known_at
 
     def put_endpoint(self, uid: str, endpoint: Workload | None) -> None:
         kind, kinds = Kind.PODS if "//Pod/" in uid else Kind.MACHINES, self.endpoints or {}
@@ -87,28 +95,37 @@ class Group:
     def note_attempt(self, target: Target) -> None:
         self._attempts = target.asked = self._attempts + 1
 
-    def note_answer(self, target: Target) -> None:
+    def note_answer(self, target: Target, now: float) -> None:
+        if target.is_new(now) and self.checks.health is Health.FAILING:
+            self.checks.forgive()  # a new service must not wait because others were broken
         target.answered, self._answered, self._answering = target.asked, self._attempts, target
 
-    def candidates(self) -> Iterator[Target]:
+    def candidates(self, now: float) -> Iterator[Target]:
         """Yield the service that answered last. Then namespaces take turns, because one may be closed."""
         if self._answering is not None and self._answering in self.targets:
             yield self._answering
+        is_failing = self.checks.health is Health.FAILING
+
+        def waits(target: Target) -> bool:
+            return not is_failing and target.is_new(now)
+
         namespaces = [
-            sorted(each, key=lambda one: (not one.answers, one.asked)) for each in self.namespaces()
+            sorted(targets, key=lambda one: (not one.answers, waits(one), one.asked))
+            for targets in self.namespaces()
         ]
-        namespaces.sort(key=_turn_of)
+        namespaces.sort(key=lambda targets: (waits(targets[0]), _turn_of(targets)))
         yield from map(next, cycle(map(cycle, namespaces)))
 
-    def is_silent(self) -> bool:
+    def is_silent(self, now: float) -> bool:
         """Return whether enough namespaces have been asked since the last answer to give up all services.
 
         A namespace that has never answered may be closed to probes, so it does not speak for others.
         """
-        namespaces = self.namespaces()
+        known = ([one for one in targets if not one.is_new(now)] for targets in self.namespaces())
+        namespaces = list(filter(None, known))
         silent = [each for each in namespaces if any(one.asked > self._answered for one in each)]
         return (
-            len(silent) == len(namespaces)
+            len(silent) == len(namespaces) > 0
             or sum(any(one.answered for one in each) for each in silent) >= SAMPLE
         )
 

@@ -25,7 +25,7 @@ from peerd.probes.base import Probe
 from peerd.probes.checks import Checks
 from peerd.probes.pace import DirectChecks, Rate, Tasks
 from peerd.probes.results import LinkResults
-from peerd.probes.services import FairQueue, Group, Target
+from peerd.probes.services import NEW_SECONDS, FairQueue, Group, Target
 
 log = structlog.get_logger("peerd.probe")
 
@@ -36,6 +36,7 @@ _GROUP_ATTEMPTS = 30
 _AT_ONCE = 6  # checks of services in their first second. A peerd that lacks CPU time must not start more
 _BURST = 500  # of PROBE_CONNECTIONS
 _GATEWAY_FIRST = 0.5  # seconds to wait while no address of a gateway has answered
+_START_SECONDS = 5.0  # services that arrive so soon after our start, or a peer's return, are only new to us
 _FORGET_AFTER = 3  # checks in a row that the gateway did not let in
 
 
@@ -109,7 +110,11 @@ class WorkloadProber:
                 link.endpoints[uid] = endpoint
         before = _healths(link)
         has_results = any(target.checks is not None for target in touched.values())
+        now = self._clock.monotonic()
+        are_new = link.was_watched(now - _START_SECONDS)
         for target in touched.values():
+            if are_new and target.kind is not target.find_kind():
+                target.known_at = now + NEW_SECONDS
             self._place(key, link, target)
         for group in list(link.groups.values()):
             self._start_or_stop(link, group)
@@ -127,8 +132,6 @@ class WorkloadProber:
         target.kind = kind
         if kind is not None:
             group = link.groups[kind] = link.groups.get(kind) or Group(key, kind)
-            if target not in group.targets and group.checks.health is Health.FAILING:
-                group.checks.forgive()  # a new service must not wait because others were broken
             group.targets[target] = None
             if is_shared and target not in group.shared:
                 group.shared[target] = None
@@ -159,13 +162,14 @@ class WorkloadProber:
 
     async def _follow_direct(self, group: Group) -> None:
         async def ask(*, in_part: bool) -> str:
-            check = WorkloadCheck(self._for_groups, group, group.candidates(), in_part=in_part)
+            targets = group.candidates(self._clock.monotonic())
+            check = WorkloadCheck(self._for_groups, group, targets, in_part=in_part)
             return await check.run(_attempts(group))
 
         await self._direct.repeat(
             ask,
             group.checks,
-            lambda failure, _: self._note(group, failure),
+            partial(self._note, group),
             POD_SECONDS,
             few=PROBES.value * POD_SECONDS,
         )
@@ -177,17 +181,17 @@ class WorkloadProber:
             if not self._results(group.link).entrances():
                 await asyncio.sleep(_GATEWAY_FIRST)
                 continue
-            check = WorkloadCheck(self._for_groups, group, group.candidates())
+            check = WorkloadCheck(self._for_groups, group, group.candidates(began))
             failure = await check.run(1 if refused >= _FORGET_AFTER else _attempts(group))
             if not failure or (check.is_conclusive and refused < _FORGET_AFTER):
-                self._note(group, failure)
+                self._note(group, failure, began)
             refused = refused + 1 if failure and not check.is_conclusive else 0
             if refused == _FORGET_AFTER:
                 self._give_up(group, failure)
             await asyncio.sleep(began + SERVICE_SECONDS - self._clock.monotonic())
 
-    def _note(self, group: Group, failure: str) -> None:
-        if failure and not group.is_silent():
+    def _note(self, group: Group, failure: str, began: float) -> None:
+        if failure and not group.is_silent(began):
             return  # the next check asks further namespaces
         answered = group.checks.answers
         self._record(group, group.checks, failure, "gateway_probed", address=group.kind.value)
@@ -236,12 +240,12 @@ class WorkloadProber:
     async def _check_service(self, group: Group, target: Target) -> None:
         began, checks = self._clock.monotonic(), target.checks or Checks()
         check = WorkloadCheck(self._for_services, group, repeat(target))
-        self._running[check] = began
+        self._running[check], is_new = began, target.is_new(began)
         try:
-            failure = await check.run(1 if checks.health is Health.FAILING else _ATTEMPTS)
+            failure = await check.run(1 if is_new or checks.health is Health.FAILING else _ATTEMPTS)
         finally:
             del self._running[check]
-        if not failure or check.is_conclusive:
+        if not failure or (check.is_conclusive and not is_new):
             target.checks = checks
             if failure or checks.health is not None:
                 self._record(group, checks, failure, "service_probed", service=target.name)

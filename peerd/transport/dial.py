@@ -87,7 +87,7 @@ async def dial(
 
     Raises DialError: a step failed.
     """
-    async with connected(ip, port, material, relay) as (reader, writer):
+    async with connected(ip, port, material, relay, SECONDS) as (reader, writer):
         with _step(Step.IDENTITY):
             problem = check(peer_certificate(writer.get_extra_info("ssl_object"), material))
         if problem:
@@ -103,10 +103,10 @@ async def dial(
 
 @asynccontextmanager
 async def connected(
-    host: str, port: int, material: TlsMaterial, relay: Relay | None = None
+    host: str, port: int, material: TlsMaterial, relay: Relay | None = None, seconds: float | None = None
 ) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
     """Yield a connection with mutual TLS, and abort it when the block ends. Raises DialError."""
-    reader, writer = await connect(host, port, material, relay)
+    reader, writer = await connect(host, port, material, relay, seconds)
     try:
         yield reader, writer
     finally:
@@ -114,27 +114,32 @@ async def connected(
 
 
 async def connect(
-    host: str, port: int, material: TlsMaterial, relay: Relay | None = None
+    host: str, port: int, material: TlsMaterial, relay: Relay | None = None, seconds: float | None = None
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Return a connection with mutual TLS. Raises DialError."""
+    """Return a connection with mutual TLS. Raises DialError.
+
+    Each step may take *seconds*. Probes give none, because they count only the time in which peerd runs.
+    """
     with _step(Step.TCP):
-        async with asyncio.timeout(SECONDS):
+        async with asyncio.timeout(seconds):
             if relay is not None and (relayed := await relay.open(host, port)):
                 reader, writer = await asyncio.open_connection(sock=relayed)
             else:
                 reader, writer = await asyncio.open_connection(host, port)
     try:
-        await _start_tls(writer, host, port, material)
+        await _start_tls(writer, host, port, material, seconds)
     except BaseException:
         writer.transport.abort()
         raise
     return reader, writer
 
 
-async def _start_tls(writer: asyncio.StreamWriter, ip: str, port: int, material: TlsMaterial) -> None:
+async def _start_tls(
+    writer: asyncio.StreamWriter, ip: str, port: int, material: TlsMaterial, seconds: float | None
+) -> None:
     try:
         with _step(Step.TLS):
-            async with asyncio.timeout(SECONDS):
+            async with asyncio.timeout(seconds):
                 await writer.start_tls(shared_client_context(material))
     except DialError as error:
         if not isinstance(error.__cause__, ssl.SSLCertVerificationError):

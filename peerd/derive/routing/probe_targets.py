@@ -75,8 +75,10 @@ class ProbeTargets:
             or imported.origin.gateway_health >= Health.FAILING
         ):
             return None
+        # The peer's proxies may lack a global name: it may be switched off there, or not written yet.
+        host = service.local_host if service.local_host in hosts else hosts[0]
         return shared(
-            ProbedService(is_shared, hosts[0], shared(ports), service.identities, bool(service.waypoint))
+            ProbedService(is_shared, host, shared(ports), service.identities, bool(service.waypoint))
         )
 
     def _endpoint(self, ctx: Context, _key: _Key, workload: Workload) -> Workload | None:

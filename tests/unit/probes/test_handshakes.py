@@ -82,3 +82,16 @@ async def test_a_load_balancer_that_accepts_connections_for_nobody_fails(mesh, i
     async with await asyncio.start_server(hang_up, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
         assert await find_failure(probe, "127.0.0.1", port, identity)
+
+
+async def test_a_handshake_outlasts_pauses_of_peerd(gateway, mesh, monkeypatch):
+    """The clock jumps by six seconds in each of the first turns of the loop."""
+    port, probe = await gateway(mesh, []), TlsProbe(FixedTls(mesh.leaf()))
+    loop, paused = asyncio.get_running_loop(), 0
+    clock = loop.time
+    monkeypatch.setattr(loop, "time", lambda: clock() + paused)
+    attempt = asyncio.ensure_future(find_failure(probe, "127.0.0.1", port, IDENTITY))
+    for _ in range(6):
+        await asyncio.sleep(0)
+        paused += 6
+    assert await attempt == ""

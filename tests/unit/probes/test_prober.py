@@ -7,6 +7,7 @@ import pytest
 from peerd.limits import PROBED_ADDRESSES, PROBES, hits
 from peerd.model.federation import Answers
 from peerd.model.routing import Health, ProbedAddress
+from peerd.probes.base import ProbeError
 from peerd.publish.gateway_conditions import Path
 from tests.unit.probes.virtual import IDENTITY, REFUSE, VANISH, A, B, path, with_rig
 
@@ -193,3 +194,20 @@ async def test_among_many_peers_a_partial_handshake_does_not_hide_a_wrong_identi
     assert rig.changed == []
     del rig.answers[A]
     assert await rig.seconds_until(lambda: rig.path is Path.REACHED) < 20
+
+
+@with_rig
+async def test_a_gateway_that_hangs_up_on_a_stopped_peerd_has_no_relapse(rig):
+    await rig.watch(path())
+    rig.answers[A] = REFUSE
+    await rig.seconds_until(lambda: rig.path is Path.UNREACHABLE)
+    del rig.answers[A]
+    await rig.seconds_until(lambda: rig.path is Path.RECOVERING)
+
+    async def stopped_once(_host, _port):
+        del rig.handshake
+        asyncio.get_running_loop()._now += 6
+        raise ProbeError("connection reset")
+
+    rig.handshake = stopped_once
+    assert await rig.seconds_until(lambda: rig.path is Path.REACHED) < 17

@@ -209,6 +209,40 @@ async def test_the_cost_of_many_peers_with_broken_services_has_a_limit(rig):
     assert all(hits(limit) > count for limit, count in zip(limits, before, strict=True))
 
 
+@pytest.mark.parametrize("older", [0, 1])
+@with_rig
+async def test_services_that_the_peers_proxies_do_not_know_yet_count_against_nobody(rig, older):
+    await with_services(rig, older)
+    names = [f"new-{n % 5}/s{n}" for n in range(500)]
+    rig.workloads = {name: [REFUSE] for name in names}
+    rig.add_services(*names)
+    await asyncio.sleep(25)
+    assert rig.ever_faulty == set()
+    rig.workloads = {names[0]: [REFUSE]}
+    await asyncio.sleep(70)
+    assert rig.ever_faulty == {names[0]}
+
+
+@with_rig
+async def test_new_services_neither_hide_dead_workloads_nor_hasten_their_return(rig):
+    names, new = await with_services(rig, 3), [f"new-{n}/web" for n in range(100)]
+    rig.add_services(*new)
+    rig.workloads = {name: [VANISH] for name in (*names, *new, "shop/late")}
+    assert await rig.seconds_until(lambda: rig.path is Path.WORKLOADS_UNREACHABLE) < 9
+    await asyncio.sleep(10)
+    rig.add_services("shop/late")
+    rig.workloads = {name: [VANISH] for name in (*new, "shop/late")}
+    assert await rig.seconds_until(lambda: rig.path is Path.REACHED) > 15
+
+
+@with_rig
+async def test_a_new_peerd_finds_dead_workloads_at_once(rig):
+    rig.workloads["shop/web"] = [VANISH]
+    await rig.watch(path())
+    rig.add_services("shop/web")
+    assert await rig.seconds_until(lambda: rig.faults) < 9
+
+
 # -- on our own network --------------------------------------------------------------------------------------
 
 
