@@ -23,6 +23,7 @@ import msgspec
 from peerd.kube.drift import drift, removal_patch
 from peerd.kube.objects import LiveObject, Ref, live_object
 from peerd.kube.resources import DEPLOYMENT
+from peerd.kube.turns import USUAL_TURN
 from peerd.model.generated import GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL
 from peerd.model.record import Record
@@ -70,8 +71,8 @@ class ManagedObject:
     """The requested state, the live state, and the last write of one object. Times are monotonic."""
 
     __slots__ = (
-        "_last_write", "_owns", "_server_form", "_synced", "edits", "exact", "failures", "is_read", "live",
-        "manifest", "order", "problem", "ref", "requested",
+        "_last_write", "_old_labels", "_owns", "_server_form", "_synced", "edits", "exact", "failures",
+        "is_read", "live", "manifest", "order", "problem", "ref", "requested", "turn",
     )  # fmt: skip
 
     def __init__(self, ref: Ref, owns: Callable[[str], bool]) -> None:
@@ -80,12 +81,15 @@ class ManagedObject:
         self.requested = False  # whether a part of peerd has requested a state
         self.manifest: bytes | None = None  # the requested state; None if the object must not exist
         self.order = 0  # objects with a lower order are written first and deleted last
+        self.turn = USUAL_TURN
         self.exact = True  # whether to remove fields that other programs add
         self.live: LiveObject | None = None
         self.is_read = False  # whether `live` is up to date; if not, read the object before a write
         self._synced: bytes | None = None  # the manifest that `live` matches
         self._last_write: _LastWrite | None = None
         self._server_form = _ServerForm()
+        # Labels that peerd may have applied, and no longer wants. An apply removes those that are ours.
+        self._old_labels: tuple[str, ...] = ()
         self.edits: tuple[str, ...] = ()  # fields that someone else changed, to be reported after the write
         self.failures = 0  # failed writes in a row
         self.problem = ""  # the reported reason of the last failure
@@ -96,6 +100,14 @@ class ManagedObject:
         """Request the state *manifest*. None means that the object must not exist."""
         if self.requested and manifest == self.manifest:
             return Step.NOTHING
+        if manifest is not None and exact and not self.ref.subresource:
+            before = msgspec.json.decode(self.manifest or b"{}")
+            labels = {
+                *self._old_labels,
+                *_labels({} if self.live is None else self.live.tree),
+                *_labels(before),
+            }
+            self._old_labels = tuple(sorted(labels.difference(_labels(msgspec.json.decode(manifest)))))
         self.requested, self.manifest, self.order = True, manifest, order
         self.exact = exact and not self.ref.subresource
         self.failures, self.edits = 0, ()
@@ -150,6 +162,8 @@ class ManagedObject:
         reported = "" if self.live is None else self.live.resource_version
         self.live, self.is_read, self.edits = live_object(answer), True, ()
         version = self.live.resource_version
+        if manifest == self.manifest:
+            self._old_labels = ()
         # The watch may report the write before the answer arrives.
         self._last_write = None if version == reported else _LastWrite(version, now + _ECHO_SECONDS)
         if drift(answer, sent, exact=self.exact, owns=self._owns):
@@ -192,6 +206,8 @@ class ManagedObject:
         """Return the fields in which *live* differs from *manifest*. Ignore the API server's own changes."""
         desired = self.decode(manifest, live)
         fields = drift(live, desired, exact=self.exact, owns=self._owns)
+        if old := [f"metadata.labels[{label}]" for label in self._old_labels if label in _labels(live)]:
+            return (*fields, *old)
         form = self._server_form
         if not fields or (form.manifest, form.fields) != (manifest, encode(_select(live, desired))):
             return fields
@@ -248,6 +264,10 @@ class ManagedObject:
             return Step.NOTHING
         self.problem, self.failures, self.edits = "", 0, ()
         return Step.DONE
+
+
+def _labels(tree: Mapping[str, Any]) -> Mapping[str, str]:
+    return (tree.get("metadata") or {}).get("labels") or {}
 
 
 def _late_until(last: _LastWrite, version: str) -> float:

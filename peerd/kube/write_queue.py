@@ -3,23 +3,35 @@
 import asyncio
 import heapq
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 
 from peerd.kube.managed_object import ManagedObject
 from peerd.kube.objects import Ref, SortKey
+from peerd.kube.turns import Turns, Urgency
+from peerd.model.record import Record
 
 Lane = tuple[str, bool]
 """The key of a group of writes: the resource's plural name, and whether the writes are retries."""
 
 _LANE_WRITES = {False: 32, True: 8}
 """How many concurrent writes a lane allows: for first attempts (False), and for retries (True)."""
+_PATIENCE = 3  # after so many failures in a row, an object waits behind all others
+
+_Line = tuple[tuple[int, bool], Lane]  # lower ranks are served first
+_Step = tuple[tuple[bool, int], Lane]  # the same among the objects of a topic
+
+
+class _Place(Record, frozen=True):
+    line: _Line
+    step: _Step
+    topics: tuple[Hashable, ...]
 
 
 class WriteQueue:
     """Queues each object once, and returns it only after its previous write ends. Times are monotonic.
 
     A webhook may take 30 s for every object of one kind. So each kind has one lane for first attempts and one
-    for retries. A slow lane does not delay other lanes.
+    for retries. A slow lane does not delay other lanes. turns.py says which write comes first.
 
     Every change of the queue sets the event `wake`. The writer sets `idle` when nothing is left to do.
     """
@@ -29,7 +41,9 @@ class WriteQueue:
         self._checks: dict[ManagedObject, int] = {}  # the same for `check_at`
         self._numbers = 0
         self._waiting: list[tuple[float, SortKey, int, ManagedObject]] = []
-        self._ready: dict[Lane, list[tuple[bool, bool, int, SortKey, int, ManagedObject]]] = {}
+        self._ready: dict[ManagedObject, _Place] = {}
+        self._lines: dict[_Line, Turns[ManagedObject]] = {}  # the one that was served last is last
+        self._topics: dict[Hashable, dict[_Step, dict[ManagedObject, None]]] = {}
         self._writing: dict[Ref, Lane] = {}
         self._in_lane: Counter[Lane] = Counter()  # the number of running writes in each lane
         self._deferred: dict[Ref, tuple[int, ManagedObject]] = {}  # due, but still being written
@@ -43,7 +57,8 @@ class WriteQueue:
 
     def add(self, item: ManagedObject, now: float, wait: float) -> None:
         """Queue a write that is due in *wait* seconds. It replaces a queued write of the same object."""
-        self.remove(item)
+        if wait > 0 or self._ready.get(item) != _place(item):  # an object that changes keeps its place
+            self.remove(item)
         turn = self._turns[item] = self._next()
         self.idle.clear()
         if wait > 0:
@@ -52,7 +67,15 @@ class WriteQueue:
             self._push_ready(item, turn)
         self.wake.set()
 
+    def move(self, item: ManagedObject) -> None:
+        """Call this when the object's `turn` has changed."""
+        if item in self._ready:
+            self._drop_ready(item)
+            self._push_ready(item, self._turns[item])
+
     def remove(self, item: ManagedObject) -> None:
+        if item in self._ready:
+            self._drop_ready(item)
         if self._turns.pop(item, 0):
             self.wake.set()
 
@@ -78,20 +101,16 @@ class WriteQueue:
 
     def pop(self) -> ManagedObject | None:
         """Return the first object that is due and whose lane has room. Call `done` after writing it."""
-        first: Lane | None = None
-        for lane, ready in list(self._ready.items()):
-            while ready and ready[0][-2] != self._turns.get(ready[0][-1]):
-                heapq.heappop(ready)  # the write was removed, or queued again for another time
-            if not ready:
-                del self._ready[lane]
-            elif self._in_lane[lane] < _LANE_WRITES[lane[1]]:
-                first = lane if first is None or ready[0] < self._ready[first][0] else first
-        if first is None:
+        line = min(filter(self._has_room, self._lines), key=lambda line: line[0], default=None)
+        if line is None:
             return None
-        item = heapq.heappop(self._ready[first])[-1]
+        turns = self._lines[line] = self._lines.pop(line)
+        item = turns.advance()
+        while (earlier := self._before(item)) is not None:
+            item = earlier
+        lane = self._writing[item.ref] = self._ready[item].line[1]
+        self._in_lane[lane] += 1
         self.remove(item)
-        self._writing[item.ref] = first
-        self._in_lane[first] += 1
         return item
 
     def done(self, ref: Ref) -> None:
@@ -113,20 +132,47 @@ class WriteQueue:
         if item.ref in self._writing:
             self._deferred[item.ref] = turn, item
             return
-        lane = item.ref.resource.plural, item.failures > 0
-        heapq.heappush(self._ready.setdefault(lane, []), (*_rank(item), turn, item))
+        place = self._ready[item] = _place(item)
+        self._lines.setdefault(place.line, Turns()).add(item, item.ref.namespace, item.turn.peer)
+        for topic in place.topics:
+            self._topics.setdefault(topic, {}).setdefault(place.step, {})[item] = None
+
+    def _drop_ready(self, item: ManagedObject) -> None:
+        place = self._ready.pop(item)
+        self._lines[place.line].remove(item)
+        if not self._lines[place.line]:
+            del self._lines[place.line]
+        for topic in place.topics:
+            steps = self._topics[topic]
+            del steps[place.step][item]
+            if not steps[place.step]:
+                del steps[place.step]
+            if not steps:
+                del self._topics[topic]
+
+    def _before(self, item: ManagedObject) -> ManagedObject | None:
+        """Return an object that must be written before *item*, and can be written now."""
+        place = self._ready[item]
+        for topic in place.topics:
+            for step, items in self._topics[topic].items():
+                if step[0] < place.step[0] and self._has_room(step):
+                    return next(iter(items))
+        return None
+
+    def _has_room(self, ranked: _Line | _Step) -> bool:
+        lane = ranked[1]
+        return self._in_lane[lane] < _LANE_WRITES[lane[1]]
 
     def _next(self) -> int:
         self._numbers += 1
         return self._numbers
 
 
-def _rank(item: ManagedObject) -> tuple[bool, bool, int, SortKey]:
-    """Sort first attempts before retries, and writes before deletions. Deletions go in reverse `order`.
-
-    Retries go in the order in which they are due, so that each gets its turn if lanes are full.
-    """
-    if item.failures > 0:
-        return True, False, 0, ("", "", "", "")
-    deletes = item.manifest is None
-    return False, deletes, -item.order if deletes else item.order, item.ref.sort_key
+def _place(item: ManagedObject) -> _Place:
+    """First attempts come before retries, and nothing waits for a retry. Deletions go in reverse `order`."""
+    is_retry, deletes = item.failures > 0, item.manifest is None
+    lane = item.ref.resource.plural, is_retry
+    urgency = item.turn.urgency if item.failures < _PATIENCE else len(Urgency)
+    topics = () if is_retry else dict.fromkeys((item.ref.namespace, topic) for topic in item.turn.topics)
+    step = deletes, -item.order if deletes else item.order
+    return _Place(((urgency, is_retry), lane), (step, lane), tuple(topics))

@@ -34,6 +34,7 @@ from peerd.kube.notices import Notice, Notices, Transition
 from peerd.kube.objects import LiveObject, ObjectRequests, Ref, live_object
 from peerd.kube.pace import ObjectLimits, Overload, keep_working
 from peerd.kube.resources import Resource
+from peerd.kube.turns import USUAL_TURN, Turn
 from peerd.kube.write_queue import WriteQueue
 from peerd.limits import KUBE_WRITE_S, KUBE_WRITES, OBJECT_WRITES, hit
 from peerd.model.clock import Clock
@@ -87,7 +88,13 @@ class Writer:
     # -- requested and live state ------------------------------------------------------------------------
 
     def ensure(
-        self, ref: Ref, manifest: Mapping[str, Any] | None, *, order: int = 0, exact: bool = True
+        self,
+        ref: Ref,
+        manifest: Mapping[str, Any] | None,
+        *,
+        order: int = 0,
+        exact: bool = True,
+        turn: Turn = USUAL_TURN,
     ) -> None:
         """Request that *ref* matches *manifest*. If *manifest* is None, request that *ref* does not exist.
 
@@ -97,10 +104,13 @@ class Writer:
         written first and deleted last. Use *exact* if peerd generates the whole object. The writer then
         removes fields that others add, except in metadata and status. Without *exact*, the API server may add
         defaults. A status is written only after its object exists. For a status, a *manifest* of None removes
-        only the fields that peerd wrote.
+        only the fields that peerd wrote. *turn* gives the write its place among those that wait.
         """
         item = self._item(ref)
         encoded = None if manifest is None else encode(manifest)
+        if item.turn != turn:
+            item.turn = turn
+            self._queue.move(item)
         self._follow(item, item.request(encoded, order=order, exact=exact))
 
     def observe(self, ref: Ref, live: LiveObject | None) -> None:

@@ -21,10 +21,7 @@ LINK_PREFIX = "istio-remote-peer-"
 """The name prefix of links, whether peerd generates them or `peerd multicluster link` creates them."""
 
 GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport", "Service", "Gateway")
-"""The kinds that derivation generates."""
-
-ACCOUNT_PREFIX = f"{GENERATED_PREFIX}account"
-"""The name prefix of WorkloadEntries that only make a Service accept a peer's service account."""
+"""The kinds that derivation generates. Services of earlier versions are only deleted."""
 
 DETOUR_PREFIX = f"{GENERATED_PREFIX}-"
 DETOUR_CLASS = "peerd-detour"
@@ -149,23 +146,12 @@ class GeneratedServiceImport(Record, frozen=True):
     same_node: bool = False  # callers only reach endpoints on their own node
 
 
-class DetourService(Record, frozen=True):
-    """A headless Service whose endpoints are the peers that serve a global name (global_detours.py)."""
-
-    namespace: str
-    name: str
-    labels: tuple[tuple[str, str], ...]
-    selector: tuple[tuple[str, str], ...]
-
-
 class DetourGateway(Record, frozen=True):
-    """Makes istiod take the DetourService at `host` for a waypoint."""
+    """Makes istiod take the mirrored Service at `host` for a waypoint."""
 
     namespace: str
     name: str
     host: str
 
 
-Generated = (
-    GeneratedServiceEntry | GeneratedWorkloadEntry | GeneratedServiceImport | DetourService | DetourGateway
-)
+Generated = GeneratedServiceEntry | GeneratedWorkloadEntry | GeneratedServiceImport | DetourGateway

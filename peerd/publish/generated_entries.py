@@ -1,6 +1,7 @@
 """The objects that peerd generates in its own cluster, and the records that these objects hold."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
 
 import structlog
 
@@ -9,6 +10,7 @@ from peerd.derive.commit import Commit
 from peerd.kube.lease import Permit
 from peerd.kube.resources import SERVICE_ENTRY
 from peerd.kube.writer import Writer
+from peerd.limits import PEER_OBJECTS
 from peerd.model.changes import Change, GeneratedChange, ObjectChange, TakeoverChange
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
@@ -21,6 +23,8 @@ from peerd.publish.generated_objects import GeneratedObjects
 from peerd.publish.host_owners import HostOwners
 
 log = structlog.get_logger("peerd.generated")
+
+_NAMED = 500  # so many objects beyond a peer's limit are also reported on their Services
 
 
 class GeneratedEntries(Allocator):
@@ -50,6 +54,7 @@ class GeneratedEntries(Allocator):
         self._writer = writer
         self._emit = emit
         self._objects = GeneratedObjects(writer)
+        self._clusters: dict[str, str] = {}  # by the key of their link
         self._logged_no_imports = False  # whether we logged why no ServiceImports are written
         # A service can have several entries, for example briefly while an entry is being moved. Each entry
         # records the takeover.
@@ -73,6 +78,12 @@ class GeneratedEntries(Allocator):
         await self._writer.run()
 
     def committed(self, commit: Commit) -> None:
+        for link, peer in (*commit.peers, *commit.mirrors):
+            if peer is None:
+                self._clusters.pop(link, None)
+            elif peer.cluster:
+                self._clusters[link] = peer.cluster
+        self._objects.update_mirrors(commit)
         self._objects.update_names(commit.federation)
         self._objects.update(commit.generated)
         self._objects.update_takeovers(commit.takeovers)
@@ -122,7 +133,7 @@ class GeneratedEntries(Allocator):
 
     def mirrors_taken(self, untaken_links: frozenset[str]) -> None:
         """Say which links' mirrors istiod has not taken yet. Call it before each `delete_unused`."""
-        self._untaken = untaken_links
+        self._objects.mirrors_taken(untaken_links)
 
     def delete_unused(self, unknown: frozenset[str], unsynced: frozenset[str] = frozenset()) -> None:
         """Delete objects that derivation does not need. Call it periodically after the first derivation.
@@ -145,13 +156,20 @@ class GeneratedEntries(Allocator):
     def problems(self) -> tuple[Diagnostic, ...]:
         """The objects that could not be written, with the reason."""
         problems = list(self._objects.diagnostics)
-        for ref, reason in self._writer.problems().items():
-            problems.append(ProcessProblem.WriteRefused(str(ref), "(whole object)", reason))
-            service = self._objects.local_service(str(ref))
-            if service:  # users look at their Service, not at the generated object
-                problems.append(
-                    ProcessProblem.GlobalNameNotWritten(f"Service/{service}", "(global name)", ref, reason)
-                )
+        reasons = {str(ref): reason for ref, reason in self._writer.problems().items()}
+        problems += (ProcessProblem.WriteRefused(key, "(whole object)", why) for key, why in reasons.items())
+        for cluster, keys in sorted(self._objects.unwritten.items()):
+            links = (f"Gateway/{link}" for link, name in self._clusters.items() if name == cluster)
+            where = min(links, default=f"Namespace/{self._system_namespace}")  # its link may not name it
+            problem = ProcessProblem.PeerCausesTooManyObjects(where, "(imports)", cluster, PEER_OBJECTS.value)
+            problems.append(problem)
+            # The link speaks for the rest, because this runs every second.
+            reasons |= dict.fromkeys(islice(keys, _NAMED), problem.message)
+        # Users look at their Service, not at the generated object.
+        problems += (
+            ProcessProblem.GlobalNameNotWritten(f"Service/{service}", "(global name)", key, reasons[key])
+            for service, key in sorted(self._objects.local_services(reasons).items())
+        )
         return tuple(problems)
 
     @property

@@ -9,11 +9,9 @@ from peerd.kube.resources import GATEWAY, SERVICE, SERVICE_ENTRY, SERVICE_IMPORT
 from peerd.model.address import AppProtocol
 from peerd.model.federation import FederatedPort, Takeover
 from peerd.model.generated import (
-    ACCOUNT_PREFIX,
     DETOUR_CLASS,
     GENERATED_VALUE,
     DetourGateway,
-    DetourService,
     Generated,
     GeneratedPort,
     GeneratedServiceEntry,
@@ -29,7 +27,6 @@ from peerd.model.keys import (
     ENTRY_SERVICE,
     ENTRY_TAKEOVER,
     GENERATED_LABEL,
-    ISTIO_EXPORT_TO,
     REDIRECTION,
     TLS_MODE,
 )
@@ -54,8 +51,8 @@ def ref_of(key: str) -> Ref:
 
 
 def order_of(ref: Ref) -> int:
-    """An endpoint is written after the objects that make callers accept its identity."""
-    return 0 if ref.resource is SERVICE_ENTRY or ref.name.startswith(ACCOUNT_PREFIX) else 1
+    """An endpoint is written after the ServiceEntry that makes callers accept its identity."""
+    return 0 if ref.resource is SERVICE_ENTRY else 1
 
 
 def manifest(generated: Generated, takeover: Takeover | None = None, clusters: str = "") -> dict[str, Any]:
@@ -67,8 +64,6 @@ def manifest(generated: Generated, takeover: Takeover | None = None, clusters: s
         return _service_entry(generated, takeover, clusters)
     if isinstance(generated, GeneratedServiceImport):
         return _service_import(generated)
-    if isinstance(generated, DetourService):
-        return _detour_service(generated)
     if isinstance(generated, DetourGateway):
         return _detour_gateway(generated)
     return _workload_entry(generated)
@@ -138,13 +133,6 @@ def _workload_entry(entry: GeneratedWorkloadEntry) -> dict[str, Any]:
     # Without this label, istiod assumes that every WorkloadEntry with a service account has a sidecar.
     tls_mode = (TLS_MODE, "istio" if entry.sidecar or entry.bridged else "disabled")
     return {"metadata": _metadata(entry, (*entry.labels, tls_mode), annotations), "spec": _nonempty(spec)}
-
-
-def _detour_service(service: DetourService) -> dict[str, Any]:
-    port = {"name": "tcp-hbone", "port": HBONE_PORT, "protocol": "TCP", "targetPort": HBONE_PORT}
-    spec = {"clusterIP": "None", "selector": dict(service.selector), "ports": [port]}
-    # Only ztunnels need the Service, and they ignore this annotation.
-    return {"metadata": _metadata(service, service.labels, {ISTIO_EXPORT_TO.name: "~"}), "spec": spec}
 
 
 def _detour_gateway(gateway: DetourGateway) -> dict[str, Any]:

@@ -9,26 +9,36 @@ after a restart with an empty state directory:
   and identities in ServiceEntries, because several peers can contribute to one ServiceEntry.
 - While a peer is *unsynced*, its stored imports may be outdated, and another replica may have written newer
   objects. So peerd keeps those objects of the peer that this process has never derived.
+- Neither rule keeps the WorkloadEntries of an *avoided* peer: its mirror says that it is dead or drained.
 
 ServiceImports are written only while the API server has that kind.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
 
+from peerd.derive.commit import Commit
+from peerd.derive.names.generated_names import detour_name, private_selector
 from peerd.kube.objects import LiveObject, Ref
-from peerd.kube.resources import GATEWAY, SERVICE, SERVICE_IMPORT
+from peerd.kube.resources import GATEWAY, SERVICE_ENTRY, SERVICE_IMPORT, WORKLOAD_ENTRY
+from peerd.kube.turns import Turn, Urgency
 from peerd.kube.writer import Writer
 from peerd.limits import GENERATED_BYTES, hit
 from peerd.model.changes import GeneratedChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName, Takeover
-from peerd.model.generated import DetourGateway, Generated, GeneratedServiceEntry, GeneratedServiceImport
-from peerd.model.keys import ENTRY_CLUSTERS, ENTRY_GATEWAY
+from peerd.model.generated import (
+    DetourGateway,
+    Generated,
+    GeneratedServiceEntry,
+    GeneratedServiceImport,
+    GeneratedWorkloadEntry,
+)
 from peerd.model.problems.process import ProcessProblem
-from peerd.model.record import Record
+from peerd.publish.generated_facts import Facts, facts_of, keep
+from peerd.publish.generated_handover import Handover
 from peerd.publish.generated_manifests import (
     RESOURCES,
     detour_status,
@@ -37,18 +47,10 @@ from peerd.publish.generated_manifests import (
     order_of,
     ref_of,
 )
+from peerd.publish.generated_quota import Quota
 from peerd.publish.service_conditions import list_clusters
 
 _WITH_STATUS = (SERVICE_IMPORT, GATEWAY)
-_WITH_DEFAULTS = (SERVICE, GATEWAY)  # the API server adds fields to these
-
-
-class _LiveEntry(Record, frozen=True):
-    gateway: str  # the link to the object's peer; empty if the object comes from several peers
-    hosts: tuple[str, ...]
-    ports: tuple[dict[str, Any], ...]
-    identities: tuple[str, ...]
-    clusters: str
 
 
 class GeneratedObjects:
@@ -58,7 +60,7 @@ class GeneratedObjects:
         self._writer = writer
         self._wanted: dict[str, Generated] = {}
         self._ever_wanted: set[str] = set()
-        self._live: dict[str, _LiveEntry] = {}
+        self._live: dict[str, Facts] = {}
         self._started = False
         self._silent: frozenset[str] = frozenset()  # Gateways of peers
         self._unsynced: frozenset[str] = frozenset()
@@ -69,25 +71,56 @@ class GeneratedObjects:
         self._with_status: set[str] = set()
         self._may_import = False
         self._imports = 0  # how many are wanted
+        self._avoided: frozenset[str] = frozenset()
+        self._detours: dict[str, GeneratedServiceEntry] = {}  # by the key that the entry's detour would have
+        self._quota = Quota()
+        self._handover = Handover(self._wanted, self._live)
+        self._has_news = False  # for the handover
 
     # -- what is wanted ----------------------------------------------------------------------------------
 
     def update(self, changes: Iterable[tuple[str, Generated | None]]) -> None:
-        for key, generated in changes:
+        changed = dict(changes)
+        self._has_news |= bool(changed)
+        for key, generated in changed.items():
             previous = self._wanted.pop(key, None)
             self._imports += isinstance(generated, GeneratedServiceImport) - isinstance(
                 previous, GeneratedServiceImport
             )
             if isinstance(previous, GeneratedServiceEntry):
                 self._service_entries[previous.service].discard(key)
-            if generated is not None:
+                if self._detours.get(_detour_key(previous)) is previous:
+                    del self._detours[_detour_key(previous)]
+            if generated is None:
+                self._quota.remove(key)
+            else:
                 self._wanted[key] = generated
                 self._ever_wanted.add(key)
             if isinstance(generated, GeneratedServiceEntry):
                 self._service_entries.setdefault(generated.service, set()).add(key)
+                self._detours[_detour_key(generated)] = generated
+        for key, generated in changed.items():
             self._request(key)
             if self._silent and isinstance(generated, GeneratedServiceEntry) and not generated.ports:
                 self._request_service(generated.service)
+        for key in self._quota.with_room():
+            self._request(key)
+
+    def update_mirrors(self, commit: Commit) -> None:
+        """Receive what the mirrors show. Call it before `update`."""
+        self._handover.update(commit.mirrored)
+        self._has_news |= bool(commit.mirrored or commit.mirrors)
+        if commit.mirrors:
+            avoided = {link for link, mirror in commit.mirrors if mirror is not None and mirror.is_avoided}
+            self._avoided = self._avoided.difference(dict(commit.mirrors)) | avoided
+            for key, live in self._live.items() if avoided else ():
+                if live.gateway in avoided and key not in self._wanted:
+                    self._request(key)
+
+    def mirrors_taken(self, untaken: frozenset[str]) -> None:
+        """Receive the links whose mirrors istiod has not taken. The next `start` acts on them."""
+        self._has_news |= untaken != self._handover.untaken
+        self._handover.untaken = untaken
 
     def update_takeovers(self, changes: Iterable[tuple[str, Takeover | None]]) -> None:
         """Receive takeovers that outlive their Services (`Commit.takeovers`, decision D23)."""
@@ -144,13 +177,15 @@ class GeneratedObjects:
                 continue
             key = f"{change.kind}/{change.key}"
             ref = ref_of(key)
-            live = None
+            live, is_new, self._has_news = None, key not in self._live, True
             if change.object is None:
                 self._live.pop(key, None)
                 if key not in self._wanted:
                     self._ever_wanted.discard(key)
             else:
-                self._live[key] = _live_entry(change.object)
+                self._live[key] = facts_of(change.object)
+                if is_new and key not in self._ever_wanted:
+                    self._handover.inherit(key)
                 meta = change.object["metadata"]
                 live = LiveObject(
                     meta.get("uid", ""), meta.get("resourceVersion", ""), change.object, applied=True
@@ -160,33 +195,57 @@ class GeneratedObjects:
                 self._writer.observe(_status(ref), live)
             if ref.resource in _WITH_STATUS:
                 self._request_status(key)
-            if live is not None and key not in self._wanted:
+            if live is not None and (key not in self._wanted or self._quota.is_waiting(key)):
                 self._request(key)
 
     def start(self, silent: frozenset[str], unsynced: frozenset[str] = frozenset()) -> None:
         """Allow writes. Call this when derivation has seen all sources and all known peers.
 
         *silent* and *unsynced* are the Gateways (`<namespace>/<name>`) of peers in these states. Call this
-        again when the sets shrink. Peers that are linked after the first call are ignored, because no
+        again every second or so. Peers that are linked after the first call are ignored, because no
         existing object comes from them.
         """
         if self._started:
             silent, unsynced = silent & self._silent, unsynced & self._unsynced
-            if (silent, unsynced) == (self._silent, self._unsynced):
-                return
+        else:
+            for key in self._live:
+                self._handover.inherit(key)
+        has_changed = not self._started or (silent, unsynced) != (self._silent, self._unsynced)
         self._started, self._silent, self._unsynced = True, silent, unsynced
-        for key in sorted(self._wanted.keys() | self._live.keys()):
-            self._request(key)
+        if has_changed or self._has_news:
+            self._has_news = False
+            keys = self._handover.release((silent | unsynced) - self._avoided, self._avoided)
+            if has_changed:  # existing objects first, because they count against the quota in any case
+                keys = [*sorted(self._live), *sorted(self._wanted.keys() - self._live.keys())]
+            for key in keys:
+                self._request(key)
 
     # -- for others --------------------------------------------------------------------------------------
 
-    def local_service(self, key: str) -> str:
-        """Return the local Service (`<namespace>/<name>`) behind a ServiceEntry, or the empty string."""
-        entry = self._wanted.get(key)
-        if not isinstance(entry, GeneratedServiceEntry):
-            return ""
+    def local_services(self, keys: Collection[str]) -> dict[str, str]:
+        """Return the local Services whose calls depend on objects of *keys*, each with one of these keys."""
+        labelled: dict[tuple[str, tuple[str, str]], set[str]] = {}
+        found = []
+        for key in keys:
+            record = self._detours.get(key) or self._wanted.get(key) or self._live.get(key)
+            if isinstance(record, GeneratedServiceEntry):
+                found.append((record, key))
+            elif isinstance(record, GeneratedWorkloadEntry | Facts):
+                for label in record.labels:
+                    labelled.setdefault((ref_of(key).namespace, label), set()).add(key)
+        for entry in self._detours.values() if labelled else ():
+            # The second selector applies once we have no ready Pod.
+            for selector in filter(None, (entry.selector, private_selector(entry.hosts[0]))):
+                matches = (labelled.get((entry.namespace, label), set()) for label in selector)
+                if selected := set.intersection(*matches):
+                    found.append((entry, min(selected)))
         # A name in `_names` is served only by other clusters, so the Service may not exist in this cluster.
-        return "" if entry.name_key in self._names else entry.service
+        return {entry.service: key for entry, key in reversed(found) if entry.name_key not in self._names}
+
+    @property
+    def unwritten(self) -> Mapping[str, Collection[str]]:
+        """The objects beyond each cluster's limit."""
+        return self._quota.waiting
 
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
@@ -202,7 +261,7 @@ class GeneratedObjects:
             self._request(key)
 
     def _request(self, key: str) -> None:
-        if not self._started:
+        if not self._started or key in self._handover.held:
             return
         ref, live, generated = ref_of(key), self._live.get(key), self._wanted.get(key)
         self._too_large.pop(key, None)
@@ -212,7 +271,9 @@ class GeneratedObjects:
             return  # a silent peer may still export the service: the ServiceImport stays as it is
         if generated is None:
             if live is None or not self._may_be_wanted(key, live.gateway):
-                self._writer.ensure(ref, None, order=order_of(ref))
+                self._writer.ensure(ref, None, order=order_of(ref), turn=self._turn(key, None))
+            return
+        if not self._quota.admit(key, self._causes(key, generated), exists=live is not None):
             return
         takeover, clusters = None, ""
         if isinstance(generated, GeneratedServiceEntry):
@@ -227,14 +288,35 @@ class GeneratedObjects:
             and isinstance(generated, GeneratedServiceEntry)
             and not self._has_closed_name(generated.service)
         ):
-            _keep(tree["spec"], live)
+            keep(tree["spec"], live)
         size = len(msgspec.json.encode(tree))
         if size > GENERATED_BYTES.value:
             hit(GENERATED_BYTES)
             self._too_large[key] = size
             return
-        self._writer.ensure(ref, tree, order=order_of(ref), exact=ref.resource not in _WITH_DEFAULTS)
+        exact = ref.resource is not GATEWAY  # the API server adds defaults to it
+        self._writer.ensure(ref, tree, order=order_of(ref), exact=exact, turn=self._turn(key, facts_of(tree)))
         self._request_status(key)
+
+    def _causes(self, key: str, generated: Generated) -> Sequence[str]:
+        """Return the clusters for which we write an object, or none if our own Service needs it."""
+        if isinstance(generated, GeneratedWorkloadEntry):
+            return (generated.cluster,)
+        if isinstance(generated, GeneratedServiceImport):
+            return generated.clusters
+        entry = generated if isinstance(generated, GeneratedServiceEntry) else self._detours.get(key)
+        name = None if entry is None else self._names.get(entry.name_key)
+        return () if name is None else name.clusters
+
+    def _turn(self, key: str, wanted: Facts | None) -> Turn:
+        live, peer = self._live.get(key), self._quota.cluster_of(key)
+        topics = () if wanted is None else wanted.topics
+        if live is None or ref_of(key).resource not in (SERVICE_ENTRY, WORKLOAD_ENTRY):
+            return Turn(Urgency.USUAL, peer, topics)
+        is_leftover = key not in self._ever_wanted and self._handover.is_harmless(key)
+        is_harmful = not is_leftover and (wanted is None or live.is_harmful(wanted))
+        urgency = Urgency.HARMFUL if is_harmful else Urgency.USUAL
+        return Turn(urgency, peer or live.cluster, topics if topics == live.topics else topics + live.topics)
 
     def _has_closed_name(self, service: str) -> bool:
         """A closed name has no ports. What is kept for a silent peer could open it again."""
@@ -256,9 +338,12 @@ class GeneratedObjects:
         ref = _status(ref_of(key))
         self._with_status.add(key)
         meta = {"namespace": ref.namespace, "name": ref.name}
-        self._writer.ensure(ref, {"metadata": meta, "status": status}, exact=exact)
+        turn = Turn(peer=self._quota.cluster_of(key), topics=())
+        self._writer.ensure(ref, {"metadata": meta, "status": status}, exact=exact, turn=turn)
 
     def _may_be_wanted(self, key: str, gateway: str) -> bool:
+        if gateway in self._avoided or (key not in self._ever_wanted and self._handover.only_selects(key)):
+            return False
         unheard = self._silent if key in self._ever_wanted else self._silent | self._unsynced
         return gateway in unheard if gateway else bool(unheard)
 
@@ -267,31 +352,10 @@ def _status(ref: Ref) -> Ref:
     return msgspec.structs.replace(ref, subresource="status")
 
 
-def _live_entry(tree: Mapping[str, Any]) -> _LiveEntry:
-    spec = tree.get("spec") or {}
-    annotations = tree["metadata"].get("annotations") or {}
-    return _LiveEntry(
-        gateway=annotations.get(ENTRY_GATEWAY, ""),
-        hosts=tuple(spec.get("hosts") or ()),
-        ports=tuple(spec.get("ports") or ()),
-        identities=tuple(spec.get("subjectAltNames") or ()),
-        clusters=annotations.get(ENTRY_CLUSTERS, ""),
-    )
+def _detour_key(entry: GeneratedServiceEntry) -> str:
+    return f"{GATEWAY.kind}/{entry.namespace}/{detour_name(entry.hosts[0])}"
 
 
 def _clusters(name: FederatedName | None) -> str:
     """List all exporters, whatever their state. Otherwise istiod would be busy just when calls must move."""
     return "" if name is None else list_clusters(name.clusters, name.others)
-
-
-def _keep(spec: dict[str, Any], live: _LiveEntry) -> None:
-    """Add to *spec* the values that only *live* has."""
-    spec["hosts"] = [*spec["hosts"], *(host for host in live.hosts if host not in spec["hosts"])]
-    ports = spec.get("ports", [])
-    used = {port["number"] for port in ports} | {port["name"] for port in ports}
-    kept = [port for port in live.ports if not {port.get("number"), port.get("name")} & used]
-    if ports or kept:
-        spec["ports"] = [*ports, *kept]
-    identities = sorted({*spec.get("subjectAltNames", ()), *live.identities})
-    if identities:
-        spec["subjectAltNames"] = identities

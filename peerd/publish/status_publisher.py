@@ -14,7 +14,9 @@ from peerd.derive.imports.entrances import recorded_entrances
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.kube.objects import LiveObject, Ref
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_EXPORT
+from peerd.kube.turns import Turn, Turns, Urgency
 from peerd.kube.writer import Writer
+from peerd.limits import STATUS_REWRITES, hit
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
@@ -23,6 +25,7 @@ from peerd.model.kube.gateway import REMOTE_CLASS, Gateway, GatewayClass
 from peerd.model.kube.meta import KubeObject, ObjectKey, StatusCondition
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
+from peerd.model.retry import TokenBucket
 from peerd.peering.core.session import PeerState
 from peerd.publish import gateway_conditions as gateways
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
@@ -44,6 +47,10 @@ PEERD_CONDITIONS = frozenset(
 _MESSAGE_SECONDS = 60.0
 # After `start`, a link keeps its old conditions until peerd has a result for the peer, but at most this long.
 _START_SECONDS = 15.0
+# If many Services change together, their statuses wait this long. Moving their calls needs the CPU first.
+_FAILOVER_SECONDS = 5.0
+# The status of a Gateway is more than a report: istiod, peers and a new peerd act on it.
+_OF_GATEWAY, _REPORT = Turn(topics=()), Turn(Urgency.REPORT, topics=())
 
 
 class StatusPublisher:
@@ -85,6 +92,9 @@ class StatusPublisher:
         # The published state.
         self._started: float | None = None
         self._changed: dict[tuple[str, ObjectKey], None] = {}
+        self._outdated: Turns[ObjectKey] = Turns()  # Services whose status waits for `_rewrites`
+        self._rewrites = TokenBucket(STATUS_REWRITES.value, STATUS_REWRITES.value, clock.monotonic())
+        self._resume_at: float | None = None  # set while more are outdated than one flush takes
         self._published: set[Ref] = set()
         # The conditions of links, each with the time when it was set.
         self._conditions: dict[tuple[ObjectKey, str], tuple[Condition, float]] = {}
@@ -116,14 +126,14 @@ class StatusPublisher:
             previous = self._names.shown.get(key)
             if previous is not None:
                 _remove(self._service_names, previous.service, key)
-                self._mark("Service", ObjectKey.parse(previous.service))
+                self._mark_service(previous.service)
             if self._started is None:
                 self._names.put(key, name)
             else:
                 self._names.update(key, name, self._clock.monotonic())
             if name is not None:
                 self._service_names.setdefault(name.service, {})[key] = None
-                self._mark("Service", ObjectKey.parse(name.service))
+                self._mark_service(name.service)
 
     def update_diagnostics(
         self, key: str, previous: Iterable[Diagnostic], current: Iterable[Diagnostic]
@@ -146,7 +156,7 @@ class StatusPublisher:
         self._stale = clusters
         for name in self._names.shown.values() if changed else ():
             if changed.intersection(name.clusters):
-                self._mark("Service", ObjectKey.parse(name.service))
+                self._mark_service(name.service)
 
     def shows(self, diagnostic: Diagnostic) -> bool:
         """Return whether a condition shows the diagnostic. Other diagnostics become Events."""
@@ -170,7 +180,8 @@ class StatusPublisher:
             del self._recheck[key]
             self._mark("Gateway", key)
         for name in self._names.release(now):
-            self._mark("Service", ObjectKey.parse(name.service))
+            self._mark_service(name.service)
+        self._take_outdated(now)
         changed, self._changed = self._changed, {}
         for kind, key in changed:
             value = self._objects[kind].get(key)
@@ -182,13 +193,26 @@ class StatusPublisher:
                 if status is None and not any(each.type in PEERD_CONDITIONS for each in _conditions(value)):
                     continue
                 self._writer.observe(ref, _live_object(value))
+            turn = _OF_GATEWAY if isinstance(value, Gateway | GatewayClass) else _REPORT
             if status is None:
                 self._published.discard(ref)
-                self._writer.ensure(ref, None)
+                self._writer.ensure(ref, None, turn=turn)
             else:
                 self._published.add(ref)
                 meta = {"name": key.name} | ({"namespace": key.namespace} if key.namespace else {})
-                self._writer.ensure(ref, {"metadata": meta, "status": status})
+                self._writer.ensure(ref, {"metadata": meta, "status": status}, turn=turn)
+
+    def _take_outdated(self, now: float) -> None:
+        if self._resume_at is None and len(self._outdated) > STATUS_REWRITES.value:
+            hit(STATUS_REWRITES)
+            self._resume_at = now + _FAILOVER_SECONDS
+        while self._outdated and now >= (self._resume_at or now) and not self._rewrites.wait(now):
+            self._rewrites.take(now)
+            key = self._outdated.advance()
+            self._outdated.remove(key)
+            self._mark("Service", key)
+        if not self._outdated:
+            self._resume_at = None
 
     def _status(self, value: KubeObject, now: float) -> dict[str, Any] | None:
         if isinstance(value, Gateway):
@@ -291,9 +315,19 @@ class StatusPublisher:
         if kind == "Service" and key in self._objects["ServiceExport"]:
             self._changed["ServiceExport", key] = None
 
+    def _mark_service(self, service: str) -> None:
+        """One change of a peer may concern every Service. So only a first status is computed at once."""
+        key = ObjectKey.parse(service)
+        if _ref("Service", key) in self._published:
+            self._outdated.add(key, key.namespace)
+        else:
+            self._mark("Service", key)
+
     def _mark_name(self, name: str) -> None:
         kind, _, rest = name.partition("/")
-        if kind in self._objects:
+        if kind == "Service":
+            self._mark_service(rest)
+        elif kind in self._objects:
             self._mark(kind, ObjectKey.parse(rest))
 
 

@@ -22,6 +22,11 @@ class ProcessProblem(Area):
     GlobalNameNotWritten = Warn[object, str](
         "peerd cannot write {object} for this Service: {reason}", "see the reason; peerd tries again"
     )
+    PeerCausesTooManyObjects = Error[str, int](
+        "cluster {cluster} needs more than {most} objects in this cluster, so some of its names or endpoints"
+        " are missing",
+        "export less from there, or set peering.peerd.io/import-namespaces on its link",
+    )
     GeneratedTooLarge = Error[int, int](
         "would have {size} bytes, but the API server accepts at most {most}",
         "give the service fewer accounts, or export it from fewer clusters; the object is unchanged",

@@ -1,10 +1,11 @@
 """Generated objects follow all changes. An object is deleted only with proof that it is no longer wanted."""
 
+import msgspec
 import pytest
 
 from peerd.limits import GENERATED_BYTES, hits
 from peerd.model.federation import FederatedName
-from peerd.model.generated import DetourGateway, DetourService, GeneratedPort
+from peerd.model.generated import DetourGateway, GeneratedPort
 from peerd.model.keys import ENTRY_CLUSTERS
 from tests.support.builders.generated_objects import (
     NOBODY,
@@ -62,15 +63,12 @@ async def test_service_entries_come_first_and_go_last():
 
 async def test_a_detour_gets_its_address_while_a_peer_is_silent_and_is_deleted_later():
     host = "autogen-reviews.shop.svc.cluster.local"
-    detour = (
-        DetourService("shop", "autogen-reviews", (), (("a", "b"),)),
-        DetourGateway("shop", "autogen-reviews", host),
-    )
-    rig = await started(*detour, unheard=frozenset({NORTH}))
+    detour = DetourGateway("shop", "autogen-reviews", host)
+    rig = await started(detour, unheard=frozenset({NORTH}))
     await rig.settle(2)
     status = rig.api.get("gateways", "shop", "autogen-reviews")["status"]
     assert status["addresses"] == [{"type": "Hostname", "value": host}]
-    rig.kept.update((key_of(each), None) for each in detour)
+    rig.kept.update([(key_of(detour), None)])
     rig.kept.start(NOBODY)
     await rig.settle(2)
     assert rig.api.objects == {}
@@ -85,6 +83,16 @@ async def test_unneeded_objects_are_deleted_at_the_next_start():
     second.kept.start(NOBODY)
     await second.settle()
     assert second.names() == ["autogen.shop.reviews", "autogen.west.shop.reviews.0123abcd"]
+
+
+async def test_a_label_of_an_earlier_process_goes_and_that_of_another_program_stays():
+    first = await started(msgspec.structs.replace(endpoints(), labels=(("app", "reviews"), ("old", "x"))))
+    place = "workloadentries", "shop", endpoints().name
+    first.api.get(*place)["metadata"]["labels"]["team"] = "a"
+    second = await started(endpoints(), api=first.api)
+    await second.settle(60)
+    assert {"old", "team"} & second.api.get(*place)["metadata"]["labels"].keys() == {"team"}
+    assert (len(second.api.writes), second.notices) == (2, [])
 
 
 async def test_objects_of_peers_that_have_not_synced_stay():

@@ -7,6 +7,7 @@ import pytest
 
 from peerd.kube.client import KubeClient
 from peerd.kube.writer import Writer
+from peerd.limits import STATUS_REWRITES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecord
 from peerd.model.kube.core import Service
@@ -379,3 +380,34 @@ async def test_a_restart_does_not_wait_again(rig):
     again.statuses.update_names([(KEY, lacking())])
     await again.start(20)
     assert again.api.writes == []
+
+
+async def test_one_change_of_a_peer_rewrites_its_link_at_once_and_its_services_later_and_slowly(rig):
+    names = {
+        f"s{n}": FederatedName(f"shop/s{n}", f"s{n}.shop.mesh.internal", True, ("west",), 1)
+        for n in range(90)
+    }
+    rig.gateway()
+    for name in names:
+        rig.service(name)
+    rig.statuses.update_names(names.items())
+    await rig.start(5)
+    rig.api.requests.clear()
+    rig.statuses.update_stale(frozenset({"west"}))
+    rig.peer(PeerState.STALE, synced=True, error="no answer")
+    await rig.work(4)
+    assert [write[1] for write in rig.api.writes] == ["gateways"]
+    await rig.work(2)
+    assert len(rig.api.writes) == 1 + 2 * STATUS_REWRITES.value
+    await rig.work(3)
+    assert all("stale" in rig.messages("services", "shop", name)[FEDERATED] for name in names)
+
+
+async def test_the_status_of_a_service_waits_for_objects_that_carry_calls(rig):
+    rig.service()
+    rig.statuses.update_names([(KEY, NAME)])
+    rig.statuses.start()
+    rig.statuses.flush()
+    rig.gateway()
+    await rig.work()
+    assert [write[1] for write in rig.api.writes] == ["gateways", "services"]

@@ -1,0 +1,80 @@
+"""What peerd remembers of a generated object in the cluster, and how urgent a change of it is."""
+
+from collections.abc import Hashable, Mapping
+from typing import Any
+
+from peerd.model.keys import (
+    ENTRY_CLUSTER,
+    ENTRY_CLUSTERS,
+    ENTRY_GATEWAY,
+    GENERATED_LABEL,
+    TLS_MODE,
+    USE_WAYPOINT,
+)
+from peerd.model.record import Record
+
+_SELECT_NOTHING = frozenset({GENERATED_LABEL, TLS_MODE, USE_WAYPOINT})  # every entry has these labels
+
+
+class Facts(Record, frozen=True):
+    """The fields of a generated object that decide whether and when it may change."""
+
+    gateway: str  # the link to the object's peer; empty if the object comes from several peers
+    cluster: str
+    clusters: str
+    hosts: tuple[str, ...]
+    ports: tuple[dict[str, Any], ...]
+    identities: tuple[str, ...]
+    address: str
+    waypoint: str
+    labels: tuple[tuple[str, str], ...]  # those by which it may be selected
+    selector: tuple[tuple[str, str], ...]
+
+    @property
+    def topics(self) -> tuple[Hashable, ...]:
+        """What a ServiceEntry and its endpoints have in common."""
+        return self.selector or self.labels
+
+    def is_harmful(self, wanted: "Facts") -> bool:
+        """Whether the object leads calls where the *wanted* one would not."""
+        return (
+            (self.waypoint, self.selector, self.address) != (wanted.waypoint, wanted.selector, wanted.address)
+            or not set(self.hosts) <= set(wanted.hosts)
+            or not _numbers(self) <= _numbers(wanted)
+            or not set(self.topics) <= set(wanted.topics)
+        )
+
+
+def facts_of(tree: Mapping[str, Any]) -> Facts:
+    spec, labels = tree.get("spec") or {}, tree["metadata"].get("labels") or {}
+    annotations, ports = tree["metadata"].get("annotations") or {}, spec.get("ports")
+    selector = spec.get("selector") or (spec.get("workloadSelector") or {}).get("labels") or {}
+    return Facts(
+        gateway=annotations.get(ENTRY_GATEWAY, ""),
+        cluster=annotations.get(ENTRY_CLUSTER, ""),
+        clusters=annotations.get(ENTRY_CLUSTERS, ""),
+        hosts=tuple(spec.get("hosts") or ()),
+        ports=tuple(ports) if isinstance(ports, list) else (),
+        identities=tuple(spec.get("subjectAltNames") or ()),
+        address=spec.get("address", ""),
+        waypoint=labels.get(USE_WAYPOINT, ""),
+        labels=tuple(sorted(label for label in labels.items() if label[0] not in _SELECT_NOTHING)),
+        selector=tuple(sorted(selector.items())),
+    )
+
+
+def keep(spec: dict[str, Any], live: Facts) -> None:
+    """Add to the *spec* of a ServiceEntry the values that only *live* has."""
+    spec["hosts"] = [*spec["hosts"], *(host for host in live.hosts if host not in spec["hosts"])]
+    ports = spec.get("ports", [])
+    used = {port["number"] for port in ports} | {port["name"] for port in ports}
+    kept = [port for port in live.ports if not {port.get("number"), port.get("name")} & used]
+    if ports or kept:
+        spec["ports"] = [*ports, *kept]
+    identities = sorted({*spec.get("subjectAltNames", ()), *live.identities})
+    if identities:
+        spec["subjectAltNames"] = identities
+
+
+def _numbers(facts: Facts) -> set[object]:
+    return {port.get("number") for port in facts.ports}

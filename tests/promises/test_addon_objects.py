@@ -1,0 +1,131 @@
+"""The objects that e6ece763 wrote in mode addon give way to mirrors, and no call is lost or misled."""
+
+import json
+
+import pytest
+
+from peerd.model.keys import ENTRY_CLUSTER
+from tests.promises.addon_cluster import addon_mesh
+from tests.promises.samples import FOURTH
+from tests.support.builders.generated_objects import NORTH, WEST
+from tests.support.reported import Reported
+from tests.support.rigs.clusters import gone, service
+from tests.support.rigs.generated_writes import Replica
+from tests.support.rigs.routing import ADDRESSES, FAILING, change
+
+RELEASED = json.loads((FOURTH / "generated.json").read_text())
+everywhere = pytest.mark.parametrize("network", RELEASED)
+
+
+class Upgrade(Replica):
+    def __init__(self, network="gateways"):
+        self.mesh = addon_mesh(network)
+        super().__init__(self.mesh.east, RELEASED[network])
+        self.untaken = {WEST, NORTH}
+        self.released = dict(self.objects)
+
+    def selected(self, app):
+        """Return the peers whose entries our Service selects."""
+        entries = (tree["metadata"] for tree in self.objects.values())
+        return {meta["annotations"][ENTRY_CLUSTER] for meta in entries if meta["labels"].get("app") == app}
+
+    def left(self, text):
+        return {key for key in self.released.keys() & self.objects.keys() if text in key}
+
+    def lose_imports_of_west(self):
+        change(self.mesh, "west", *(gone("Service", "shop", app) for app in ("reviews", "cart", "ratings")))
+        self.silent = {WEST}
+
+
+@everywhere
+async def test_each_peer_changes_over_when_istiod_has_taken_its_mirror(network):
+    upgrade = Upgrade(network)
+    kept = upgrade.left("WorkloadEntry/" if network == "flat" else "")
+    await upgrade.work()
+    assert kept <= upgrade.objects.keys()
+    assert upgrade.selected("reviews") == {"west", "north"}
+    upgrade.untaken = {NORTH}
+    await upgrade.work()
+    assert {key for key in kept if ".west." not in key} <= upgrade.objects.keys()
+    assert upgrade.selected("reviews") == {"north"}
+    upgrade.untaken = set()
+    await upgrade.work()
+    assert upgrade.objects.keys() == upgrade.mesh.east.generated.keys()
+    assert upgrade.selected("reviews") == set()
+
+
+async def test_endpoints_go_after_their_replacements_and_before_what_they_need():
+    upgrade = Upgrade()
+    upgrade.untaken = set()
+    await upgrade.work()
+    writes = [f"{write[0]} {write[3]}" for write in upgrade.api.writes if "reviews" in write[3]]
+    for first, second in (
+        ("PATCH autogen.west.", "DELETE autogen.west."),
+        ("DELETE autogen.west.", "DELETE autogen.svc."),
+        ("DELETE autogensvc.", "DELETE autogenaccount."),
+        ("DELETE autogensvc.", "DELETE autogen-"),
+    ):
+        places = [[n for n, write in enumerate(writes) if write.startswith(text)] for text in (first, second)]
+        assert max(places[0]) < min(places[1]), (first, second)
+
+
+async def test_an_endpoint_stays_while_its_replacement_is_refused():
+    upgrade = Upgrade()
+    of_envoys = upgrade.left("/autogen.west.")
+    upgrade.untaken, upgrade.refused = set(), "workloadentries"
+    await upgrade.work()
+    assert (upgrade.left("/autogen.west."), upgrade.left("/autogensvc.")) == (of_envoys, set())
+
+
+@pytest.mark.parametrize(
+    ("plural", "apps"), [("workloadentries", ["cart", "reviews"]), ("gateways", ["reviews"])]
+)
+async def test_a_refused_write_shows_on_the_services_whose_calls_it_affects(plural, apps):
+    replica = Replica(addon_mesh("gateways").east)
+    replica.refused = plural
+    await replica.work()
+    shown = [problem for problem in replica.entries.problems if problem.object.startswith("Service/")]
+    assert [problem.object for problem in shown] == [f"Service/shop/{app}" for app in apps]
+    assert shown[0] == Reported("GlobalNameNotWritten", "exceeded quota")
+    replica.refused = ""
+    await replica.work(30)
+    assert replica.entries.problems == ()
+
+
+@everywhere
+@pytest.mark.parametrize("imports", ["synced", "restored", "lost"])
+@pytest.mark.parametrize("fault", ["dead", "drained"])
+async def test_a_dead_or_drained_peer_loses_its_endpoints_and_holds_nothing_back(network, imports, fault):
+    upgrade = Upgrade(network)
+    upgrade.untaken, upgrade.unsynced = {WEST}, set() if imports == "synced" else {WEST}
+    if imports == "lost":
+        upgrade.lose_imports_of_west()
+    await upgrade.work()
+    assert upgrade.selected("cart") == {"west"}
+    if fault == "dead":
+        upgrade.mesh.probed("west", FAILING)
+    else:
+        upgrade.mesh.link("west", ADDRESSES["west"], annotations={"solo.io/draining-weight": "100"})
+    await upgrade.work()
+    assert upgrade.left(".west.") == set()
+    assert upgrade.objects.keys() == upgrade.mesh.east.generated.keys()
+
+
+@everywhere
+async def test_a_name_closes_although_no_mirror_is_taken(network):
+    upgrade = Upgrade(network)
+    await upgrade.work()
+    upgrade.mesh.east.apply([service("cart")])
+    await upgrade.work()
+    assert upgrade.selected("cart") == upgrade.left("/autogen.svc.shop.cart") == set()
+    assert upgrade.selected("reviews") == {"west", "north"}
+
+
+async def test_what_an_older_replica_writes_during_the_rollout_stays_too():
+    replica = Replica(addon_mesh("gateways").east)
+    replica.untaken = {WEST, NORTH}
+    await replica.work()
+    for recorded in RELEASED["gateways"]:
+        replica.api.put(recorded["plural"], recorded["object"])
+    await replica.work()
+    assert "DELETE" not in [write[0] for write in replica.api.writes]
