@@ -12,7 +12,6 @@ from tests.support.rigs.routing import (
     FAILING,
     GOOD,
     HALVES,
-    HOST,
     Mesh,
     behind_waypoint,
     pods,
@@ -22,6 +21,7 @@ from tests.unit.derive import sidecars
 from tests.unit.derive.builders import GLOBAL
 
 WEST = "istio-system/west"
+LOCAL_HOST = "reviews.shop.svc.cluster.local"
 
 
 def two_services(name):
@@ -53,7 +53,7 @@ def test_a_failing_service_loses_its_calls_but_not_its_probes_or_its_last_path(f
 @pytest.mark.parametrize("mode", [RunMode.BESIDE, RunMode.SPLIT])
 def test_istiod_gets_no_entries_of_a_failing_service(mode):
     mesh = Mesh(mode=mode)
-    assert probed(mesh)["shop/reviews"].host == HOST
+    assert probed(mesh)["shop/reviews"].host == LOCAL_HOST
     fail(mesh, "west")
     entries = [key for key, each in mesh.east.generated.items() if isinstance(each, GeneratedWorkloadEntry)]
     assert entries
@@ -89,7 +89,7 @@ def test_a_service_with_a_bridge_is_probed_unless_ztunnels_cross_it():
 def test_a_waypoint_on_our_network_is_probed_through_the_gateway():
     mesh = Mesh(flat=True, objects=behind_waypoint)
     target = probed(mesh)["shop/reviews"]
-    assert (target.host, target.has_waypoint) == (HOST, True)
+    assert (target.host, target.has_waypoint) == (LOCAL_HOST, True)
     assert "spiffe://cluster.local/ns/shop/sa/wp-west" in target.identities
     assert mesh.east.probed_links[WEST] == ProbedLink(needs_gateway=True)
     assert not Mesh(flat=True).east.probed_links
