@@ -29,7 +29,13 @@ from tests.support.rigs.explained import Mesh
 
 ROOT = Path(__file__).parents[2]
 CHARTS = ROOT / "manifests" / "charts"
-SOLVED = frozenset()
+SOLVED = {
+    "BridgeNeedsWaypoint",
+    "SelectorNeeded",
+    "SelectorsOverlap",
+    "SteeringOverlaps",
+    "WaypointInOtherNamespace",
+}
 """The codes of released problems that can no longer occur. No other problem may take one of them."""
 
 
