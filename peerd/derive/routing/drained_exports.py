@@ -7,7 +7,7 @@ import msgspec
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.narrow_names import is_narrow
@@ -30,7 +30,7 @@ class DrainedExports:
         self._has_global_names = given.settings.global_names
         self._own_draining = given.info.draining
         drained = engine.aggregate("drained capacity", (given.global_services.drained_imports,), _drained)
-        self.offers = engine.derive("offers", exports.table, self._offer)
+        self.offers: Collection[str, FederatedService] = engine.derive("offers", exports.table, self._offer)
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 
     def _offer(self, ctx: Context, key: str, service: FederatedService) -> FederatedService | None:
