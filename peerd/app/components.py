@@ -23,9 +23,10 @@ from peerd.gateway.revocations import Revocations
 from peerd.inventories.guard import Guard
 from peerd.inventories.keeper import Inventories
 from peerd.inventories.stores import InCluster, OnDisk, Store
-from peerd.kube.lease import AlwaysAllowed
+from peerd.kube.lease import AlwaysAllowed, Permit
 from peerd.linking.linker import Linking
 from peerd.linking.stores import ClusterLinks, DirectoryLinks, LinkStore
+from peerd.mirror.service import Mirrors
 from peerd.model.changes import Change
 from peerd.model.config import ServeConfig
 from peerd.model.kube.meta import ObjectKey
@@ -106,6 +107,7 @@ class Components:
             peer_changed=self._peer_changed,
         )
         self._snapshots = self.federation.snapshots(permit, partial(self.problems.replace, "snapshot"))
+        self.mirrors = self._build_mirrors(permit)
         self.paths = PeerPaths(
             parts,
             self.federation,
@@ -148,6 +150,18 @@ class Components:
     def _table(self, path: Path) -> Table:
         self._tables.append(Table(path, self.parts.disk))
         return self._tables[-1]
+
+    def _build_mirrors(self, permit: Permit) -> Mirrors | None:
+        if self.parts.kube is None or not self.config.mode.has_mirrors:
+            return None
+        return Mirrors(
+            self.config,
+            self.parts.kube.server,
+            replica=self.instance,
+            permit=permit,
+            clock=self.parts.clock,
+            of_link=self.federation.knowledge,
+        )
 
     def _build_gateways(self, state: Path) -> Gateways:
         revocations = Revocations(
@@ -265,6 +279,8 @@ class Components:
         self.gateways.committed(commit)
         if self.own_cluster is not None:
             self.own_cluster.committed(commit)
+        if self.mirrors is not None:
+            await self.mirrors.committed(commit)
         records = await self._allocator.record(commit)
         self.problems.replace("allocator", self._allocator.diagnostics)
         return records

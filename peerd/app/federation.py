@@ -16,6 +16,7 @@ from peerd.identity.open_streams import OpenStreams
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
 from peerd.kube.resources import IMPORTS_CONFIG_MAP
+from peerd.mirror.knowledge import Knowledge
 from peerd.model.address import is_loopback, parse_ip
 from peerd.model.audience import EVERYBODY
 from peerd.model.changes import Change, PeerChange
@@ -110,6 +111,7 @@ class Federation:
         self._remotes: dict[str, RemotePeer] = {}
         self._restored: frozenset[ObjectKey] = frozenset()
         """The Gateways of the peers whose imports are stored."""
+        self._restored_at: dict[ObjectKey, float] = {}
         self._unsynced: frozenset[ObjectKey] = frozenset()
         self._sources_synced = False
         self._exported: set[str] = set()
@@ -165,6 +167,8 @@ class Federation:
         self._sources_synced = True
         self._configure_importer(self._remotes.items())
         self._importer.withdraw_unlinked()
+        restored = self._restored & self._unsynced
+        self._restored_at = {key: self._importer.counts(key).last_heartbeat for key in restored}
 
     def begin(
         self,
@@ -404,6 +408,19 @@ class Federation:
     def unknown(self) -> frozenset[ObjectKey]:
         """Return the unsynced Gateways for which no imports are stored."""
         return self._unsynced - self._restored
+
+    def knowledge(self, key: ObjectKey) -> Knowledge:
+        """Return how new the imports through a link are."""
+        is_synced = key not in self._unsynced
+        row = self.table.row(key) if is_synced else None
+        is_heard = row is not None and row.connected
+        heard_at = self._restored_at.get(key, 0.0) if row is None else row.counts.last_heartbeat
+        return Knowledge(
+            self._parts.clock.time() if is_heard else heard_at,
+            is_heard=is_heard,
+            is_synced=is_synced,
+            has_imports=is_synced or key in self._restored,
+        )
 
     def _add_unsynced(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:
         keys = {ObjectKey.parse(name): remote for name, remote in changes}

@@ -8,7 +8,7 @@ from peerd.model.config import ServeConfig
 from peerd.model.forms import ConfigError
 from peerd.transport.address import split_address
 
-_ALWAYS = ("http-addr", "peer-addr", "gateway-addr")
+_ALWAYS = ("http-addr", "peer-addr", "gateway-addr", "mirror-addr")
 _FOR_ZTUNNELS = ("xds-addr", "insecure-plaintext-addr")  # unused in mode beside
 
 _PROBLEMS = {

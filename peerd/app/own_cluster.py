@@ -11,6 +11,7 @@ from peerd.app.pipeline import derivation_settings
 from peerd.app.publishing import Publishing
 from peerd.derive.commit import Commit
 from peerd.kube.resources import SERVICE_IMPORT
+from peerd.mirror.service import Mirrors
 from peerd.model.changes import Change, IstiodChange
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
@@ -33,7 +34,9 @@ class OwnCluster:
         self._config = config
         self._kube = kube
         self._emit = emit
-        self._flags_known = not derivation_settings(config).mode.has_istiod
+        self.flags_known = asyncio.Event()
+        if not derivation_settings(config).mode.has_istiod:
+            self.flags_known.set()
         self.flags: IstiodFlags | None = None
         """The flags of the istiod that runs beside peerd; None until they are known."""
         self.publishing = Publishing(config, kube.transport, clock=parts.clock, source=parts.random)
@@ -60,7 +63,7 @@ class OwnCluster:
 
     async def follow_istiod(self) -> None:
         """Follow the flags of the istiod beside peerd, until cancelled (decision D41)."""
-        if self._flags_known:
+        if self.flags_known.is_set():
             return
         explicit = explicit_flags(self._config)
         if explicit is not None:
@@ -71,23 +74,26 @@ class OwnCluster:
             ).run()
 
     def _set_flags(self, flags: IstiodFlags) -> None:
-        self._flags_known = True
+        self.flags_known.set()
         self.flags = flags
         self._emit([IstiodChange(flags)])
 
-    async def clean_up(self, federation: Federation, problems: Problems) -> None:
+    async def clean_up(self, federation: Federation, mirrors: Mirrors | None, problems: Problems) -> None:
         """Delete unused objects and report problems, until cancelled. Call after the first derivation."""
         unread = IstiodProblem.IstiodFlagsUnread("Deployment/istiod", "spec.template")
         while True:
             self.entries.allow_imports(SERVICE_IMPORT.kind in self._kube.installed)
-            if self._flags_known:
+            if mirrors is not None:
+                self.entries.mirrors_taken(mirrors.untaken_links())
+                problems.replace("mirrors", tuple(mirrors.problems()))
+            if self.flags_known.is_set():
                 self.entries.delete_unused(
                     frozenset(map(str, federation.unknown())), frozenset(map(str, federation.unsynced()))
                 )
             problems.replace(
                 "own cluster",
                 (
-                    *(() if self._flags_known else (unread,)),
+                    *(() if self.flags_known.is_set() else (unread,)),
                     *self.entries.problems,
                     *self.publishing.diagnostics,
                     *self._missing_permissions(),

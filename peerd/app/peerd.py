@@ -70,6 +70,8 @@ class Peerd(Components):
         if self.own_cluster is not None:
             self._run(self.own_cluster.run())
             self._run(self.own_cluster.follow_istiod())
+        if self.mirrors is not None and self.config.mirror_addr:
+            self._run(self.mirrors.secret.run())
         if self.identity.root_config_maps is not None:
             self._run(self.identity.root_config_maps.run())
         await self.ads.start()
@@ -131,6 +133,8 @@ class Peerd(Components):
     async def stop(self, grace: float) -> None:
         """Stop in about *grace* seconds: refuse new streams, send clients elsewhere, and save the state."""
         self._not_ready = "stopping"
+        if self.mirrors is not None:
+            await self.mirrors.drain(grace / 4)
         await self.federation.stop()
         saving = () if self._snapshots is None else (self._snapshots.save_last(),)
         await asyncio.gather(self.ads.drain(grace / 4), *saving)
@@ -179,6 +183,8 @@ class Peerd(Components):
             followers.append(self._links.store.follow)
         removed_peers = self.federation.removed_peers(self.pipeline.submit)
         self._run(removed_peers.run())
+        if self.mirrors is not None:
+            self.objects.pod_followers.append(self.mirrors.readers.apply)
         self.objects.pod_followers += [
             self.identity.pods.apply,
             self.identity.proxy_ages.apply,
@@ -218,6 +224,7 @@ class Peerd(Components):
         self.identity.pods.synced = True
         self.federation.sources_synced()
         await self._served()  # wait until the restored imports of unlinked peers are withdrawn
+        await self._serve_mirrors()
         self._not_ready = ""
         self._ready.set()
         log.info("ready", addresses=len(self.store.collection(ADDRESS)))
@@ -228,7 +235,7 @@ class Peerd(Components):
         if self.parts.inventories:
             self._run(self.inventories.run())
         if self.own_cluster is not None:
-            self._run(self.own_cluster.clean_up(self.federation, self.problems))
+            self._run(self.own_cluster.clean_up(self.federation, self.mirrors, self.problems))
             self.own_cluster.publishing.settle()
         await self._serve_gateways()
         await self._begin_peering()
@@ -242,6 +249,20 @@ class Peerd(Components):
             await asyncio.sleep(_INTERVAL)
             await self.derived()
         self.problems.replace("start", ())
+
+    async def _serve_mirrors(self) -> None:
+        """Nothing up to here may wait for istiod, because a starting istiod waits for the mirrors."""
+        if self.mirrors is None or self.own_cluster is None:
+            return
+        if address := self.config.mirror_addr:
+            self._not_ready = "the Secret of the mirrors, or istiod's flags, have not been read yet"
+            await self.mirrors.secret.tried.wait()
+            await self.own_cluster.flags_known.wait()
+            await self.derived()
+            log.info(
+                "serving_mirrors", mirror_addr=await self._listen("--mirror-addr", address, self.mirrors)
+            )
+        self._run(self.mirrors.run())
 
     async def _serve_gateways(self) -> None:
         if not self.config.gateway_addr:

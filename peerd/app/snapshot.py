@@ -13,6 +13,7 @@ from peerd.identity.ca_bundle import CaBundle, issued
 from peerd.identity.ca_watch import root_expiry
 from peerd.identity.pem import name_of, write_certificates
 from peerd.identity.trust import trusted_roots
+from peerd.model.mirror_secret import MirrorsView
 from peerd.observe.debug import CaView, CertificatesView, CertificateView, Snapshot, StreamView, WorkView
 from peerd.transport.base import StatusCode
 from peerd.transport.tasks import Slice
@@ -48,6 +49,7 @@ def take_snapshot(peerd: Components, streams: tuple[StreamView, ...] | None = No
         ca=None if ca is None else ca_view(certificates, ca.bundle),
         publishing=None if own_cluster is None else own_cluster.publishing.view(),
         istiod=None if own_cluster is None else own_cluster.flags,
+        mirrors=MirrorsView() if peerd.mirrors is None else peerd.mirrors.view(),
         inventories=peerd.inventories.views(),
         withheld=peerd.ads.withheld(),
         withheld_for=peerd.awaited_peers.peers,
@@ -56,6 +58,7 @@ def take_snapshot(peerd: Components, streams: tuple[StreamView, ...] | None = No
         mode=peerd.config.mode,
         ca_address=peerd.config.external_ca,
         system_namespace=peerd.config.system_namespace,
+        global_names=peerd.config.global_names,
         cluster_domain=peerd.config.cluster_domain,
         token_audience=peerd.config.token_audiences[0],
         ztunnel_accounts=peerd.config.ztunnels,

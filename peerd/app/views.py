@@ -29,6 +29,7 @@ _VIEWS: Mapping[str, Callable[[Snapshot], object]] = {
     "overview": debug.overview,
     "peers": debug.peers,
     "mesh": mesh_page,
+    "mirrors": lambda snapshot: msgspec.to_builtins(snapshot.mirrors),
     "syncz": debug.syncz,
     "connections": debug.connections,
     "diagnostics": debug.diagnostics,

@@ -13,6 +13,7 @@ from peerd.model.federation import GatewayNamespaces, ListedDomain, PeerInfo, Sh
 from peerd.model.gateway_history import host_port_text
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mirror_secret import MirrorsView
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, SHORT_NAMES
@@ -145,6 +146,7 @@ class Snapshot(Record, frozen=True):
     ca: CaView | None = None
     publishing: PublishingView | None = None
     istiod: IstiodFlags | None = None
+    mirrors: MirrorsView = MirrorsView()
     inventories: tuple[InventoryView, ...] = ()
     work: WorkView = WorkView()
     convergence: HistogramView = HistogramView()

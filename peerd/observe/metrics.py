@@ -40,6 +40,8 @@ class Metrics(Collector):
             yield from _istiod(snapshot.istiod)
         if snapshot.inventories:
             yield from _inventories(snapshot)
+        if snapshot.mirrors.mirrors:
+            yield from _mirrors(snapshot)
         yield from _limits()
 
     def describe(self) -> list[Metric]:
@@ -123,6 +125,16 @@ def _inventories(snapshot: Snapshot) -> Iterator[Metric]:
     yield family("peerd_inventory_current", text, "inventory", current)
     entries = ((each.name, each.entries) for each in views)
     yield family("peerd_inventory_entries", "Stored entries.", "inventory", entries)
+
+
+def _mirrors(snapshot: Snapshot) -> Iterator[Metric]:
+    views = snapshot.mirrors.mirrors
+    readers = ((view.cluster, max(view.ids.values(), default=0)) for view in views)
+    yield family("peerd_mirror_readers", "istiods that read the mirror, at any replica.", "peer", readers)
+    taken = ((view.cluster, int(view.taken)) for view in views)
+    yield family("peerd_mirror_taken", "1 while all istiods read the mirror.", "peer", taken)
+    objects = ((view.cluster, view.objects) for view in views)
+    yield family("peerd_mirror_objects", "Objects in the mirror.", "peer", objects)
 
 
 def _limits() -> Iterator[Metric]:

@@ -14,6 +14,7 @@ import structlog
 from peerd.kube.base import FORBIDDEN, ApiError, ApiTransport, ApiUnreachableError
 from peerd.kube.resources import SECRET
 from peerd.model.kube.meta import KubeRecord
+from peerd.model.mirror_secret import is_mirror_secret
 from peerd.publish.events import WARNING, Events, InvolvedObject
 
 log = structlog.get_logger("peerd.leftovers")
@@ -109,7 +110,9 @@ class RemoteSecrets:
             if response.status != 200:
                 raise ApiError("list Secrets", response)
             page = msgspec.json.decode(response.body, type=_Secrets)
-            secrets += [secret.metadata for secret in page.items]
+            secrets += [
+                secret.metadata for secret in page.items if not is_mirror_secret(secret.metadata.name)
+            ]
             if not page.metadata.continue_:
                 return secrets
             query["continue"] = page.metadata.continue_

@@ -43,7 +43,8 @@ class Http2Server:
     """Listens on `host:port` and runs one handler per stream. *handlers* maps method paths to handlers.
 
     If the port is 0, the OS chooses a port. With *tls*, each new connection uses the newest TLS material.
-    Without *tls*, connections are plaintext.
+    A server that checks no client certificates may pass its own *context* instead. With neither, connections
+    are plaintext. *plain* answers all requests in place of the gRPC handlers, and gets their HTTP method.
     """
 
     def __init__(
@@ -53,12 +54,15 @@ class Http2Server:
         *,
         tls: TlsSource | None = None,
         options: Http2Options = _OPTIONS,
+        context: ssl.SSLContext | None = None,
+        plain: Callable[[Http2Stream, str], Awaitable[None]] | None = None,
     ) -> None:
+        self._plain = plain
         self._host, self._port = split_address(address)
         self._handlers = dict(handlers)
         self._tls = tls
         self._options = options
-        self._context: ssl.SSLContext | None = None
+        self._context = context
         self._connections: set[Http2Connection] = set()
         # Unlike `_connections`, this set includes connections that are still in their TLS handshake.
         self._accepted: WeakSet[TlsConnection] = WeakSet()
@@ -71,7 +75,7 @@ class Http2Server:
         seconds = options.handshake_timeout
         self._lobby = (
             Lobby(places=WAITING_CONNECTIONS, seconds=seconds, most_bytes=0, heard=self._open)
-            if tls is None
+            if tls is None and context is None
             else Handshakes(seconds, self._open, self._refused).lobby
         )
 
@@ -165,6 +169,9 @@ class Http2Server:
             raise
 
     def _accept(self, stream: Http2Stream, headers: Mapping[str, str]) -> None:
+        if (plain := self._plain) is not None:
+            self._start(stream, lambda stream: plain(stream, headers[":method"]))
+            return
         content = headers.get("content-type", "")
         is_grpc = headers[":method"] == "POST" and content.startswith("application/grpc")
         handler = self._handlers.get(stream.method) if is_grpc else Http2Stream.answer_plain_http
@@ -173,6 +180,9 @@ class Http2Server:
             return
         if is_grpc and "content-length" in headers:  # curl sends this header; gRPC libraries do not
             handler = partial(_handle_to_the_end, handler)
+        self._start(stream, handler)
+
+    def _start(self, stream: Http2Stream, handler: Callable[[Http2Stream], Awaitable[None]]) -> None:
         task = stream.handler = asyncio.create_task(_run(handler, stream))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

@@ -122,8 +122,8 @@ class Http2Stream:
                     self.send_headers(_RESPONSE)
                 # Copy only the start of the message, because many streams may send the same large message.
                 start = _PIECE - _PREFIX.size
-                await self._write(_PREFIX.pack(0, len(message)) + message[:start])
-                await self._write(memoryview(message)[start:])
+                await self.send_body(_PREFIX.pack(0, len(message)) + message[:start])
+                await self.send_body(memoryview(message)[start:])
         finally:
             self._senders -= 1
 
@@ -158,6 +158,10 @@ class Http2Stream:
         self.send_headers(trailers if self._headers_sent else _RESPONSE | trailers, end=True)
         self._reset(Code.NO_ERROR, StreamClosed(code, message))
 
+    def refuse_more_streams(self) -> None:
+        """Make the client open a new connection for its next request. Open streams continue."""
+        self._connection.go_away()
+
     def retire_connection(self) -> None:
         self._connection.retire()
 
@@ -175,7 +179,7 @@ class Http2Stream:
         with suppress(TimeoutError):
             async with asyncio.timeout(_PLAIN_SECONDS):
                 self.send_headers({":status": "415", "content-type": "text/plain"})
-                await self._write(b"This port speaks only gRPC.\n")
+                await self.send_body(b"This port speaks only gRPC.\n")
         raise StreamClosed(StatusCode.INVALID_ARGUMENT, "not a gRPC request")
 
     # Called by the connection.
@@ -351,7 +355,8 @@ class Http2Stream:
         self._reset(Code.CANCEL, reason)
         raise reason.copy()
 
-    async def _write(self, data: bytes | memoryview) -> None:
+    async def send_body(self, data: bytes | memoryview) -> None:
+        """Send bytes as they are, without the prefix of a gRPC message."""
         pieces = 0
         while data:
             if self._ended_here:

@@ -25,6 +25,7 @@ from peerd.transport.base import PeerCertificate
 
 NO_TRUSTED_ROOT = frozenset({2, 18, 19, 20, 21})
 """OpenSSL's codes for a chain that does not end at a trusted root."""
+_CIPHERS = "ECDHE+AESGCM"  # of TLS 1.2
 _MAX_NAMES = 5  # an error message lists at most this many roots
 _Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 
@@ -102,6 +103,36 @@ def server_context(
     if report:
         outer.sslobject_class = Reporting
     return outer
+
+
+def context_by_name(choose: Callable[[str], ssl.SSLContext | None]) -> ssl.SSLContext:
+    """Return a server context that asks *choose* for the `named_context` of each client's server name."""
+
+    def switch(connection: ssl.SSLObject, name: str | None, _context: ssl.SSLContext) -> int | None:
+        if (chosen := choose(name or "")) is None:
+            return ssl.ALERT_DESCRIPTION_UNRECOGNIZED_NAME
+        connection.context = chosen
+        return None
+
+    outer = _empty_server_context(mutual=False)
+    outer.set_ciphers(_CIPHERS)
+    outer.sni_callback = switch
+    return outer
+
+
+def named_context(material: TlsMaterial) -> ssl.SSLContext:
+    """Raises TlsError if *material* is unusable."""
+    context = _empty_server_context(mutual=False)
+    _load(context, material)
+    return context
+
+
+def _empty_server_context(*, mutual: bool) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.verify_mode = ssl.CERT_REQUIRED if mutual else ssl.CERT_NONE
+    context.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION
+    context.num_tickets = 0
+    return context
 
 
 def handshake_failure(error: BaseException, material: TlsMaterial) -> str:
@@ -241,10 +272,7 @@ class _CurrentContext:
     def get(self) -> ssl.SSLContext:
         material = self._source.current()
         if self._context is None or material is not self._material:
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            context.verify_mode = ssl.CERT_REQUIRED if self._mutual else ssl.CERT_NONE
-            context.options |= ssl.OP_NO_TICKET | ssl.OP_NO_RENEGOTIATION
-            context.num_tickets = 0
+            context = _empty_server_context(mutual=self._mutual)
             try:
                 _load(context, material)
             except TlsError as error:
@@ -260,7 +288,7 @@ def _load(context: ssl.SSLContext, material: TlsMaterial) -> None:
     mutual = context.verify_mode is ssl.CERT_REQUIRED
     # Allow TLS 1.2 where TLS is not mutual: in FIPS 140-2 mode, Istio's programs speak only that version.
     context.minimum_version = ssl.TLSVersion.TLSv1_3 if mutual else ssl.TLSVersion.TLSv1_2
-    context.set_ciphers("ECDHE+AESGCM")  # of TLS 1.2
+    context.set_ciphers(_CIPHERS)
     context.set_alpn_protocols(["h2"])
     # Trust every certificate in root-cert.pem, self-signed or not, as ztunnel does.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

@@ -2,6 +2,10 @@
 peerd{{ with .Values.revision }}-{{ . }}{{ end }}
 {{- end }}
 
+{{- define "peerd.mirrorSecret" -}}
+peerd-mirrors{{ with .Values.revision }}-{{ . }}{{ end }}
+{{- end }}
+
 {{- define "peerd.standalone" -}}
 {{- if eq .Values.mode "standalone" }}true{{ end }}
 {{- end }}

@@ -82,6 +82,9 @@ spec:
             - --gateway-namespaces={{ join "," . }}
             {{- end }}
             {{- end }}
+            {{- if eq .Values.mode "addon" }}
+            - --mirror-addr=:15019
+            {{- end }}
             - --trusted-gateway-namespaces={{ join "," .Values.gateways.trustedNamespaces }}
             {{- with .Values.network }}
             - --network={{ . }}
@@ -127,6 +130,9 @@ spec:
             - {name: http-monitoring, containerPort: 15014}
             {{- if .Values.gateways.create }}
             - {name: gateways, containerPort: 15016}
+            {{- end }}
+            {{- if eq .Values.mode "addon" }}
+            - {name: mirrors, containerPort: 15019}
             {{- end }}
           readinessProbe:
             httpGet: {path: /ready, port: http-monitoring}

@@ -1,5 +1,7 @@
 {{- if eq .Values.mode "addon" }}
-{{- /* A global name reaches other networks by a detour: a headless Service and a Gateway in its namespace. */}}
+{{- /* A global name reaches other networks by a detour: a Gateway in its namespace, whose Service is in the mirrors. */}}
+{{- /* Other roles let peerd write these kinds in its own namespaces. */}}
+{{- $ownKinds := list (ternary "Service" "" .Values.gateways.create) (ternary "Gateway" "" (hasKey .Values.settings "linking")) }}
 {{- $name := printf "%s-%s-detours" (include "peerd.name" .) .Release.Namespace }}
 {{- $metadata := dict "name" $name "labels" (include "peerd.labels" . | fromYaml) | toYaml }}
 apiVersion: rbac.authorization.k8s.io/v1
@@ -7,9 +9,10 @@ kind: ClusterRole
 metadata:
   {{- $metadata | nindent 2 }}
 rules:
+  # Earlier releases wrote a Service for each detour.
   - apiGroups: [""]
     resources: [services]
-    verbs: [get, create, patch, delete]
+    verbs: [get, delete]
   - apiGroups: [gateway.networking.k8s.io]
     resources: [gateways]
     verbs: [get, create, patch, delete]
@@ -37,20 +40,33 @@ spec:
     resourceRules:
       - apiGroups: ["", gateway.networking.k8s.io]
         apiVersions: ["*"]
-        resources: [services, gateways]
+        resources: [services, services/status, gateways]
         operations: [CREATE, UPDATE, DELETE]
   matchConditions:
     - name: by-peerd
       expression: request.userInfo.username == "system:serviceaccount:{{ .Release.Namespace }}:peerd"
-    - name: outside-its-namespaces
-      expression: '!(request.namespace in {{ prepend .Values.gateways.namespaces .Release.Namespace | toJson }})'
+    - name: not-by-another-role
+      expression: >-
+        !(request.kind.kind in {{ toJson $ownKinds }} &&
+        request.namespace in {{ prepend .Values.gateways.namespaces .Release.Namespace | toJson }})
+  variables:
+    - name: isStatus
+      expression: request.?subResource.orValue("") == "status"
   validations:
     - message: peerd may write only its own detours in this namespace
       reason: Forbidden
       expression: >-
-        request.name.startsWith("autogen-") && (object == null || (request.kind.kind == "Gateway"
-        ? object.spec.gatewayClassName == "peerd-detour"
-        : object.spec.?clusterIP.orValue("") == "None" && !has(object.spec.externalIPs)))
+        variables.isStatus || (request.name.startsWith("autogen-") &&
+        (object == null || object.spec.?gatewayClassName.orValue("") == "peerd-detour"))
+    # The API server also takes labels and annotations from a write to the status of a Service.
+    - message: peerd may change only the conditions of a Service
+      reason: Forbidden
+      expression: >-
+        !variables.isStatus || (object.status.?loadBalancer == oldObject.status.?loadBalancer &&
+        object.metadata.?labels == oldObject.metadata.?labels &&
+        object.metadata.?annotations == oldObject.metadata.?annotations &&
+        object.metadata.?finalizers == oldObject.metadata.?finalizers &&
+        object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences)
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -29,4 +29,12 @@ spec:
         {{- if .Values.gateways.create }}
         - {port: gateways, protocol: TCP}
         {{- end }}
+    {{- if eq .Values.mode "addon" }}
+    # Only the istiods of this namespace read the mirrors.
+    - from:
+        - podSelector:
+            matchLabels: {app: istiod}
+      ports:
+        - {port: mirrors, protocol: TCP}
+    {{- end }}
 {{- end }}

@@ -62,6 +62,13 @@ rules:
   {{- end }}
   {{- end }}
   {{- end }}
+  {{- if eq .Values.mode "addon" }}
+  # The Secret that leads istiod to the mirrors. Server-side apply needs both create and patch.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [{{ include "peerd.mirrorSecret" . }}]
+    verbs: [list, watch, create, patch]
+  {{- end }}
   {{- if $rights.listSecrets }}
   - apiGroups: [""]
     resources: [secrets]

@@ -25,4 +25,7 @@ spec:
     {{- if .Values.gateways.create }}
     - {name: tls-gateways, port: 15016, targetPort: gateways}
     {{- end }}
+    {{- if eq .Values.mode "addon" }}
+    - {name: tls-mirrors, port: 15019, targetPort: mirrors}
+    {{- end }}
     - {name: http-monitoring, port: 15014, targetPort: http-monitoring}

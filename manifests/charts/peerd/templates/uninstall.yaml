@@ -24,6 +24,10 @@ metadata:
 rules:
   {{- $rules := (.Files.Get "files/uninstall.yaml" | fromYaml).rules }}
   {{- toYaml $rules | nindent 2 }}
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [{{ include "peerd.mirrorSecret" . }}]
+    verbs: [get, list, delete]
   {{- if .Values.uninstall.purge }}
   - apiGroups: [""]
     resources: [secrets]

@@ -1,0 +1,218 @@
+"""The mirrors of one replica: connects the store, the API and the Secret."""
+
+import asyncio
+from collections.abc import Callable, Iterator
+
+import msgspec
+import structlog
+
+from peerd.derive.commit import Commit
+from peerd.kube.lease import Permit
+from peerd.kube.watched_server import WatchedServer
+from peerd.limits import MIRRORS
+from peerd.mirror.api import MirrorApi
+from peerd.mirror.keeper import Keeper
+from peerd.mirror.knowledge import Knowledge
+from peerd.mirror.kubeconfigs import mirror_name
+from peerd.mirror.readers import Readers
+from peerd.mirror.secret import LINKS, RETRIED, MirrorSecret, Report
+from peerd.mirror.store import MirrorStore
+from peerd.model.clock import Clock
+from peerd.model.config import ServeConfig
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.mirror import Mirror
+from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS, MirrorsView, MirrorView, mirror_secret
+from peerd.model.problems.istiod import IstiodProblem
+from peerd.transport.address import join_address, split_address
+
+log = structlog.get_logger("peerd.mirror")
+
+# All in seconds.
+_TICK = 0.5
+_AFTER_ERROR = 5.0
+_RETRY = 15.0
+_UNHEARD = 10.0  # by then, all replicas have noticed a peer that is really gone
+_UNREAD = 90.0  # client-go waits up to a minute after an outage
+
+
+class Mirrors:
+    """Serves the mirrors, and keeps their Secret. *of_link* says what this replica knows through a link."""
+
+    def __init__(
+        self,
+        config: ServeConfig,
+        server: WatchedServer,
+        *,
+        replica: str,
+        permit: Permit,
+        clock: Clock,
+        of_link: Callable[[ObjectKey], Knowledge],
+    ) -> None:
+        self._config = config
+        self._permit = permit
+        self._clock = clock
+        self._of_link = of_link
+        self._store = MirrorStore()
+        self.readers = Readers(replica, config.system_namespace)
+        self._keeper = Keeper(self.readers, clock)
+        self.secret = MirrorSecret(server, mirror_secret(config.revision), self._secret_changed)
+        self._api = MirrorApi(config.mirror_addr or ":0", self._store, self._knowledge, self._keeper.began)
+        self._mirrors: dict[str, Mirror] = {}  # by link
+        self._clusters: dict[str, str] = {}  # by link
+        self._links: dict[str, list[str]] = {}  # by the mirror's name
+        self._untaken_since: dict[str, float] = {}
+        self._retried_at = clock.monotonic()
+        self._is_leaving = False
+
+    async def committed(self, commit: Commit) -> None:
+        await self._store.apply(commit.mirrored)
+        for link, mirror in commit.mirrors:
+            if mirror is None:
+                self._mirrors.pop(link, None)
+            else:
+                self._mirrors[link] = mirror
+        if commit.mirrors:
+            self._name_links()
+
+    async def start(self) -> str:
+        """Listen, and return the bound address. Call this when the snapshot is derived. Raises OSError."""
+        bound = await self._api.start()
+        host, port = split_address(bound)
+        host = self._config.own_host if host in {"", "0.0.0.0", "::"} else host  # noqa: S104 (only compared)
+        self._keeper.url = self._config.mirror_url.rstrip("/") or f"https://{join_address(host, port)}"
+        return bound
+
+    async def run(self) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            if self._config.mirror_addr:
+                tasks.create_task(self._keep_secret())
+            while not self._is_leaving:
+                self._look()
+                await asyncio.sleep(_TICK)
+
+    async def drain(self, seconds: float) -> None:
+        """Serve on while the Service forgets this Pod. After a refused connection, istiod would wait."""
+        self._is_leaving = True
+        if self._api.readers():
+            await asyncio.sleep(seconds)
+
+    async def close(self, grace: float) -> None:
+        await self._api.close(grace)
+
+    def untaken_links(self) -> frozenset[str]:
+        taken = (links for name, links in self._links.items() if self._keeper.is_taken(name))
+        return frozenset(self._mirrors).difference(*taken)
+
+    def problems(self) -> Iterator[Diagnostic]:
+        for name, since in self._untaken_since.items():
+            if self._clock.monotonic() - since > _UNREAD:
+                for link in self._links.get(name, ()):
+                    cluster, cause = self._clusters[link], self._why_untaken(name)
+                    yield IstiodProblem.MirrorNotRead(f"Gateway/{link}", "metadata.name", cluster, cause)
+
+    def view(self) -> MirrorsView:
+        keeper, annotations, settled = self._keeper, self.secret.metadata.annotations, self._keeper.settled()
+        mirrors = (
+            MirrorView(
+                self._clusters[links[0]],
+                tuple(links),
+                {
+                    key: self.readers.count(entry) if entry else 0
+                    for key, entry in keeper.entries_of(name).items()
+                },
+                taken=keeper.is_taken(name),
+                settled=name in settled,
+                objects=self._store.count(name),
+            )
+            for name, links in sorted(self._links.items())
+        )
+        return MirrorsView(
+            secret=self.secret.name if self._config.mirror_addr else "",
+            url=keeper.url,
+            istiods=self.readers.istiods,
+            second_ids=annotations.get(SECOND_IDS, ""),
+            replaced=annotations.get(REPLACE_CREDENTIALS, "") if keeper.is_replaced() else "",
+            error=self.secret.error,
+            mirrors=tuple(mirrors),
+        )
+
+    def _why_untaken(self, name: str) -> str:
+        if not self._config.mirror_addr:
+            return "peerd runs without --mirror-addr"
+        if self.secret.error:
+            return f"peerd cannot keep Secret {self.secret.name}: {self.secret.error}"
+        if not self._keeper.entries_of(name) and len(self._links) > MIRRORS.value:
+            return f"there are more than {MIRRORS.value} peers (limit {MIRRORS.name})"
+        if not self._knowledge(name).is_synced:
+            return "the peer has not answered since peerd started, so istiod may keep what it had before"
+        return f"no istiod runs, or one does not reach {self._keeper.url}"
+
+    def _secret_changed(self) -> None:
+        self._keeper.update(self.secret.entries, self.secret.metadata.annotations)
+        self._api.accept(entry.credentials for entry in self.secret.entries.values() if entry)
+        self._name_links()
+
+    def _name_links(self) -> None:
+        self._clusters, self._links = {}, {}
+        for link, mirror in sorted(self._mirrors.items()):
+            if cluster := mirror.cluster or self.secret.links.get(link):
+                self._clusters[link] = cluster
+                self._links.setdefault(mirror_name(cluster), []).append(link)
+
+    def _knowledge(self, name: str) -> Knowledge:
+        now, links = self._clock.time(), self._links.get(name)
+        if not links:  # istiod should have nothing of it
+            return Knowledge(now)
+        through = (self._of_link(ObjectKey.parse(link)) for link in links)
+        best = max(through, key=lambda found: (found.is_heard, found.has_imports, found.known_at))
+        return msgspec.structs.replace(
+            best,
+            is_avoided=all(self._mirrors[link].is_avoided for link in links),
+            is_heard_elsewhere=now - best.known_at > _UNHEARD and self.readers.is_heard_elsewhere(name),
+        )
+
+    def _peers(self) -> dict[str, Knowledge]:
+        return {name: self._knowledge(name) for name in self._links}
+
+    def _look(self) -> None:
+        now, peers = self._clock.monotonic(), self._peers()
+        readers = {
+            entry.seat: counts
+            for entry, counts in self._api.readers().items()
+            if entry.name in peers
+            and peers[entry.name].is_enough
+            and self.secret.entries.get(entry.id) == entry
+        }
+        unheard = tuple(name for name, peer in peers.items() if not peer.is_heard)
+        self.readers.update(Report(readers, unheard), self.secret.reports, now)
+        self._keeper.follow_readers(peers)
+        self._api.send_elsewhere({name for name, peer in peers.items() if peer.is_heard_elsewhere})
+        self._untaken_since = {
+            name: self._untaken_since.get(name, now)
+            for name, peer in peers.items()
+            if peer.is_enough and not self._keeper.is_taken(name)
+        }
+
+    async def _keep_secret(self) -> None:
+        while not self._is_leaving:
+            is_written = not self.secret.is_listed or await self._write()
+            await asyncio.sleep(_TICK if is_written else _AFTER_ERROR)
+
+    async def _write(self) -> bool:
+        self._look()
+        annotations, data = self.readers.annotations(), self._keeper.wake()
+        if self._permit.remaining() > 0:
+            data = self._keeper.changes(self._peers()) | data
+            if self._clusters != self.secret.links:
+                annotations[LINKS] = msgspec.json.encode(self._clusters).decode()
+            now = self._clock.monotonic()
+            if self._keeper.is_any_ignored() and now - self._retried_at > _RETRY:
+                # When a real remote secret goes, istiod takes its id from ours only after ours has changed.
+                annotations[RETRIED], self._retried_at = str(int(self._clock.time())), now
+        elif not self.secret.exists:
+            return True
+        if data and self.secret.exists and not self.secret.error:
+            added = sorted(key for key, text in data.items() if text)
+            log.info("mirror_ids_changing", added=added, removed=sorted(data.keys() - set(added)))
+        return await self.secret.write(annotations, data)
