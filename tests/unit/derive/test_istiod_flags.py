@@ -132,7 +132,14 @@ def test_rollout_waits_for_old_pods(rollout):
 def test_in_mode_addon_a_start_during_a_rollout_takes_no_endpoints_away():
     multi_network = {"name": MULTI_NETWORK, "value": "true"}
     assert read(deployment(multi_network, updated=1), mode=RunMode.ADDON).safe
-    assert not read(deployment(multi_network, RIGHT), mode=RunMode.ADDON).safe
+    assert not read(deployment(), mode=RunMode.ADDON).safe
+
+
+def test_in_mode_addon_a_second_istiod_without_the_flags_is_only_a_warning():
+    right = deployment(*({"name": MULTI_NETWORK + end, "value": "true"} for end in ("", "_INGRESS")))
+    flags = read(right, deployment(name="istiod-canary"), mode=RunMode.ADDON)
+    assert flags.safe
+    assert [warning.object for warning in flags.warnings] == ["Deployment/istio-system/istiod-canary"]
 
 
 @pytest.mark.provokes("IstiodFlagUnsuitable")
