@@ -55,8 +55,8 @@ class PeerEntries:
     def _workload(self, ctx: Context, imported: Import, name: ServicePorts) -> Workload:
         origin, key = imported.origin, name.service
         weight, is_steered = self._weight(ctx, imported, key)
-        is_switched = bool(ctx.get(self._with_rivals, key))
-        is_off = is_switched and bool(ctx.get(self._switched_off, origin.cluster))
+        is_switched = ctx.get(self._with_rivals, key) is not None
+        is_off = is_switched and ctx.get(self._switched_off, origin.cluster) is not None
         if is_off and weight:
             is_switched = False  # no healthier peer takes the calls of this name
         elif is_off or self._routing.own(ctx, imported.service.resource_name, key) is Reason.SERVING:

@@ -9,8 +9,10 @@ import msgspec
 import pytest
 from hypothesis import Phase, given, settings
 
+from peerd.derive.names.generated_names import detour_name
 from peerd.model.address import NetworkMode, Workload, ip_text
 from peerd.model.changes import ObjectChange
+from peerd.model.generated import GeneratedServiceEntry
 from peerd.model.mode import RunMode
 from tests.support.builders import random_tenants
 from tests.support.rigs.tenants import ADDRESSES, TENANT, Neighbours, seen_by_clients
@@ -42,7 +44,7 @@ def untouched(mode):
     mesh = Neighbours(mode=mode)
     parts = ("hop_routes", "hop_replicas") if mode.serves_ztunnels else ()
     assert all(mesh.east.parts[part] for part in (*parts, "gateway_bridges", "generated"))
-    assert any("autogensvc" in key for key in mesh.east.generated) == (mode is RunMode.ADDON)
+    assert any(key[1] == "pods" for key in mesh.east.mirrored) == (mode is RunMode.ADDON)
     return mesh, served(mesh), seen_by_clients(mesh.east)
 
 
@@ -80,7 +82,12 @@ def check(mode, home, objects):
     assert {key: after.get(key) for key in before if after.get(key) != before[key]} == {}
     assert {key: calls_after.get(key) for key in calls if calls_after.get(key) != calls[key]} == {}
     added = {key: each for key, each in after.items() if key not in before}
-    assert [key for key, each in added.items() if TENANT not in f"{key} {each}"] == []
+    # A detour in the system namespace has only a hash of the tenant's host in its name.
+    hosts = (
+        host for entry in added.values() if isinstance(entry, GeneratedServiceEntry) for host in entry.hosts
+    )
+    own = (TENANT, *map(detour_name, hosts))
+    assert [key for key, record in added.items() if not any(name in f"{key} {record}" for name in own)] == []
     # A Service selects the entries of its own namespace, whatever their names are.
     assert {each.namespace for (_, part, _), each in added.items() if part == "generated"} <= {
         TENANT,
