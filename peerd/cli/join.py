@@ -10,13 +10,16 @@ from peerd.cli.contexts import FINDINGS, Names, Session, contexts_option, with_s
 from peerd.cli.link import approve_root_option
 from peerd.cli.parameters import Duration, InputFile, Text
 from peerd.cli.terminal import fail, say
+from peerd.kube.base import ApiError, ApiUnreachableError
+from peerd.kube.kubeconfig import CredentialsError
 from peerd.model import forms
 from peerd.model.documents import UnreadableFileError, read_settings
 from peerd.model.key_values import sha256
 from peerd.operate.clusters import Cluster
-from peerd.operate.join import releases
-from peerd.operate.join.plans import findings, plan_join, plan_leave
+from peerd.operate.join.leaving import FORGET, plan_leave
+from peerd.operate.join.plans import findings, plan_join
 from peerd.operate.join.site import Options, Plan, read_site
+from peerd.operate.join.values import CONTEXTS, NAMES
 
 _JOIN = """\b
 Examples:
@@ -27,6 +30,7 @@ _LEAVE = """\b
 Examples:
   peerd leave --contexts east,west
   peerd leave --context north --peers east,west
+  peerd leave --lost north --peers east,west
 """
 _COMMON = (
     contexts_option,
@@ -55,7 +59,7 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     "--image",
     default="",
     type=Text(forms.IMAGE, optional=True),
-    show_default="that of the last run",
+    show_default="the installed one",
     help="peerd's image.",
 )
 @click.option(
@@ -74,7 +78,8 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
 @click.option(
     "--values",
     type=InputFile("rb"),
-    help="A file with Helm values below the keys peerd and peering. Later runs keep them.",
+    help="A file with Helm values below the keys peerd and peering, or for one cluster below"
+    " contexts.CONTEXT. It replaces the former file. Later runs keep the values, also for new clusters.",
 )
 @approve_root_option(
     help="With --yes: a root of the plan that the other clusters may trust. May be repeated.",
@@ -125,6 +130,7 @@ async def join(
     clusters = await session.open(contexts)
     _check_contexts("--name", options.names, clusters)
     _check_contexts("--keep-remote-secrets", keep_remote_secrets, clusters)
+    _check_contexts(f"--values: {CONTEXTS}", (options.values or {}).get(CONTEXTS, ()), clusters)
     sites = [await read_site(cluster, options) for cluster in clusters]
     for site in sites:
         _say_lines("\n".join((f"Found in {site}:", *findings(site))))
@@ -140,6 +146,12 @@ async def join(
 @with_session
 @_common_options
 @click.option("--peers", default=(), type=Names(), help="The contexts of linked clusters that keep peerd.")
+@click.option(
+    "--lost",
+    default=(),
+    type=Names(),
+    help="The names of clusters that are gone. The --peers remove their roots and links.",
+)
 @click.option("--force", is_flag=True, help="Go on without a peer, or without a working remote secret.")
 async def leave(
     session: Session,
@@ -150,6 +162,7 @@ async def leave(
     no_restart: bool,
     patience: float,
     peers: tuple[str, ...],
+    lost: tuple[str, ...],
     force: bool,
 ) -> None:
     """Remove peerd, and restore the remote secrets, roots and flags that `peerd join` found.
@@ -157,20 +170,27 @@ async def leave(
     The command prints what each step does to running calls, and asks before it changes anything. Run it again
     to continue after an interruption.
     """
-    if peers and (not contexts or set(peers) & set(contexts)):
+    if lost and not peers:
+        fail("--lost: name the contexts of the remaining clusters with --peers")
+    if peers and (not (contexts or lost) or set(peers) & set(contexts)):
         fail("--peers: name the clusters that leave with --contexts, and only the others with --peers")
     options = Options(say, session.kubeconfig, patience, restart=not no_restart, force=force)
-    clusters = await session.open(contexts + peers)
-    leaving = [await read_site(each, options) for each in clusters if each.context not in peers]
+    try:
+        clusters = await session.open(contexts + peers)
+        leaving = [await read_site(cluster, options) for cluster in clusters if cluster.context not in peers]
+    except (ApiError, ApiUnreachableError, CredentialsError):
+        if peers and not lost:
+            say(f"Note: {FORGET}", error=True)
+        raise
     staying = [await read_site(each, options) for each in clusters if each.context in peers]
-    await _offer(await plan_leave(leaving, staying), session, dry_run=dry_run, yes=yes)
+    await _offer(await plan_leave(leaving, staying, lost), session, dry_run=dry_run, yes=yes)
 
 
 async def _offer(plan: Plan, session: Session, *, dry_run: bool, yes: bool) -> None:
     if plan.steps:
         say("Plan:", bold=True)
     for number, step in enumerate(plan.steps, 1):
-        say(f"{number:3}. {step.site}: {step.title}")
+        _say_lines(f"{number:3}. {step.site}: {step.title}", indent=7)
         say(f"     Calls: {step.effect}")
     for note in plan.notes:
         _say_lines(f"Note: {note}")
@@ -188,8 +208,8 @@ async def _offer(plan: Plan, session: Session, *, dry_run: bool, yes: bool) -> N
         say("Run the command again to continue from this step." if failed else "Done.", error=failed)
 
 
-def _say_lines(text: str, *, error: bool = False) -> None:
-    for line in text.replace("\n", "\n    ").split("\n"):
+def _say_lines(text: str, *, error: bool = False, indent: int = 4) -> None:
+    for line in text.replace("\n", "\n" + " " * indent).split("\n"):
         say(line, error=error)
 
 
@@ -199,13 +219,14 @@ def _check_contexts(option: str, given: Collection[str], clusters: Collection[Cl
 
 
 def _read_values(file: IO[bytes]) -> dict[str, Any]:
-    fix = f"write Helm values below the keys {' and '.join(releases.NAMES)}"
+    fix = f"write Helm values below the keys {' and '.join(NAMES)}, at the top or below {CONTEXTS}.CONTEXT"
     try:
         values = msgspec.json.decode(
             msgspec.json.encode(read_settings(file.read()) or {}), type=dict[str, dict[str, Any]]
         )
+        own = msgspec.convert(values.get(CONTEXTS, {}), dict[str, dict[str, dict[str, Any]]])
     except (UnreadableFileError, msgspec.ValidationError, TypeError) as error:
         fail(f"--values {file.name}: {error}; {fix}")
-    if unknown := sorted(values.keys() - releases.NAMES):
+    if unknown := sorted((values.keys() - {CONTEXTS}).union(*own.values()).difference(NAMES)):
         fail(f"--values {file.name}: {unknown[0]}: is unknown; {fix}")
     return values

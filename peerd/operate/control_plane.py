@@ -22,6 +22,10 @@ class PageError(Exception):
     """A debug page could not be read. The message says why."""
 
 
+class NoSuchPageError(PageError):
+    """That peerd is older than the page."""
+
+
 class Replica(Record, frozen=True):
     """One Pod of peerd. `port` is its `--http-addr`."""
 
@@ -38,7 +42,12 @@ async def find_replicas(cluster: Cluster) -> tuple[Replica, ...]:
     namespaces, labelled = await peerd_namespaces(cluster), await cluster.client.list(POD, labels=_SELECTOR)
     pods = (tree for tree in labelled if tree["metadata"]["namespace"] in namespaces)
     replicas = (_replica(tree) for tree in pods if tree.get("status", {}).get("phase") == "Running")
-    return tuple(sorted(replicas, key=lambda each: (not each.ready, each.namespace, each.name)))
+    return tuple(sorted(replicas, key=_preference))
+
+
+def _preference(replica: Replica) -> tuple[bool, bool, str, str]:
+    """Just after an upgrade, a Pod of the old version is stopping but may still be ready."""
+    return not replica.ready, "deletionTimestamp" in replica.tree["metadata"], replica.namespace, replica.name
 
 
 async def running_replicas(cluster: Cluster) -> tuple[Replica, ...]:
@@ -94,7 +103,9 @@ async def read_from_pod(
         except RequestError as error:
             is_old = error.status == 404 and path.startswith("/debug/")
             why = "this peerd is too old for that page; upgrade it" if is_old else error
-            raise PageError(f"Pod/{namespace}/{pod} {path}: {why}") from error
+            raise (NoSuchPageError if is_old else PageError)(
+                f"Pod/{namespace}/{pod} {path}: {why}"
+            ) from error
 
 
 async def read_names(

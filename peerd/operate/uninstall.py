@@ -11,7 +11,7 @@ from typing import Any
 
 from peerd.gateway import manifests
 from peerd.inventories.entries import inventory_in
-from peerd.kube.base import CONFLICT, NOT_FOUND, ApiError
+from peerd.kube.base import CONFLICT, FORBIDDEN, NOT_FOUND, ApiError
 from peerd.kube.client import KubeClient
 from peerd.kube.resources import (
     CONFIG_MAP,
@@ -35,6 +35,7 @@ from peerd.kube.resources import (
 )
 from peerd.model.generated import FIELD_MANAGER, GENERATED_VALUE, is_generated
 from peerd.model.keys import GENERATED_LABEL, INVENTORY_LABEL
+from peerd.model.mirror_secret import MIRRORS_LABEL, mirror_secret
 
 GENERATED = (GATEWAY, SERVICE_ENTRY, WORKLOAD_ENTRY, SERVICE_IMPORT, *reversed(manifests.RESOURCES))
 """The resource types of generated objects, in deletion order."""
@@ -77,6 +78,7 @@ class Uninstall:
         """
         if deployment:
             await self._stop(deployment, patience)
+        await self.delete_mirrors(deployment)
         for resource in GENERATED:
             for tree in await self._list(resource, labels=f"{GENERATED_LABEL}={GENERATED_VALUE}"):
                 if is_generated(tree["metadata"]):
@@ -92,6 +94,16 @@ class Uninstall:
         await self._delete_named(CONFIG_MAP, self._namespace, IMPORTS_CONFIG_MAP)
         for resource, name in PURGED if purge else ():
             await self._delete_named(resource, self._namespace if resource is SECRET else "", name)
+
+    async def delete_mirrors(self, deployment: str) -> None:
+        """While their Secret exists, istiod keeps its last view of the peers.
+
+        The chart's Job may list only the Secret of its own revision. Without *deployment*, all go.
+        """
+        fields = deployment and f"metadata.name={mirror_secret(deployment.partition('-')[2])}"
+        find = partial(self._list, empty_on={FORBIDDEN})  # a role of an older release lacks this right
+        for tree in await find(SECRET, self._namespace, labels=f"{MIRRORS_LABEL}=true", fields=fields):
+            await self._delete(SECRET, tree)
 
     async def _delete_inventories(self) -> None:
         for resource in (SERVICE_ENTRY, WORKLOAD_ENTRY):

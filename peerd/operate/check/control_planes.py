@@ -1,13 +1,16 @@
 """Checks of control planes: istiod's flags, the lease holder and leftover objects."""
 
 from collections.abc import Iterator
+from functools import partial
 
 import msgspec
 
 from peerd.derive.generated.istiod_flags import istiod_flags, needed_flags
 from peerd.model.diagnostic import Level
+from peerd.model.generated import IstiodFlags
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
+from peerd.model.mirror_secret import is_mirror_secret
 from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.istiod import IstiodProblem
@@ -15,6 +18,7 @@ from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, containers
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
+from peerd.operate.check.problems import finding_of
 from peerd.operate.times import seconds_of
 from peerd.operate.trees import Tree, annotation, key_of
 from peerd.sources.validation import without_nulls
@@ -41,16 +45,16 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     namespace = here.overview("systemNamespace")
     revision = next((replica.revision for replica in here.replicas), "")
     trees = [tree for tree in here.items("istiod deployments") if tree["metadata"]["namespace"] == namespace]
-    flags = istiod_flags(
-        (msgspec.convert(without_nulls(tree), Deployment) for tree in trees),
-        namespace=namespace,
-        revision="" if revision == "default" else revision,
-        mode=mode,
-    )
+    istiods = [msgspec.convert(without_nulls(tree), Deployment) for tree in trees]
+    # Mirrors cannot mislead an old Pod, so a rollout does not matter there.
+    before = IstiodFlags(safe=True) if mode.has_mirrors and istiods else None
+    judge = partial(istiod_flags, istiods, namespace=namespace, mode=mode, before=before)
+    flags = judge(revision="" if revision == "default" else revision)
     if flags.safe:
-        yield only(
-            Level.OK, "istiod's required flags are right" if flags.warnings else "istiod's flags are right"
-        )
+        # All revisions read the mirrors, so warn of a new one before proxies move to it.
+        findings = [finding_of(warning) for warning in judge().warnings if mode.has_mirrors]
+        fine = "istiod's required flags are right" if flags.warnings else "istiod's flags are right"
+        yield line_of(findings) if findings else only(Level.OK, fine)
         return
     value = {each.name: each.value for each in needed_flags(mode)}.get(flags.flag)
     name = flags.where.rpartition("/")[2]
@@ -138,6 +142,8 @@ def _entries(here: ClusterFacts) -> Iterator[Finding]:
 def _secrets(here: ClusterFacts) -> Iterator[Finding]:
     namespace = here.overview("systemNamespace")
     for name in dict.fromkeys(name for view in _writers(here) for name in view.get("leftoverSecrets", ())):
+        if is_mirror_secret(name):  # a replica of an older release lists it
+            continue
         fix = here.kubectl("delete", "secret", name, "--namespace", namespace)
         problem = CheckProblem.RemoteSecretLeft(f"Secret/{namespace}/{name}", "", name, fix)
         yield found(problem, reason="peering does not need them, and they cause istiod to watch that cluster")

@@ -30,7 +30,7 @@ _PROBE_SECONDS = 60.0
 _MULTICLUSTER = frozenset({REMOTE_CLASS, *EAST_WEST_CLASSES})
 _OF_GATEWAYS = frozenset({"gateway pods", "gateway deployments", "roots"})
 
-PAGES = ("overview", "peers", "diagnostics", "mesh", "syncz", "differences")
+PAGES = ("overview", "peers", "diagnostics", "mesh", "syncz", "differences", "mirrors")
 
 
 class Query(Record, frozen=True):
@@ -156,7 +156,7 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
         try:
             return await read_page(cluster, replica, page, **query)
         except PageError as error:
-            if page not in {"mesh", "names", "differences"}:  # an older peerd has no such page
+            if page not in {"mesh", "names", "differences", "mirrors"}:  # an older peerd has no such page
                 problems[page] = str(error)
             return None
 

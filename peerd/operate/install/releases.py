@@ -53,12 +53,12 @@ _SCALES = {
 }
 
 
-def releases(wanted: InstallFile) -> tuple[Release, ...]:
-    """Return the releases in the order in which they are installed.
+def releases(wanted: InstallFile, kept: Mapping[str, Values] | None = None) -> tuple[Release, ...]:
+    """Return the releases in the order in which they are installed. The values *kept* replace defaults.
 
     Raises InvalidInstallFileError if the user's own `values` contradict the install file.
     """
-    plan = _Plan(wanted)
+    plan = _Plan(wanted, kept or {})
     planned = [plan.istio_base(), plan.peerd(), plan.istio_cni(), plan.ztunnel(), plan.peering()]
     if wanted.mode.has_istiod:
         planned.insert(1, plan.istiod())
@@ -72,7 +72,8 @@ def releases(wanted: InstallFile) -> tuple[Release, ...]:
 
 
 class _Plan:
-    def __init__(self, wanted: InstallFile) -> None:
+    def __init__(self, wanted: InstallFile, kept: Mapping[str, Values]) -> None:
+        self._kept = kept
         self.problems: list[str] = []
         self._wanted = wanted
         self._scale = _SCALES[wanted.scaling]
@@ -219,6 +220,7 @@ class _Plan:
             self.problems.append(f"values.{release}: is not a mapping; write Helm values below it, indented")
             return fixed
         self.problems += _contradictions(f"values.{release}", own, fixed)
+        defaults = with_defaults(self._kept.get(release, {}), defaults)
         return with_defaults(fixed, with_defaults(own, defaults))
 
 

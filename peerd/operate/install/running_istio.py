@@ -58,6 +58,9 @@ class Istio(Record, frozen=True):
     """The variables that istiod gives to waypoints, ingress gateways and sidecars."""
     roots: tuple[x509.Certificate, ...]
     """The roots that proxies get."""
+    uid: str
+    """That of the Namespace. It tells two clusters of one name apart."""
+    is_openshift: bool
 
     @property
     def cluster(self) -> str:
@@ -118,14 +121,17 @@ async def read_istio(cluster: Cluster) -> Istio:
     values = await settings(f"istio-sidecar-injector{suffix}", "values")
     if network := (values.get("global") or {}).get("network"):
         variables[PROXY_NETWORK] = network
+    home = await client.get(NAMESPACE, "", namespace) or {"metadata": {}}
     return Istio(
         namespace=namespace,
         istiods=tuple(istiods),
         ztunnels=tuple(ztunnels),
-        network=label(await client.get(NAMESPACE, "", namespace) or {"metadata": {}}, keys.NETWORK),
+        network=label(home, keys.NETWORK),
         mesh=_mesh_config(cluster, mesh),
         proxy_variables=variables,
         roots=await distributed_roots(cluster, namespace),
+        uid=home["metadata"].get("uid", ""),
+        is_openshift=(values.get("global") or {}).get("platform") == "openshift",
     )
 
 

@@ -30,6 +30,14 @@ case "$(helm version --short)" in
 esac
 """
 """The commands that every step needs first."""
+RESETTING_PREAMBLE = """\
+set -eu
+case "$(helm version --short)" in
+  v3.*) manner=--reset-values ;;
+  *) manner='--reset-values --server-side=false' ;;
+esac
+"""
+"""For a caller that passes all values of a release, and so can remove one."""
 
 
 class Step(Record, frozen=True):

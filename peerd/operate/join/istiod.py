@@ -12,39 +12,61 @@ from peerd.operate.apply import MANAGER
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.install.running_istio import PROXY_NETWORK
 from peerd.operate.join.journal import NAME
+from peerd.operate.join.replacement import a_sidecar
 from peerd.operate.join.site import NO_EFFECT, PROXY_CONFIG, Plan, Site, manager_of
 from peerd.operate.trees import Tree, key_of
+
+MULTI_NETWORK, INGRESS = "AMBIENT_ENABLE_MULTI_NETWORK", "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS"
 
 Flags = dict[str, dict[str, str | None]]
 """Values by Deployment and flag. None removes a flag."""
 
 
-def plan_flags(plan: Plan, site: Site) -> Flags:
-    """Return the flags to set. All revisions need them, because all read peerd's WorkloadEntries."""
+async def plan_flags(plan: Plan, site: Site) -> Flags:
+    """Return the flags to set. Only the istiod of the ztunnels must have them; another one may be idle."""
     changes: Flags = {}
     for tree in site.istio.istiods:
-        name, manager = tree["metadata"]["name"], manager_of(tree)
-        container = msgspec.convert(next(containers(tree)), DeployedContainer)
-        wrong: dict[str, str | None] = {}
-        for flag in needed_flags(RunMode.ADDON):
-            problem, is_known = flag_problem(container, flag)
-            if not is_known:
-                plan.refuse(site, f"Deployment {key_of(tree)}: {problem}; set it to {flag.value} in `env`")
-            elif problem:
-                wrong[flag.name] = flag.value
-        if not wrong:
+        name = tree["metadata"]["name"]
+        wrong, obstacle = _wrong_flags(site, tree)
+        if obstacle and tree is site.istio.istiods[0]:
+            plan.refuse(site, obstacle)
+        elif obstacle:
+            plan.notes.append(f"{site}: the proxies of {name}, if any, may reach no peer: {obstacle}")
             continue
-        changes[name] = wrong
-        former = site.journal.flags.setdefault(name, {})
-        former |= {flag: variable(tree, flag) for flag in wrong if flag not in former}
-        lacks, values = f"Deployment {key_of(tree)} lacks flags", _values(manager, wrong)
-        if manager.partition(" ")[0] not in {"", "Helm", "istioctl"}:
-            plan.refuse(site, f"{lacks}, and {manager} would undo a change by hand. Add {values}")
-        elif not site.options.set_flags:
-            plan.refuse(site, f"{lacks}. Use --set-istiod-flags, or add {values}")
-        else:
+        elif wrong:
+            values = _values(manager_of(tree), wrong)
             plan.notes.append(f"{site}: so that every later {name} has the flags too, add {values}")
+        if wrong:
+            changes[name] = wrong
+            former = site.journal.flags.setdefault(name, {})
+            former |= {flag: variable(tree, flag) for flag in wrong if flag not in former}
+    cuts_off = site.remote_secrets and any(MULTI_NETWORK in wrong for wrong in changes.values())
+    if cuts_off and not site.options.force and (pod := await a_sidecar(site)):
+        plan.refuse(
+            site,
+            f"with {MULTI_NETWORK}, Pods with a sidecar, such as {pod}, reach only global Services through a"
+            " remote secret; label those that they call istio.io/global=true, then set that flag yourself",
+        )
     return changes
+
+
+def _wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
+    """Return the flags that an istiod needs, and why we cannot set them."""
+    container = msgspec.convert(next(containers(tree)), DeployedContainer)
+    wrong: dict[str, str | None] = {}
+    for flag in needed_flags(RunMode.ADDON):
+        problem, is_known = flag_problem(container, flag)
+        if not is_known:
+            return {}, f"Deployment {key_of(tree)}: {problem}; set it to {flag.value} in `env`"
+        if problem:
+            wrong[flag.name] = flag.value
+    manager = manager_of(tree)
+    lacks, values = f"Deployment {key_of(tree)} lacks flags", _values(manager, wrong)
+    if wrong and manager.partition(" ")[0] not in {"", "Helm", "istioctl"}:
+        return wrong, f"{lacks}, and {manager} would undo a change by hand. Add {values}"
+    if wrong and not site.options.set_flags:
+        return wrong, f"{lacks}. Use --set-istiod-flags, or add {values}"
+    return wrong, ""
 
 
 def _values(manager: str, flags: Mapping[str, str | None]) -> str:
@@ -56,7 +78,27 @@ def _values(manager: str, flags: Mapping[str, str | None]) -> str:
     return f"this to {place}:\n{write_yaml([tree], marked=False).rstrip()}"
 
 
-def former_flags(site: Site) -> Flags:
+def plan_former_settings(plan: Plan, site: Site, *, has_secrets: bool) -> Flags:
+    """Return the flags to restore. If `join` made the mesh multi-network, remote secrets now rely on that."""
+    flags = _former_flags(site)
+    if has_secrets and any(MULTI_NETWORK in former for former in flags.values()):
+        plan.notes.append(f"{site}: istiod keeps its flags, because the remote secrets need them")
+        flags = {}
+    if flags:
+        plan.notes.append(f"{site}: if you added istiod's flags to your own values, remove them there too")
+
+    async def run() -> None:
+        await site.cluster.client.delete(PROXY_CONFIG, site.istio.root_namespace, NAME)
+
+    if site.proxy_config and site.proxy_config["metadata"]["name"] == NAME:
+        if has_secrets and not site.istio.proxy_variables.get(PROXY_NETWORK):
+            plan.notes.append(f"{site}: ProxyConfig {NAME} stays; delete it when you set global.network")
+        else:
+            plan.add(site, f"Delete ProxyConfig {NAME}", NO_EFFECT, run, "istiod", "gateways")
+    return flags
+
+
+def _former_flags(site: Site) -> Flags:
     """Return the flags that `join` has changed, with the values that it found."""
     changes: Flags = {}
     for tree in site.istio.istiods:
@@ -99,11 +141,3 @@ def plan_network(plan: Plan, site: Site) -> None:
 
     title = f"Create ProxyConfig {NAME}, which puts waypoints and ingress gateways on network {network}"
     plan.add(site, title, NO_EFFECT, run, "istiod", "gateways")
-
-
-def plan_no_network(plan: Plan, site: Site) -> None:
-    async def run() -> None:
-        await site.cluster.client.delete(PROXY_CONFIG, site.istio.root_namespace, NAME)
-
-    if site.proxy_config and site.proxy_config["metadata"]["name"] == NAME:
-        plan.add(site, f"Delete ProxyConfig {NAME}", NO_EFFECT, run, "istiod", "gateways")

@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from peerd.kube.base import CONFLICT, ApiError
 from peerd.kube.resources import SECRET
 from peerd.operate.apply import MANAGER
 from peerd.operate.clusters import Cluster
@@ -28,6 +29,8 @@ class Peer(msgspec.Struct):
     linked: bool = False
     secret_key: str = ""
     """The key that decrypts our former remote secret, which that cluster keeps."""
+    uid: str = ""
+    """The UID of its system Namespace."""
 
 
 class Journal(msgspec.Struct):
@@ -47,6 +50,10 @@ class Journal(msgspec.Struct):
     image: str = ""
     """Empty unless `join` has begun to install peerd's releases."""
     values: dict[str, Any] = {}
+    """The last `--values`."""
+    applied: dict[str, Any] | None = None
+    """Until Helm has got `values`: what it still has from former files."""
+    awaits_mirrors: bool = False
     installed: str = ""
     """A digest of the releases, once they are ready."""
 
@@ -61,8 +68,28 @@ async def read_journal(cluster: Cluster, namespace: str) -> Journal:
         ) from error
 
 
-async def write_journal(cluster: Cluster, namespace: str, journal: Journal) -> None:
-    await write_secret(cluster, namespace, NAME, {"journal": msgspec.json.encode(journal, order="sorted")})
+async def journal_version(cluster: Cluster, namespace: str) -> str:
+    tree = await cluster.client.get(SECRET, namespace, NAME)
+    return str(tree["metadata"]["resourceVersion"]) if tree else ""
+
+
+async def write_journal(cluster: Cluster, namespace: str, journal: Journal, version: str) -> str:
+    """Write only over *version*, so that two administrators cannot undo each other. Return the new one."""
+    tree = secret_of(namespace, NAME, {"journal": msgspec.json.encode(journal, order="sorted")})
+    try:
+        if version:
+            tree["metadata"]["resourceVersion"] = version
+            tree = await cluster.client.merge(SECRET, namespace, NAME, tree, manager=MANAGER)
+        else:
+            tree = await cluster.client.create(SECRET, tree, manager=MANAGER)
+    except ApiError as error:
+        if error.status != CONFLICT:
+            raise
+        raise NotDoneError(
+            f"{cluster}: Secret {namespace}/{NAME} has changed since this plan was made; wait until the other"
+            " `peerd join` or `peerd leave` has ended"
+        ) from None
+    return str(tree["metadata"]["resourceVersion"])
 
 
 async def read_secret(cluster: Cluster, namespace: str, name: str, key: str) -> bytes:
@@ -70,7 +97,6 @@ async def read_secret(cluster: Cluster, namespace: str, name: str, key: str) -> 
     return base64.b64decode((tree.get("data") or {}).get(key) or "")
 
 
-async def write_secret(cluster: Cluster, namespace: str, name: str, files: Mapping[str, bytes]) -> None:
+def secret_of(namespace: str, name: str, files: Mapping[str, bytes]) -> dict[str, Any]:
     data = {key: base64.b64encode(value).decode() for key, value in files.items()}
-    manifest = {"metadata": {"name": name, "namespace": namespace}, "data": data}
-    await cluster.client.apply(SECRET, manifest, manager=MANAGER)
+    return {"metadata": {"name": name, "namespace": namespace}, "data": data}

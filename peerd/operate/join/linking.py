@@ -38,11 +38,16 @@ def _issuer(site: Site) -> str:
     return public_key_sha256(site.ca.bundle.certificate) if site.ca and ROOTS_KEY in site.ca.files else ""
 
 
-async def plan_link(plan: Plan, site: Site, other: Site) -> None:
+async def plan_link(plan: Plan, site: Site, other: Site) -> bool:
+    """Return whether *site* then has a link to *other*."""
     issuer = _issuer(other)
     links = [each.tree for each in await read_links(site) if each.cluster == other.name]
     if site.peer(other).linked and any(issuer in annotation(tree, ISSUER.name) for tree in links):
-        return
+        return True
+    if site.peer(other).linked and not links:
+        again = f"peerd multicluster link --from {site} --to {other}" + (" --pin" if issuer else "")
+        plan.notes.append(f"{site}: its link to {other} was deleted; `{again}` makes it again")
+        return False
     # Here that namespace may be a tenant's, so only the operator can allow links in it.
     if other.istio.namespace not in _namespaces(site):
         plan.refuse(
@@ -60,6 +65,7 @@ async def plan_link(plan: Plan, site: Site, other: Site) -> None:
     if site.journal.network == other.journal.network:
         effect += f". Both are on network {site.journal.network}, so their Pods must reach each other"
     plan.add(site, f"Link to {other}" + (", and accept only its current CA" if issuer else ""), effect, run)
+    return True
 
 
 async def make_link(site: Site, other: Site) -> None:
@@ -77,6 +83,11 @@ async def make_link(site: Site, other: Site) -> None:
     await site.until(obstacle)
     if (name := planned[0].card.cluster) != other.name:
         raise NotDoneError(f"{other.cluster}: peerd calls it {name}, not {other.name}; correct its clusterId")
+    if _issuer(other) not in {"", planned[0].card.certificates.issuer}:
+        raise NotDoneError(
+            f"{other.cluster}: peerd's certificate is not from the CA in Secret cacerts, so the link would"
+            " pin the former CA; restart istiod there, and then peerd"
+        )
     await link.write(planned[0], lambda _: None)
     await link.wait(planned, site.options.patience, lambda line: site.options.say(f"  {line}"))
 
@@ -86,6 +97,9 @@ def plan_unlink(plan: Plan, site: Site, gone: Link, *, has_secret: bool) -> None
         plan.refuse(site, f"Gateway {gone} belongs to {manager}, which would make it again; remove it there")
 
     async def run() -> None:
+        if peer := site.journal.peers.get(gone.cluster):
+            peer.linked = False
+            await site.note()
         await site.cluster.client.delete(GATEWAY, gone.namespace, gone.name)
 
     if has_secret:

@@ -1,16 +1,14 @@
-"""The plans of `join` and `leave`. Each has only the steps that are still missing."""
+"""The plan of `join`. It has only the steps that are still missing."""
 
 from collections.abc import Iterator, Sequence
-from functools import partial
 from itertools import combinations, permutations
 
-from peerd.kube.resources import SECRET
 from peerd.model import forms, keys
 from peerd.model.mode import RunMode
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.install import versions
 from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
-from peerd.operate.join import istiod, linking, releases, remote_secrets, restarts, roots
+from peerd.operate.join import istiod, linking, mirrors, releases, remote_secrets, restarts, roots, values
 from peerd.operate.join.journal import NAME
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
 from peerd.operate.trees import Tree, key_of
@@ -26,7 +24,7 @@ def findings(site: Site) -> Iterator[str]:
     yield f"cluster {istio.cluster}, network {istio.network or '(none)'}, trust domain {istio.trust_domain}"
     source = f"Secret {site.ca.secret['metadata']['name']}" if site.ca else "an external CA"
     yield f"root {', '.join(roots.own_roots(site))}, from {source}"
-    if remotes := sorted(name for tree in site.remote_secrets for name in tree.get("data", ())):
+    if remotes := sorted(site.remote_clusters):
         yield f"remote secrets for {', '.join(remotes)}; Istio's own east-west gateway stays as it is"
 
 
@@ -43,20 +41,26 @@ async def plan_join(sites: Sequence[Site]) -> Plan:
         _name(plan, site, sites)
     for site, other in combinations(sites, 2):
         _check_pair(plan, site, other)
+    for site, other in permutations(sites, 2):
+        _recognize(plan, site, other)
+    values.inherit(plan, sites)
     if plan.problems:
         return Plan(problems=plan.problems)
     for site in sites:
+        restarts.note_renewal(site)
         roots.plan_trust(plan, site, [other for other in sites if other is not site])
         istiod.plan_network(plan, site)
-        restarts.plan_istiod(plan, site, istiod.plan_flags(plan, site))
+        restarts.plan_istiod(plan, site, await istiod.plan_flags(plan, site))
     for site in sites:  # before the proxies restart, so that a wrong image costs no connection
+        await mirrors.plan_second_ids(plan, site, site.journal.peers)
         await releases.plan_install(plan, site)
     for site in sites:
         restarts.plan_proxies(plan, site, adds_trust=True)
-    for site, other in permutations(sites, 2):
-        await linking.plan_link(plan, site, other)
-    for site, other in permutations(sites, 2):
+    linked = [pair for pair in permutations(sites, 2) if await linking.plan_link(plan, *pair)]
+    for site, other in linked:
         await remote_secrets.plan_removal(plan, site, other)
+    for site in sites:
+        await mirrors.plan_wait(plan, site, [other.name for source, other in linked if source is site])
     return plan
 
 
@@ -106,6 +110,22 @@ def _name(plan: Plan, site: Site, sites: Sequence[Site]) -> None:
         plan.add(site, title, NO_EFFECT, site.note)
 
 
+def _recognize(plan: Plan, site: Site, other: Site) -> None:
+    """No cluster may take over the name, and with it the link, of another one."""
+    peer, is_new = site.peer(other), not other.journal_version
+    # A journal of an older release has no UID.
+    is_another = peer.uid != other.istio.uid if peer.uid else peer.linked and is_new
+    if is_another:
+        plan.refuse(
+            other,
+            f"{site} knows another cluster as {other.name}; choose a name with --name {other}=NAME. If that"
+            f" cluster is gone, first run `peerd leave --lost {other.name} --peers {site}`",
+        )
+    peer.uid = other.istio.uid
+    if is_new:  # it may have left without this peer, and then gets a gateway with another address
+        peer.linked = False
+
+
 def _check_pair(plan: Plan, site: Site, other: Site) -> None:
     if site.istio.istiods[0]["metadata"]["uid"] == other.istio.istiods[0]["metadata"]["uid"]:
         plan.refuse(site, f"it is the same cluster as {other}; name it once")
@@ -118,63 +138,3 @@ def _check_pair(plan: Plan, site: Site, other: Site) -> None:
             " With istiod's certificates, ztunnels refuse other trust domains; give both the same"
             " meshConfig.trustDomain, or see docs/optional/trust-domains.md",
         )
-
-
-async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site]) -> Plan:
-    """The *staying* clusters undo only what they did for the *leaving* ones."""
-    plan = Plan()
-    plan.notes += (f"{site}: has not joined" for site in (*leaving, *staying) if not site.name)
-    leaving = [site for site in leaving if site.name]
-    sites = [*leaving, *(site for site in staying if site.name)]
-    links = {site: await linking.read_links(site) for site in sites}
-    gone = {site: {each.name for each in leaving} for site in sites}
-    for site in leaving:
-        gone[site] = {*site.journal.peers, *(each.cluster for each in links[site])}
-        # A peer that has neither a link nor a secret of ours loses nothing.
-        tied = {name for name, peer in site.journal.peers.items() if peer.secret_key}
-        absent = tied.union(each.cluster for each in links[site]) - {each.name for each in sites}
-        if absent and not site.options.force:
-            plan.refuse(
-                site,
-                f"it is linked with {', '.join(sorted(absent))}; name the contexts of clusters that stay with"
-                " --peers, or use --force if you cannot reach them",
-            )
-    secrets = set()
-    for site, other in permutations(sites, 2):
-        if other.name in gone[site] and remote_secrets.plan_return(plan, site, other):
-            secrets.add((site, other.name))
-    for site in sites:
-        for link in links[site]:
-            if link.cluster in gone[site]:
-                linking.plan_unlink(plan, site, link, has_secret=(site, link.cluster) in secrets)
-    for site in leaving:
-        releases.plan_uninstall(plan, site)
-    for site in reversed(sites):  # a leaving cluster keeps its name until the others have forgotten it
-        _plan_undoing(plan, site, gone[site], leaves=site in leaving)
-    return plan
-
-
-def _plan_undoing(plan: Plan, site: Site, gone: set[str], *, leaves: bool) -> None:
-    roots.plan_distrust(plan, site, gone)
-    if leaves:
-        istiod.plan_no_network(plan, site)
-    if flags := istiod.former_flags(site) if leaves else {}:
-        plan.notes.append(f"{site}: if you added istiod's flags to your own values, remove them there too")
-    restarts.plan_istiod(plan, site, flags)
-    restarts.plan_proxies(plan, site, adds_trust=False)
-    if leaves:
-        plan.add(site, f"Delete Secret {NAME}", NO_EFFECT, partial(_delete_journal, site))
-    elif names := sorted(gone & site.journal.peers.keys()):
-        plan.add(
-            site, f"Remove {', '.join(names)} from Secret {NAME}", NO_EFFECT, partial(_forget, site, names)
-        )
-
-
-async def _delete_journal(site: Site) -> None:
-    await site.cluster.client.delete(SECRET, site.istio.namespace, NAME)
-
-
-async def _forget(site: Site, names: Sequence[str]) -> None:
-    for name in names:
-        del site.journal.peers[name]
-    await site.note()

@@ -5,17 +5,19 @@ from hashlib import sha256
 
 import msgspec
 
+from peerd import __version__
 from peerd.kube.resources import CRD, SECRET
 from peerd.model.mode import RunMode
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import readiness, script, tools
 from peerd.operate.install.install_file import GATEWAY_API, InstallFile, InvalidInstallFileError
 from peerd.operate.install.preflight import Preflight
-from peerd.operate.install.releases import Release, releases, with_defaults
+from peerd.operate.install.releases import Release, Values, releases, with_defaults
+from peerd.operate.join import values
 from peerd.operate.join.site import Plan, Site
+from peerd.operate.join.values import NAMES
+from peerd.operate.trees import label
 from peerd.operate.uninstall import StillRunningError, Uninstall
-
-NAMES = ("peerd", "peering")
 
 
 async def plan_install(plan: Plan, site: Site) -> None:
@@ -23,56 +25,92 @@ async def plan_install(plan: Plan, site: Site) -> None:
     if site.peerd and not journal.image:
         plan.notes.append(f"{site}: peerd is installed already, and stays with its owner")
         return
-    journal.image = options.image or journal.image
-    journal.values = journal.values if options.values is None else options.values
+    live = await asyncio.to_thread(values.read_live, site)
+    # After a finished run, another image is somebody's decision, such as `helm rollback`.
+    journal.image = options.image or (journal.installed and _image(live)) or journal.image
     if not journal.image:
         plan.refuse(site, "--image: is missing; name peerd's image, such as registry.example.com/peerd:0.1.0")
         return
-    wanted = _install_file(site)
+    own, kept = _choose_values(site, live)
+    wanted = _install_file(site, own)
     try:
-        planned = tuple(each for each in releases(wanted) if each.name in NAMES)
+        planned = tuple(release for release in releases(wanted, kept) if release.name in NAMES)
     except InvalidInstallFileError as error:
         plan.refuse(site, f"--values: {error}")
         return
-    digest = sha256(msgspec.json.encode(planned, order="sorted")).hexdigest()
-    if site.peerd and digest == journal.installed:
+    after = {release.name: release.values for release in planned}
+    if site.peerd and journal.installed and not values.changes(live, after) and not _has_old_chart(site):
+        journal.applied = None
         return
+    await _preflight(plan, site, wanted, planned)
+    journal.installed = ""
+    if values.may_be_public(after) and not values.may_be_public(live):
+        plan.notes.append(
+            f"{site}: the gateway's load balancer may be OPEN TO THE INTERNET; to restrict it, pass --values"
+            " (docs/platform/load-balancers.md)"
+        )
+
+    async def run() -> None:
+        if await asyncio.to_thread(values.read_live, site) != live:
+            raise NotDoneError(f"{site.cluster}: peerd's Helm values have changed since this plan was made")
+        for release in planned:
+            await _install(site, wanted, release)
+        journal.applied = None
+        await site.note()
+        if unready := await asyncio.to_thread(readiness.wait, planned, site.tools, options.patience):
+            raise NotDoneError(f"{site.cluster}: {unready[0].what} is not ready: {unready[0].why}")
+        journal.installed = sha256(msgspec.json.encode(planned, order="sorted")).hexdigest()
+        await site.note()
+
+    title = f"peerd and its east-west gateway (releases {' and '.join(NAMES)}, image {journal.image})"
+    if site.peerd:
+        lines = [f"Upgrade {title}", *values.changes(live, after)]
+        effect = "if the gateway's Pods change, open connections through it end"
+    else:
+        lines = [f"Install {title}", *values.changes({}, own)]
+        effect = "none fails; waypoints of global Services may drain their open connections"
+    plan.add(site, "\n".join(lines), effect, run)
+
+
+def _image(live: Values) -> str:
+    image = live.get("peerd", {}).get("image") or {}
+    return f"{image['repository']}:{image.get('tag', '')}".rstrip(":") if "repository" in image else ""
+
+
+def _has_old_chart(site: Site) -> bool:
+    """A new chart needs the new image, so it counts only together with --image."""
+    chart = label(site.peerd, "helm.sh/chart") if site.peerd and site.options.image else ""
+    return chart not in {"", f"peerd-{__version__}"}
+
+
+def _choose_values(site: Site, live: Values) -> tuple[Values, Values]:
+    """Return the values to set, and those to keep otherwise. A file replaces the former files."""
+    journal, istio = site.journal, site.istio
+    found = {"peerd": {"clusterDomain": istio.domain, "settings": {"ca-cluster-id": istio.cluster}}}
+    if (given := values.given(site)) is not None:
+        # If the last run failed, Helm may have either of two files.
+        rest = values.without(values.without(live, journal.values), journal.applied or {})
+        journal.applied, journal.values = values.without(live, rest), given
+    if journal.applied is None:
+        return {name: own for name, own in journal.values.items() if name not in live}, with_defaults(
+            live, found
+        )
+    return journal.values, with_defaults(values.without(live, journal.applied), found)
+
+
+async def _preflight(plan: Plan, site: Site, wanted: InstallFile, planned: tuple[Release, ...]) -> None:
     if await site.cluster.client.get(CRD, "", script.GATEWAYS) is None:
         fix = f"{site.tools.kubectl} apply --server-side --filename {GATEWAY_API}"
         plan.refuse(site, f"the Gateway API is missing; run `{fix}`")
     preflight = Preflight(wanted, site.tools)
     await asyncio.to_thread(preflight.look_at, planned)
-    plan.notes += (f"{site}: {each}" for each in preflight.warnings)
+    plan.notes += (f"{site}: {warning}" for warning in preflight.warnings)
     for problem in preflight.problems:
         plan.refuse(site, problem)
 
-    async def run() -> None:
-        journal.installed = ""
-        await site.note()
-        for release in planned:
-            await _install(site, wanted, release)
-        if unready := await asyncio.to_thread(readiness.wait, planned, site.tools, options.patience):
-            raise NotDoneError(f"{site.cluster}: {unready[0].what} is not ready: {unready[0].why}")
-        journal.installed = digest
-        await site.note()
 
-    title = f"peerd and its east-west gateway (releases {' and '.join(NAMES)}, image {journal.image})"
-    if site.peerd:
-        plan.add(
-            site, f"Upgrade {title}", "if the gateway's Pods change, open connections through it end", run
-        )
-    else:
-        plan.add(
-            site,
-            f"Install {title}, by default with a load balancer",
-            "none fails; waypoints of global Services may drain their open connections",
-            run,
-        )
-
-
-def _install_file(site: Site) -> InstallFile:
+def _install_file(site: Site, own: Values) -> InstallFile:
     istio, journal = site.istio, site.journal
-    found = {"clusterDomain": istio.domain, "settings": {"ca-cluster-id": istio.cluster}}
     return InstallFile(
         cluster=journal.name,
         network=journal.network,
@@ -83,7 +121,8 @@ def _install_file(site: Site) -> InstallFile:
         revision=istio.revision,
         image=journal.image,
         ca_address=istio.ca_address,
-        values=with_defaults(journal.values, {"peerd": found}),
+        platform="openshift" if istio.is_openshift else "",
+        values=own,
     )
 
 
@@ -94,7 +133,7 @@ async def _install(site: Site, wanted: InstallFile, release: Release) -> None:
         labels = f"owner=helm,name={release.name},status={status}"
         for tree in await client.list(SECRET, release.namespace, labels=labels):
             await client.delete(SECRET, release.namespace, tree["metadata"]["name"])
-    await _run(site, script.PREAMBLE + script.upgrade(wanted, release, site.tools))
+    await _run(site, script.RESETTING_PREAMBLE + script.upgrade(wanted, release, site.tools))
 
 
 def plan_uninstall(plan: Plan, site: Site) -> None:
@@ -108,6 +147,7 @@ def plan_uninstall(plan: Plan, site: Site) -> None:
             await cleaner.run(deployment, purge=False, patience=max(1, site.options.patience))
         except StillRunningError as error:
             raise NotDoneError(f"{site.cluster}: {error}") from error
+        await cleaner.delete_mirrors("")  # a former revision may have left one
         for name in reversed(NAMES):
             where = f"--namespace {site.istio.namespace}"
             await _run(site, f"{site.tools.helm} uninstall {name} {where} --ignore-not-found --no-hooks")

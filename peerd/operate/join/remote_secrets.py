@@ -13,12 +13,14 @@ from cryptography.fernet import Fernet, InvalidToken
 
 from peerd.kube.resources import GATEWAY, POD, SECRET
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
+from peerd.model.mirror_secret import is_mirror_secret
 from peerd.model.printable import some
 from peerd.operate.apply import MANAGER
 from peerd.operate.control_plane import read_from_pod
 from peerd.operate.errors import NotDoneError
-from peerd.operate.join.journal import NAME, read_secret, write_secret
-from peerd.operate.join.replacement import blocking_problems, unreplaced_services
+from peerd.operate.join import mirrors
+from peerd.operate.join.journal import NAME, Peer, read_secret, secret_of
+from peerd.operate.join.replacement import a_sidecar, blocking_problems, unreplaced_services
 from peerd.operate.join.site import Plan, Site, manager_of
 from peerd.operate.trees import Tree, is_ready, key_of
 
@@ -31,8 +33,8 @@ def _secret_for(site: Site, other: Site) -> Tree | None:
     return next((tree for tree in site.remote_secrets if other.istio.cluster in tree.get("data", ())), None)
 
 
-def _copy_name(site: Site) -> str:
-    return f"{NAME}-{sha256(site.name.encode()).hexdigest()[:10]}"
+def copy_name(cluster: str) -> str:
+    return f"{NAME}-{sha256(cluster.encode()).hexdigest()[:10]}"
 
 
 async def plan_removal(plan: Plan, site: Site, other: Site) -> None:
@@ -46,6 +48,7 @@ async def plan_removal(plan: Plan, site: Site, other: Site) -> None:
         plan.notes.append(f"{site}: the command will stop before it removes the remote secret. {sidecars}")
     if manager := manager_of(secret):
         title = f"Check that peerd replaces the remote secret {key_of(secret)}. Then remove it in {manager}"
+        title += ", and run this command again"
         plan.add(site, title, effect, partial(_await_replacement, site, other))
     else:
         title = f"Remove the remote secret {key_of(secret)}; {other} keeps it, encrypted, for `peerd leave`"
@@ -66,7 +69,8 @@ async def _remove(site: Site, other: Site, secret: Tree) -> None:
         "data": {cluster: secret["data"][cluster]},
     }
     sealed = Fernet(key).encrypt(msgspec.json.encode(kept))
-    await write_secret(other.cluster, other.istio.namespace, _copy_name(site), {"sealed": sealed})
+    copy = secret_of(other.istio.namespace, copy_name(site.name), {"sealed": sealed})
+    await other.cluster.client.apply(SECRET, copy, manager=MANAGER)
     client, place = site.cluster.client, (SECRET, metadata["namespace"], metadata["name"])
     del secret["data"][cluster]
     if secret["data"]:  # it also has other clusters, and `kubectl apply` leaves a copy in an annotation
@@ -81,13 +85,15 @@ async def _await_replacement(site: Site, other: Site) -> None:
         if sidecars := await _sidecars(site, other):
             raise NotDoneError(f"{site.cluster}: {sidecars}")
         await site.until(partial(_losses, site, other))
+    else:
+        await site.until(partial(mirrors.not_read, site, [other.name], if_too_old=""))
     await asyncio.sleep(_PUSH_SECONDS)
 
 
 async def _sidecars(site: Site, other: Site) -> str:
-    for pod in await site.cluster.client.list(POD, labels="security.istio.io/tlsMode=istio"):
+    if pod := await a_sidecar(site):
         return (
-            f"Pods with a sidecar, such as {key_of(pod)}, reach every Service of {other} through the remote"
+            f"Pods with a sidecar, such as {pod}, reach every Service of {other} through the remote"
             f" secret; move them to ambient, {_ANYWAY}"
         )
     return ""
@@ -102,41 +108,64 @@ async def _losses(site: Site, other: Site) -> str:
     for each in (site, other):
         for problem in await blocking_problems(each):
             return f"in {each}, {problem.object}: {problem.message}; {problem.fix}, {_ANYWAY}"
-    return ""
+    return await mirrors.not_read(site, [other.name])
 
 
-def plan_return(plan: Plan, site: Site, other: Site) -> bool:
-    """Return whether *site* then has a remote secret for *other*."""
-    if other.name in site.journal.peers and site.peer(other).secret_key:
+def plan_return(plan: Plan, site: Site, other: Site, name: str) -> bool:
+    """Return whether *site* then has a remote secret for *other*, which it knows by *name*."""
+    peer = site.journal.peers.get(name, Peer())
+    if peer.secret_key:
         title = f"Restore the remote secret for {other}, and wait until istiod has read that cluster"
-        plan.add(site, title, "none fails", partial(_restore, site, other))
-        return True
-    return _secret_for(site, other) is not None
+    elif _secret_for(site, other):
+        title = f"Wait until istiod has read {other} through the remote secret"
+    else:
+        return False
+    effect = "some may FAIL, because --force goes on in any case" if site.options.force else "none fails"
+    plan.add(site, title, effect, partial(_restore, site, other, peer))
+    return True
 
 
-async def _restore(site: Site, other: Site) -> None:
-    peer, copy = site.peer(other), (other.istio.namespace, _copy_name(site))
+async def _restore(site: Site, other: Site, peer: Peer) -> None:
+    copy = other.istio.namespace, copy_name(site.name)
     try:
-        if _secret_for(site, other) is None:
-            await _unseal(site, other, await read_secret(other.cluster, *copy, "sealed"))
+        await mirrors.free_id(site, other.istio.cluster)
+    except NotDoneError as error:
+        _stop_unless_forced(site, error)
+        await mirrors.drop_id(site, other.istio.cluster)
+    try:
+        if secret := _secret_for(site, other):
+            await _touch(site, secret)
+        else:
+            await _unseal(site, other, peer.secret_key, await read_secret(other.cluster, *copy, "sealed"))
         await site.until(partial(_not_taken_over, site, other))
     except NotDoneError as error:
-        if not site.options.force:
-            raise NotDoneError(f"{error}, {_ANYWAY}") from None
-        site.options.say(f"  warning: {error}")
+        _stop_unless_forced(site, error)
     await asyncio.sleep(_PUSH_SECONDS)
     await other.cluster.client.delete(SECRET, *copy)
     peer.secret_key = ""
     await site.note()
 
 
-async def _unseal(site: Site, other: Site, sealed: bytes) -> None:
+def _stop_unless_forced(site: Site, error: NotDoneError) -> None:
+    if not site.options.force:
+        raise NotDoneError(f"{error}, {_ANYWAY}") from None
+    site.options.say(f"  warning: {error}")
+
+
+async def _touch(site: Site, secret: Tree) -> None:
+    """If the mirror had the id first, istiod ignores a remote secret until that changes."""
+    place = SECRET, site.istio.namespace, secret["metadata"]["name"]
+    for value in ("read again", None):
+        await site.cluster.client.merge(*place, {"metadata": {"annotations": {NAME: value}}}, manager=MANAGER)
+
+
+async def _unseal(site: Site, other: Site, key: str, sealed: bytes) -> None:
     try:
-        secret = msgspec.json.decode(Fernet(site.peer(other).secret_key).decrypt(sealed))
+        secret = msgspec.json.decode(Fernet(key).decrypt(sealed))
     except InvalidToken:
         raise NotDoneError(
-            f"{other.cluster}: Secret {_copy_name(site)} is missing or was changed; give {site} a new remote"
-            " secret with `istioctl create-remote-secret`"
+            f"{other.cluster}: Secret {copy_name(site.name)} is missing or was changed; give {site} a new"
+            " remote secret with `istioctl create-remote-secret`"
         ) from None
     client, place = site.cluster.client, (SECRET, site.istio.namespace, secret["metadata"]["name"])
     if await client.get(*place):
@@ -158,7 +187,11 @@ async def _not_taken_over(site: Site, other: Site) -> str:
     for pod in filter(is_ready, await site.cluster.client.list(POD, namespace, labels="app=istiod")):
         name = pod["metadata"]["name"]
         page = await read_from_pod(site.cluster, namespace, name, _MONITORING_PORT, "/debug/clusterz")
-        states = {each["id"]: each["syncStatus"] for each in msgspec.json.decode(page) or ()}
+        states = {
+            row["id"]: row["syncStatus"]
+            for row in msgspec.json.decode(page) or ()
+            if not is_mirror_secret(row.get("secretName", "").rpartition("/")[2])
+        }
         if states.get(other.istio.cluster) != "synced":
             return f"{name} cannot read {other}; renew the secret with `istioctl create-remote-secret`"
     return ""

@@ -1,18 +1,16 @@
 """Finds the Services that get endpoints from a remote secret, but none from peerd."""
 
-from collections import defaultdict
-
 import msgspec
 
 from peerd.derive.names.scope import is_global_by_rule
-from peerd.kube.resources import SERVICE, WORKLOAD_ENTRY, resource_of
+from peerd.kube.resources import POD, SERVICE, resource_of
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.kube import kinds
 from peerd.model.problems.addon import AddonProblem
 from peerd.operate.control_plane import read_names, read_page, running_replicas
 from peerd.operate.join.site import Site
-from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of, label
+from peerd.operate.trees import NAMESPACE, Tree, key_of, label
 
 _DIFFERENCES = {
     each.code
@@ -27,23 +25,19 @@ _DIFFERENCES = {
 async def unreplaced_services(site: Site, other: Site) -> list[str]:
     """Return the Services of *site* that reach *other* only while istiod reads that cluster."""
     here, there = await _global_services(site), await _global_services(other)
-    imported = await imported_hosts(site, other)
-    entries = defaultdict(list)
-    for tree in await site.cluster.client.list(WORKLOAD_ENTRY, labels=keys.GENERATED_LABEL):
-        if annotation(tree, keys.ENTRY_CLUSTER) == other.name:
-            entries[tree["metadata"]["namespace"]].append(tree["metadata"]["labels"].items())
+    imported = {name["host"] for name in await names_of(site) if _is_served(name, other.name)}
 
-    def is_replaced(key: str) -> bool:
-        (service, waypoint), (namespace, name) = here[key], key.split("/")
-        if f"{name}.{namespace}.svc.{site.istio.domain}" not in imported:
-            return False
-        # A waypoint gets entries that the Service need not select, and only while it should call the peer.
-        selector = service["spec"].get("selector", {}).items()
-        return waypoint not in {"", "none"} or any(
-            selector and selector <= each for each in entries[namespace]
-        )
+    def host(key: str) -> str:
+        namespace, name = key.split("/")
+        return f"{name}.{namespace}.svc.{site.istio.domain}"
 
-    return sorted(key for key in here.keys() & there.keys() & await _ready(other) if not is_replaced(key))
+    return sorted(key for key in here & there & await _ready(other) if host(key) not in imported)
+
+
+async def a_sidecar(site: Site) -> str:
+    """Return a Pod that has a sidecar, or ""."""
+    pods = await site.cluster.client.list(POD, labels="security.istio.io/tlsMode=istio")
+    return key_of(pods[0]) if pods else ""
 
 
 async def blocking_problems(site: Site) -> list[Diagnostic]:
@@ -61,27 +55,27 @@ async def problems_of(site: Site) -> list[Diagnostic]:
     return msgspec.convert(page, list[Diagnostic])
 
 
-async def imported_hosts(site: Site, other: Site) -> set[str]:
-    """Return the hosts for which our peerd knows healthy endpoints in *other*."""
-    names = await read_names(site.cluster, (await running_replicas(site.cluster))[0])
-    return {
-        name["host"]
-        for name in names
-        if any(each["cluster"] == other.name and each["healthy"] != 0 for each in name["clusters"])
-    }
+async def names_of(site: Site) -> list[Tree]:
+    return await read_names(site.cluster, (await running_replicas(site.cluster))[0])
 
 
-async def _global_services(site: Site) -> dict[str, tuple[Tree, str]]:
-    """Return the Services that are global to istiod, each with the name of its waypoint."""
+def _is_served(name: Tree, peer: str) -> bool:
+    """A peer that is drained or avoided has no endpoint in its mirror, so another cluster must serve."""
+    shares = {row["cluster"]: row["share"] for row in name["clusters"] if row["healthy"] != 0}
+    return peer in shares and any(shares.values())
+
+
+async def _global_services(site: Site) -> set[str]:
+    """Return the Services that are global to istiod."""
     client, rules = site.cluster.client, site.istio.mesh.service_scope_configs
     namespaces = {key_of(tree): tree["metadata"].get("labels", {}) for tree in await client.list(NAMESPACE)}
-    found = {}
+    found = set()
     for tree in await client.list(SERVICE):
         own, above = tree["metadata"].get("labels", {}), namespaces.get(tree["metadata"]["namespace"], {})
         # Istio asks for the label on waypoints too, but peerd reaches them through their Services' names.
         is_helper = own.get(keys.GATEWAY_MANAGED) == "istio.io-mesh-controller" or keys.GENERATED_LABEL in own
         if is_global_by_rule(own, above, rules) and not is_helper:
-            found[key_of(tree)] = tree, (above | own).get(keys.USE_WAYPOINT, "")
+            found.add(key_of(tree))
     return found
 
 

@@ -14,7 +14,7 @@ from peerd.operate.check.facts import containers, variable
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.readiness import unready_workload
 from peerd.operate.install.running_istio import distributed_roots, read_ca
-from peerd.operate.join.istiod import Flags
+from peerd.operate.join.istiod import INGRESS, MULTI_NETWORK, Flags
 from peerd.operate.join.roots import by_key
 from peerd.operate.join.site import NO_EFFECT, Plan, Site
 from peerd.operate.times import age, moment
@@ -33,7 +33,11 @@ def plan_istiod(plan: Plan, site: Site, flags: Flags) -> None:
         words = (
             f"without {name}" if value is None else f"with {name}={value}" for name, value in changes.items()
         )
-        if changes.get("AMBIENT_ENABLE_MULTI_NETWORK") == "true":
+        if changes.get(INGRESS, "true") != "true":
+            effect += ". Ingress gateways then call no other network, as before `join`"
+        if changes.get(MULTI_NETWORK) == "true":
+            if site.remote_secrets:
+                effect = "those of sidecars through a remote secret FAIL, unless the Service is global"
             effect += ". Your own WorkloadEntries on other networks then count only for global Services"
         plan.add(site, f"Restart istiod {', '.join(words)}", effect, run, "istiod")
     elif "istiod" in plan.stale(site):
@@ -43,13 +47,8 @@ def plan_istiod(plan: Plan, site: Site, flags: Flags) -> None:
 def plan_proxies(plan: Plan, site: Site, *, adds_trust: bool) -> None:
     stale = plan.stale(site)
     if "ztunnels" in stale and not site.options.restart:
-        when = (
-            f"proxies have renewed their certificates, {age(_renewal_seconds(site))} after istiod's restart"
-        )
         if adds_trust:
-            plan.add(site, f"Wait until all {when}", NO_EFFECT, partial(_await_renewal, site))
-        else:
-            plan.notes.append(f"{site}: a removed root stays trusted until all {when}")
+            plan.add(site, f"Wait until all {renewal(site)}", NO_EFFECT, partial(_await_renewal, site))
     elif "ztunnels" in stale:
         for tree in site.istio.ztunnels:
             if tree["spec"].get("updateStrategy", {}).get("type") == "OnDelete":
@@ -91,24 +90,34 @@ async def _restart_ztunnels(site: Site) -> None:
 
 async def _restart_gateways(site: Site) -> None:
     """These belong to tenants, so one that fails must not stop the command."""
-    restarted = []
-    for tree in await site.cluster.client.list(DEPLOYMENT):
-        is_injected = annotation(tree["spec"]["template"], "inject.istio.io/templates") == "gateway"
-        is_managed = label(tree, keys.GATEWAY_MANAGED).startswith("istio.io-")
-        # peerd's own gateway follows the roots while it runs.
-        if (is_injected or is_managed) and not label(tree, keys.GENERATED_LABEL):
+    restarted: dict[Resource, list[Tree]] = {DEPLOYMENT: [], DAEMON_SET: []}
+    for resource, trees in restarted.items():
+        for tree in filter(_is_gateway, await site.cluster.client.list(resource)):
             try:
-                await _restart(site, DEPLOYMENT, tree)
+                await _restart(site, resource, tree)
             except ApiError as error:
                 site.options.say(f"  warning: {error}; restart it yourself")
-            else:
-                restarted += [tree] if tree.get("status", {}).get("availableReplicas") else []
-    try:
-        await site.until(partial(_unfinished, site, DEPLOYMENT, restarted))
-    except NotDoneError as error:
-        site.options.say(f"  warning: {error}; its old Pods keep their old roots and network")
+                continue
+            status = tree.get("status", {})
+            if tree["spec"].get("updateStrategy", {}).get("type") == "OnDelete":
+                site.options.say(f"  warning: {key_of(tree)} has the strategy OnDelete; delete its Pods")
+            elif status.get("availableReplicas") or status.get("numberAvailable"):
+                trees.append(tree)
+    for resource, trees in restarted.items():
+        try:
+            await site.until(partial(_unfinished, site, resource, trees))
+        except NotDoneError as error:
+            site.options.say(f"  warning: {error}; its old Pods keep their old roots and network")
     site.journal.stale.discard("gateways")
     await site.note()
+
+
+def _is_gateway(tree: Tree) -> bool:
+    is_injected = annotation(tree["spec"]["template"], "inject.istio.io/templates") == "gateway"
+    is_managed = label(tree, keys.GATEWAY_MANAGED).startswith("istio.io-")
+    of_istioctl = label(tree, "operator.istio.io/component") in {"IngressGateways", "EgressGateways"}
+    # peerd's own gateway follows the roots while it runs.
+    return (is_injected or is_managed or of_istioctl) and not label(tree, keys.GENERATED_LABEL)
 
 
 async def _restart(
@@ -143,6 +152,17 @@ async def _unfinished(site: Site, resource: Resource, workloads: Sequence[Tree])
                 if "deletionTimestamp" in pod["metadata"]:
                     return f"Pod {key_of(pod)} has not stopped"
     return ""
+
+
+def renewal(site: Site) -> str:
+    return f"proxies have renewed their certificates, {age(_renewal_seconds(site))} after istiod's restart"
+
+
+def note_renewal(site: Site) -> None:
+    """Proxies that have got the roots with new certificates need no restart any more."""
+    journal = site.journal
+    if "istiod" not in journal.stale and time.time() > journal.served_since + _renewal_seconds(site):
+        journal.stale.discard("ztunnels")
 
 
 def _renewal_seconds(site: Site) -> float:

@@ -13,7 +13,7 @@ from peerd.identity.pem import write_certificates
 from peerd.kube.resources import OPERATOR_CA, ROOTS_CONFIG_MAP, ROOTS_KEY, SECRET, SELF_SIGNED_CA
 from peerd.operate.apply import MANAGER
 from peerd.operate.install.running_istio import Ca, read_ca
-from peerd.operate.join.journal import write_secret
+from peerd.operate.join.journal import Part, secret_of
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
 from peerd.operate.trees import key_of
 from peerd.transport.tls import public_key_sha256
@@ -35,12 +35,7 @@ def plan_trust(plan: Plan, site: Site, others: Sequence[Site]) -> None:
     if not served:
         where = f"ConfigMap {site.istio.namespace}/{ROOTS_CONFIG_MAP}"
         plan.refuse(site, f"{where} has no root, and peerd needs it; let the mesh's CA write it")
-    elif ca and served.keys().isdisjoint(own_roots(site)):
-        plan.refuse(
-            site,
-            f"istiod does not use the CA in Secret {key_of(ca.secret)} yet, so its next start would change"
-            " the root; finish that change, or delete the Secret",
-        )
+    check_loaded(plan, site)
     trusted = by_key(ca.bundle.roots) if ca else served
     new: Roots = {}
     owners = []
@@ -62,6 +57,8 @@ def plan_trust(plan: Plan, site: Site, others: Sequence[Site]) -> None:
         is_copy = ca.secret["metadata"]["name"] == SELF_SIGNED_CA
         site.journal.made_cacerts |= is_copy
         plan.new_roots.update(new)
+        if not site.journal.made_cacerts:
+            plan.notes.append(f"{site}: also add the new roots to the files that {OPERATOR_CA} is made from")
         copy = ", a new copy of this cluster's CA" if is_copy else ""
         plan.add(
             site,
@@ -73,13 +70,28 @@ def plan_trust(plan: Plan, site: Site, others: Sequence[Site]) -> None:
         )
 
 
+def check_loaded(plan: Plan, site: Site) -> None:
+    """A restart of istiod under a root that the ztunnels lack would break local calls."""
+    served = by_key(site.istio.roots)
+    if site.ca and served and served.keys().isdisjoint(own_roots(site)):
+        plan.refuse(
+            site,
+            f"istiod does not use the CA in Secret {key_of(site.ca.secret)} yet, so its next start would"
+            " change the root; finish that change, or delete the Secret",
+        )
+
+
 def _obstacle(site: Site, other: Site) -> str:
     if site.ca is None:
         return "an external CA signs here"
     if other.ca is None and len(own_roots(other)) > 1:
         return "the external CA there has several roots"
-    manager = manager_of(site.ca.secret) or ("" if ROOTS_KEY in site.ca.files else "its issuer")
-    is_read_only = site.ca.secret["metadata"]["name"] == SELF_SIGNED_CA
+    return _ownership(site.ca)
+
+
+def _ownership(ca: Ca) -> str:
+    manager = manager_of(ca.secret) or ("" if ROOTS_KEY in ca.files else "its issuer")
+    is_read_only = ca.secret["metadata"]["name"] == SELF_SIGNED_CA
     return f"Secret {OPERATOR_CA} belongs to {manager}" if manager and not is_read_only else ""
 
 
@@ -87,12 +99,20 @@ def _added(site: Site, peers: Iterable[str]) -> set[str]:
     return {key for name in peers for key in site.journal.peers[name].roots}
 
 
-def plan_distrust(plan: Plan, site: Site, gone: Collection[str]) -> None:
-    """Remove the roots that only the peers *gone* needed."""
-    ca, peers = site.ca, site.journal.peers.keys()
-    unused = _added(site, peers & gone) - _added(site, peers - gone) - own_roots(site).keys()
+def only_for(site: Site, gone: Collection[str]) -> set[str]:
+    """Return the roots that `join` added, and that only the peers *gone* need."""
+    peers = site.journal.peers.keys()
+    return _added(site, peers & gone) - _added(site, peers - gone) - own_roots(site).keys()
+
+
+def plan_distrust(plan: Plan, site: Site, gone: Collection[str]) -> bool:
+    """Return whether a root is removed."""
+    ca, unused = site.ca, only_for(site, gone)
     if ca is None or unused.isdisjoint(by_key(ca.bundle.roots)):
-        return
+        return False
+    if owned := _ownership(ca):
+        fix = f"remove the root {' and '.join(sorted(unused))} there, and restart istiod and the ztunnels"
+        plan.refuse(site, f"{owned}; first unlink the clusters, {fix}")
     kept = tuple(root for root in ca.bundle.roots if public_key_sha256(root) not in unused)
 
     async def run() -> None:
@@ -104,13 +124,17 @@ def plan_distrust(plan: Plan, site: Site, gone: Collection[str]) -> None:
             await _write(site, ca, kept)
 
     title = f"Stop trusting the root {' and '.join(sorted(unused))}"
-    plan.add(site, title, NO_EFFECT, run, "istiod", "ztunnels")
+    # With --no-restart, no later run must restart the ztunnels for this.
+    stale: tuple[Part, ...] = ("istiod", "ztunnels") if site.options.restart else ("istiod",)
+    plan.add(site, title, NO_EFFECT, run, *stale)
+    return True
 
 
 async def _write(site: Site, ca: Ca, roots: Iterable[x509.Certificate]) -> None:
     text, namespace, metadata = write_certificates(*roots), site.istio.namespace, ca.secret["metadata"]
     if metadata["name"] == SELF_SIGNED_CA:
-        await write_secret(site.cluster, namespace, OPERATOR_CA, ca.files | {ROOTS_KEY: text})
+        copy = secret_of(namespace, OPERATOR_CA, ca.files | {ROOTS_KEY: text})
+        await site.cluster.client.create(SECRET, copy, manager=MANAGER)
         return
     patch = {
         "metadata": {"resourceVersion": metadata["resourceVersion"]},

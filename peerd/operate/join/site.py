@@ -7,18 +7,20 @@ from datetime import UTC, datetime
 from typing import Any
 
 from peerd.kube.resources import DEPLOYMENT, SECRET, Resource
+from peerd.model.mirror_secret import MIRRORS_LABEL
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.running_istio import Ca, Istio, read_ca, read_istio
 from peerd.operate.install.tools import Tools
-from peerd.operate.join.journal import Journal, Part, Peer, read_journal, write_journal
+from peerd.operate.join.journal import Journal, Part, Peer, journal_version, read_journal, write_journal
 from peerd.operate.trees import Tree, label
-from peerd.publish.remote_secrets import SELECTOR as REMOTE_SECRETS
 
 PROXY_CONFIG = Resource("networking.istio.io", "v1beta1", "proxyconfigs", "ProxyConfig")
 NO_EFFECT = "no effect"
+PEERDS = "app.kubernetes.io/name=peerd"
+_REMOTE_SECRETS = "istio/multiCluster=true"
 _LOOK_SECONDS = 1.0
 
 
@@ -39,18 +41,21 @@ class Options(Record, frozen=True):
 
 @dataclass(eq=False)
 class Site:
-    """A cluster as the command found it. Only the journal follows the changes."""
+    """A cluster as the command found it. Only the journal and the remote secrets follow the changes."""
 
     cluster: Cluster
     options: Options
     istio: Istio
     ca: Ca | None
     """None if istiod does not sign."""
+    journal_version: str
+    """Empty while the cluster has no journal."""
     journal: Journal
     peerd: Tree | None
     proxy_config: Tree | None
     """The ProxyConfig that applies to the whole mesh."""
     remote_secrets: list[Tree]
+    """Those with credentials of other clusters, so not that of peerd's mirrors."""
 
     def __str__(self) -> str:
         return self.cluster.context
@@ -64,6 +69,10 @@ class Site:
     def tools(self) -> Tools:
         return Tools(self.options.kubeconfig, self.cluster.context)
 
+    @property
+    def remote_clusters(self) -> set[str]:
+        return {name for tree in self.remote_secrets for name in tree.get("data", ())}
+
     def peer(self, other: "Site") -> Peer:
         return self.journal.peers.setdefault(other.name, Peer())
 
@@ -72,7 +81,9 @@ class Site:
         if stale:
             self.journal.stale.update(stale)
             self.journal.changed_at = datetime.now(UTC).isoformat()
-        await write_journal(self.cluster, self.istio.namespace, self.journal)
+        self.journal_version = await write_journal(
+            self.cluster, self.istio.namespace, self.journal, self.journal_version
+        )
 
     async def until(self, obstacle: Callable[[], Awaitable[str]]) -> None:
         """Wait until *obstacle* returns "". Raises NotDoneError with its last text."""
@@ -85,18 +96,20 @@ class Site:
 
 async def read_site(cluster: Cluster, options: Options) -> Site:
     istio, client = await read_istio(cluster), cluster.client
-    peerds = await client.list(DEPLOYMENT, istio.namespace, labels="app.kubernetes.io/name=peerd")
+    peerds = await client.list(DEPLOYMENT, istio.namespace, labels=PEERDS)
     configs = await client.list(PROXY_CONFIG, istio.root_namespace)
     configs.sort(key=lambda tree: str(tree["metadata"]["creationTimestamp"]))  # istiod uses the oldest
+    secrets = await client.list(SECRET, istio.namespace, labels=_REMOTE_SECRETS)
     return Site(
         cluster=cluster,
         options=options,
         istio=istio,
         ca=None if istio.ca_address else await read_ca(cluster, istio.namespace),
+        journal_version=await journal_version(cluster, istio.namespace),  # first, so it is never the newer
         journal=await read_journal(cluster, istio.namespace),
         peerd=next(iter(peerds), None),
         proxy_config=next((tree for tree in configs if not tree.get("spec", {}).get("selector")), None),
-        remote_secrets=await client.list(SECRET, istio.namespace, labels=REMOTE_SECRETS),
+        remote_secrets=[tree for tree in secrets if not label(tree, MIRRORS_LABEL)],
     )
 
 
@@ -110,7 +123,10 @@ def manager_of(tree: Tree) -> str:
 
 
 class Step(Record, frozen=True):
-    """One change, and its `effect` on running calls. Running it twice does no harm."""
+    """One change, and its `effect` on running calls. Running it twice does no harm.
+
+    Further lines of the `title` are details for the plan.
+    """
 
     site: Site
     title: str
@@ -141,8 +157,11 @@ class Plan:
         return site.journal.stale.union(*(step.stale for step in self.steps if step.site is site))
 
     async def carry_out(self) -> None:
+        for site in dict.fromkeys(step.site for step in self.steps):
+            if site.journal_version:  # an outdated plan fails here, before its first change
+                await site.note()
         for number, step in enumerate(self.steps, 1):
-            step.site.options.say(f"[{number}/{len(self.steps)}] {step.site}: {step.title}")
+            step.site.options.say(f"[{number}/{len(self.steps)}] {step.site}: {step.title.splitlines()[0]}")
             if step.stale:
                 await step.site.note(*step.stale)
             await step.run()

@@ -1,7 +1,8 @@
 """Clusters with a recorded installation of Istio, for `peerd join` and `peerd leave`.
 
 Rollouts end at once, and roots spread as in Istio: istiod reads them when it starts, and so does a ztunnel.
-Stand-ins replace helm and the links of running peerds.
+Stand-ins replace helm, and the links and mirrors of running peerds. As in Istio, the first Secret with a
+cluster id keeps it, and istiod looks at another Secret only when that changes.
 """
 
 import base64
@@ -12,6 +13,7 @@ from contextlib import asynccontextmanager
 from copy import deepcopy
 from functools import cache
 from pathlib import Path
+from uuid import uuid4
 
 import yaml
 from click.testing import CliRunner
@@ -22,12 +24,17 @@ from peerd.identity.ca_create import make_cluster_ca, make_root
 from peerd.kube.base import ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.model.keys import ISSUER
+from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, MirrorView, mirror_secret
 from peerd.operate.clusters import Cluster
+from peerd.operate.errors import NotDoneError
+from peerd.operate.install.releases import with_defaults
+from peerd.operate.trees import annotation, label
 from peerd.transport.tls import public_key_sha256
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.fake_apiserver.storage import Definition
 
 SYSTEM = "istio-system"
+REMOTE = {"istio/multiCluster": "true"}
 _RECORDINGS = Path(__file__).parents[2] / "conformance/golden/installs"
 _KINDS = (
     Definition("apps", "v1", "daemonsets", "DaemonSet"),
@@ -85,12 +92,15 @@ class IstioCluster(Cluster):
         self.context, self.system_namespaces, self.client = context, (), KubeClient(self)
         self.api, self._meshes = kinds.cluster(), meshes
         self.releases, self.restarts, self._templates = {}, [], {}
-        self.problems = []
+        self.problems, self.reads_mirrors = [], True
+        self.registered, self._versions = {}, {}  # istiod's cluster ids, and the Secrets that it has seen
+        self.dropped = set()  # the peers that istiod has lost at some time
         self.namespace = next(each["metadata"]["namespace"] for each in trees if each["kind"] == "Deployment")
         for each in _KINDS:
             self.api.define(each)
+        self.api.delete("Namespace", "", SYSTEM)  # it has the same UID in every fake server
         for tree in trees:
-            self.api.put(tree | {"metadata": {"uid": f"{context}-{id(tree)}"} | tree["metadata"]})
+            self.api.put(tree | {"metadata": {"uid": str(uuid4())} | tree["metadata"]})
         self._roll_out()
         self.restarts.clear()
 
@@ -102,11 +112,60 @@ class IstioCluster(Cluster):
         if method == "GET":
             return await self.api.transport().request(method, path, **options)
         self._meshes.before_write()
-        answer = await self.api.transport().request(method, path, **options)
+        answer = await self.api.transport().request(method, path.removesuffix("/scale"), **options)
         self._roll_out()
         return answer
 
+    def _read_secrets(self):
+        before = self.reached()
+        secrets = {
+            name: tree
+            for (namespace, name), tree in self.api.objects("Secret").items()
+            if namespace == self.namespace and label(tree, *REMOTE)
+        }
+        self.registered = {
+            key: name for key, name in self.registered.items() if key in secrets.get(name, {}).get("data", ())
+        }
+        for name, tree in secrets.items():
+            is_read = self.reads_mirrors or not label(tree, MIRRORS_LABEL)
+            if is_read and self._versions.get(name) != tree["metadata"]["resourceVersion"]:
+                self._versions[name] = tree["metadata"]["resourceVersion"]
+                self.registered = dict.fromkeys(tree.get("data", ()), name) | self.registered
+        self.dropped |= before - self.reached()
+
+    def reached(self):
+        return {key.partition("-peerd-")[0] for key in self.registered}
+
+    def mirrors(self):
+        """Let peerd keep its Secret, and return `/debug/mirrors`."""
+        self._read_secrets()
+        if not (deployment := self.get("Deployment", "peerd")) or not deployment["spec"]["replicas"]:
+            return None
+        name = mirror_secret(label(deployment, "istio.io/rev"))
+        tree = self.get("Secret", name) or secret(name, {})
+        asked, notes = annotation(tree, SECOND_IDS), tree["metadata"].get("annotations", {})
+        wanted = {
+            peer: f"{peer}-peerd-1" if peer in asked.split(",") else peer
+            for (namespace, peer), link in self.api.objects("Gateway").items()
+            if namespace == self.namespace and link["spec"]["gatewayClassName"] == "istio-remote"
+        }
+
+        def write(ids):
+            marks = {"labels": REMOTE | {MIRRORS_LABEL: "true"}, "annotations": notes}
+            self.api.put(secret(name, dict.fromkeys(ids, b"our token"), namespace=self.namespace, **marks))
+            self._read_secrets()
+            return {key for key in ids if self.registered.get(key) == name}
+
+        self._versions.pop(name, None)  # peerd changes its Secret until istiod reads all ids
+        read = write({*tree.get("data", ()), *wanted.values()})
+        waiting = {peer for peer, key in wanted.items() if key not in read}
+        spare = {f"{peer}-peerd-1" for peer in waiting} | waiting.intersection(tree.get("data", ()))
+        taken = {key.partition("-peerd-")[0] for key in write({*wanted.values(), *spare})}
+        views = (MirrorView(peer, taken=peer in taken, settled=peer not in waiting) for peer in wanted)
+        return MirrorsView(name, "https://peerd", second_ids=asked, mirrors=tuple(views))
+
     def _roll_out(self):
+        self.mirrors()
         for kind in ("Deployment", "DaemonSet"):
             for key, tree in self.api.objects(kind).items():
                 if key[1] != "peerd" and self._templates.get(key) != tree["spec"]["template"]:
@@ -145,7 +204,7 @@ class Meshes:
     def __init__(self, monkeypatch):
         self.clusters = {}
         self.writes, self.fail_at = 0, None
-        self.sync_status, self.imported = "synced", set()
+        self.sync_status, self.names = "synced", []
         for name, value in {
             "cli.contexts.open_clusters": self._open,
             "operate.install.tools.run": self._helm,
@@ -153,7 +212,8 @@ class Meshes:
             "operate.install.preflight.Preflight.look_at": lambda *_: None,
             "operate.join.linking.make_link": self._link,
             "operate.join.remote_secrets.read_from_pod": self._clusterz,
-            "operate.join.replacement.imported_hosts": self._imported,
+            "operate.join.replacement.names_of": self._names,
+            "operate.join.mirrors.read_view": self._mirrors,
             "operate.join.replacement.problems_of": self._problems,
             "operate.join.remote_secrets._PUSH_SECONDS": 0,
         }.items():
@@ -180,19 +240,26 @@ class Meshes:
     async def _open(self, _kubeconfig, contexts, _namespaces):
         yield tuple(self.clusters[each] for each in contexts)
 
-    def _helm(self, commands):
-        self.before_write()
+    def _helm(self, commands, _seconds=None):
         context, verb, name = re.search(
-            r"--kube-context (\S+) (upgrade --install|uninstall) (\w+)", commands
+            r"--kube-context (\S+) (upgrade --install|uninstall|get values) (\w+)", commands
         ).groups()
         cluster = self.clusters[context]
+        if verb == "get values":
+            if name not in cluster.releases:
+                raise NotDoneError("Error: release: not found")
+            return json.dumps(cluster.releases[name])
+        self.before_write()
         if verb == "uninstall":
             cluster.releases.pop(name, None)
             cluster.api.delete("Deployment", cluster.namespace, name)
-            return
-        values = cluster.releases[name] = yaml.safe_load(commands.split("END")[1].removeprefix("'"))
+            return ""
+        values = yaml.safe_load(commands.split("END")[1].removeprefix("'"))
+        reused = cluster.releases.get(name, {}) if "reuse-values" in commands else {}
+        cluster.releases[name] = with_defaults(values, reused)
         if name == "peerd":
-            cluster.api.put(peerd(values["mode"], values["clusterId"], cluster.namespace))
+            cluster.api.put(peerd(values["mode"], values["clusterId"], cluster.namespace, values["revision"]))
+        return ""
 
     async def _link(self, site, other):
         self.before_write()
@@ -200,20 +267,25 @@ class Meshes:
         link["metadata"]["annotations"] = {ISSUER.name: public_key_sha256(other.ca.bundle.certificate)}
         site.cluster.api.put(link)
 
-    async def _imported(self, *_):
-        return self.imported
+    async def _mirrors(self, site):
+        return site.cluster.mirrors()
+
+    async def _names(self, _site):
+        return self.names
 
     async def _problems(self, site):
         return site.cluster.problems
 
     async def _clusterz(self, cluster, *_):
-        secrets = cluster.api.objects("Secret").values()
-        names = [name for tree in secrets if tree["metadata"].get("labels") for name in tree["data"]]
-        return json.dumps([{"id": name, "syncStatus": self.sync_status} for name in names]).encode()
+        rows = [
+            {"id": key, "secretName": f"{cluster.namespace}/{name}", "syncStatus": self.sync_status}
+            for key, name in cluster.registered.items()
+        ]
+        return json.dumps(rows).encode()
 
 
-def peerd(mode, name, namespace=SYSTEM):
-    labels = {"app.kubernetes.io/name": "peerd"}
+def peerd(mode, name, namespace=SYSTEM, revision=""):
+    labels = {"app.kubernetes.io/name": "peerd", "istio.io/rev": revision}
     pod = {"containers": [{"args": [f"--mode={mode}", f"--cluster-id={name}"]}]}
-    spec = {"replicas": 0, "selector": {"matchLabels": labels}, "template": {"metadata": {}, "spec": pod}}
+    spec = {"replicas": 1, "selector": {"matchLabels": labels}, "template": {"metadata": {}, "spec": pod}}
     return tree_of("apps/v1", "Deployment", "peerd", namespace, labels=labels) | {"spec": spec}

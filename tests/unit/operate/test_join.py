@@ -16,6 +16,7 @@ from peerd.operate.install.install_file import InstallFile
 from peerd.transport.tls import public_key_sha256
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.running_istio import (
+    REMOTE,
     SYSTEM,
     Meshes,
     ca_files,
@@ -27,10 +28,7 @@ from tests.support.fakes.running_istio import (
     self_signed,
     tree_of,
 )
-
-JOIN = "join --contexts east,west --image peerd:1 --set-istiod-flags"
-LEAVE = "leave --contexts east,west"
-REMOTE = {"istio/multiCluster": "true"}
+from tests.unit.operate.joining import JOIN, LEAVE, apart, flags, steps, succeed, with_secrets
 
 
 @pytest.fixture
@@ -38,44 +36,11 @@ def meshes(monkeypatch):
     return Meshes(monkeypatch)
 
 
-def apart(meshes, *names):
-    """Meshes with the defaults of Istio's charts."""
-    return [meshes.add(name, *recorded("default"), self_signed(name)) for name in names or ("east", "west")]
-
-
-def with_secrets(meshes):
-    return [
-        meshes.add(
-            name,
-            *recorded("multicluster", {'"east': f'"{name}'}),
-            secret("cacerts", ca_files("common")),
-            secret("remote", {other: f"kubeconfig of {other}".encode()}, labels=REMOTE),
-        )
-        for name, other in itertools.permutations(("east", "west"))
-    ]
-
-
-def succeed(meshes, line):
-    result = meshes.run(line)
-    assert result.exit_code == 0, result.output
-    return result.output
-
-
-def steps(output, context="east"):
-    """Return the first words of a cluster's steps in the plan."""
-    return re.findall(rf"^ *\d+\. {context}: (\w+ (?:the )?\w+)", output, re.MULTILINE)
-
-
-def flags(cluster, name="istiod"):
-    env = cluster.get("Deployment", name)["spec"]["template"]["spec"]["containers"][0]["env"]
-    return {each["name"]: each.get("value") for each in env}
-
-
 def test_default_meshes_keep_their_ca_and_their_names(meshes):
     east, _ = apart(meshes)
     assert steps(succeed(meshes, JOIN)) == [
         *("Create Secret", "Add the root", "Create ProxyConfig", "Restart istiod", "Install peerd"),
-        *("Restart the ztunnels", "Restart waypoints", "Link to"),
+        *("Restart the ztunnels", "Restart waypoints", "Link to", "Wait until"),
     ]
     assert east.trusted == root_pem("east", "west")
     assert east.get("Secret", "cacerts")["data"].items() > self_signed("east")["data"].items()
@@ -84,7 +49,10 @@ def test_default_meshes_keep_their_ca_and_their_names(meshes):
     assert east.releases["peerd"]["settings"] == {"ca-cluster-id": "Kubernetes"}
     assert east.restarts == ["istiod", "ztunnel", "waypoint"]
     assert "nothing to do" in succeed(meshes, "join --contexts east,west")
-    assert steps(succeed(meshes, "join --contexts east,west --image peerd:2")) == ["Upgrade peerd"]
+    assert steps(succeed(meshes, "join --contexts east,west --image peerd:2")) == [
+        "Upgrade peerd",
+        "Wait until",
+    ]
 
 
 def test_peerd_follows_the_revision_that_serves_the_ztunnels_in_any_namespace(meshes):
@@ -166,6 +134,7 @@ def test_join_refuses_before_it_changes_anything(meshes, line, changes, more, fi
 
 def assert_calls_work(start, east, west):
     for cluster, other in ((east, west), (west, east)):
+        assert start is apart or not cluster.dropped
         if cluster.get("Gateway", other.context):
             assert len(cluster.releases) == len(other.releases) == 2
             assert root_pem(other.context if start is apart else "common") in cluster.trusted
@@ -192,6 +161,7 @@ def test_either_command_finishes_after_an_interruption_at_any_write(meshes, star
         is_done = meshes.run(first, fail_at=write).exit_code == 0
         assert_calls_work(start, east, west)
         succeed(meshes, then)
+        assert_calls_work(start, east, west)
         assert meshes.state() == results[then], f"write {write}"
         assert east.restarts.count("ztunnel") <= len({first, then})
         if is_done:
@@ -247,7 +217,7 @@ def test_no_cluster_keeps_a_kubeconfig_or_can_change_the_one_that_returns(meshes
 
 def test_a_remote_secret_stays_while_a_caller_needs_it(meshes):
     east, west = with_secrets(meshes)
-    service = kinds.service("reviews", **{"istio.io/global": "true"}) | {"spec": {"selector": {"app": "a"}}}
+    service = kinds.service("reviews", **{"istio.io/global": "true"})
     of_service = {"kubernetes.io/service-name": "reviews"}
     east.api.put(service)
     west.api.put(service)
@@ -258,13 +228,8 @@ def test_a_remote_secret_stays_while_a_caller_needs_it(meshes):
     assert "sidecar, such as shop/old" in meshes.run(JOIN).stderr
     east.api.delete("Pod", "shop", "old")
     host = "reviews.shop.svc.cluster.local"
-    for app, imported, stays in (("a", (), True), ("other", {host}, True), ("a", {host}, False)):
-        marks = {
-            "labels": {"app": app, "peerd.io/generated": "true"},
-            "annotations": {"peering.peerd.io/cluster": "west"},
-        }
-        east.api.put(tree_of("networking.istio.io/v1", "WorkloadEntry", "entry", "shop", **marks))
-        meshes.imported = imported
+    for healthy, share, stays in ((0, 100, True), (1, 0, True), (1, 100, False)):
+        meshes.names = [{"host": host, "clusters": [{"cluster": "west", "healthy": healthy, "share": share}]}]
         assert ("shop/reviews would lose" in meshes.run(JOIN).stderr) == stays
         assert bool(east.get("Secret", "remote")) == stays
 

@@ -1,0 +1,132 @@
+"""The plan of `leave`. It has only the steps that are still missing."""
+
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
+from itertools import permutations
+
+from peerd.kube.resources import SECRET
+from peerd.operate.join import istiod, linking, mirrors, releases, remote_secrets, restarts, roots
+from peerd.operate.join.journal import NAME
+from peerd.operate.join.site import NO_EFFECT, Plan, Site
+from peerd.operate.links import Link
+
+FORGET = "`peerd leave --lost NAME --peers CONTEXTS` removes a lost cluster's root and links from the others"
+
+
+async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Collection[str] = ()) -> Plan:
+    """The *staying* clusters undo only what they did for the *leaving* ones, and for those named *lost*."""
+    plan = Plan()
+    plan.notes += (f"{site}: has not joined" for site in staying if not site.name)
+    sites = [site for site in (*leaving, *staying) if site.name]
+    names = {site: site.name or _former_name(plan, site, sites) for site in (*leaving, *sites)}
+    links = {site: await linking.read_links(site) for site in sites}
+    for name in lost:
+        _check_lost(plan, name, links)
+    gone = {site: {*lost, *(names[other] for other in leaving)} for site in sites}
+    leaving = [site for site in leaving if site.name]
+    for site in leaving:
+        linked = {link.cluster for link in links[site]}
+        gone[site] = {*site.journal.peers, *linked}
+        # A peer that has neither a link nor a secret of ours loses nothing.
+        tied = linked.union(name for name, peer in site.journal.peers.items() if peer.secret_key)
+        _check_absent(plan, site, tied.difference(lost, names.values()))
+    served: dict[Site, set[str]] = {site: set() for site in sites}  # the peers behind a remote secret
+    for site, other in permutations(names, 2):
+        if names[other] in gone.get(site, ()) and remote_secrets.plan_return(plan, site, other, names[other]):
+            served[site].add(names[other])
+    for site in sites:
+        for link in links[site]:
+            if link.cluster in gone[site]:
+                linking.plan_unlink(plan, site, link, has_secret=link.cluster in served[site])
+    for site in leaving:
+        releases.plan_uninstall(plan, site)
+    for site in reversed(sites):  # a leaving cluster keeps its name until the others have forgotten it
+        callers = {name for other, name in names.items() if site.istio.cluster in other.remote_clusters}
+        callers |= {other.name for other in sites if site.name in served[other]}
+        remote = served[site] | callers | site.remote_clusters.difference(lost)
+        _plan_undoing(plan, site, gone[site], remote, leaves=site in leaving)
+        _plan_forgetting(plan, site, gone[site], lost, leaves=site in leaving)
+    return plan
+
+
+def _former_name(plan: Plan, site: Site, joined: Sequence[Site]) -> str:
+    """Return the name by which others still know a cluster that has left without them."""
+    for other in joined:
+        for name, peer in other.journal.peers.items():
+            if peer.uid and peer.uid == site.istio.uid:
+                return name
+    plan.notes.append(f"{site}: has not joined" + (f". If it was rebuilt: {FORGET}" if joined else ""))
+    return ""
+
+
+def _check_absent(plan: Plan, site: Site, absent: Collection[str]) -> None:
+    names = ", ".join(sorted(absent))
+    if absent and site.options.force:
+        later = f"peerd leave {site.cluster.option} --peers CONTEXTS"
+        plan.notes.append(f"{site}: its root and the links to it stay in {names}, until you run `{later}`")
+    elif absent:
+        plan.refuse(
+            site,
+            f"it is linked with {names}; name the contexts of clusters that stay with --peers, or use --force"
+            " if you cannot reach them",
+        )
+
+
+def _check_lost(plan: Plan, name: str, links: Mapping[Site, Sequence[Link]]) -> None:
+    """A mistyped name must not look like success, and the operator must learn what stays trusted."""
+    present = {site.name for site in links}
+    known = {
+        peer for site in links for peer in (*site.journal.peers, *(link.cluster for link in links[site]))
+    }
+    if name not in known - present:
+        choices = ", ".join(sorted(known - present)) or "none"
+        plan.problems.append(f"--lost {name}: is not one of the other peers of these clusters: {choices}")
+        return
+    if others := sorted(known - present - {name}):
+        plan.notes.append(f"nothing changes in {', '.join(others)}; if they know {name}, add them to --peers")
+    for site in links:
+        if not roots.only_for(site, [name]):
+            plan.notes.append(
+                f"{site}: `join` added no root for {name} alone, so the CA of {name} MAY STAY TRUSTED. If its"
+                " key is not safe, replace that root (docs/platform/certificates.md)"
+            )
+        if name in site.remote_clusters:
+            plan.notes.append(f"{site}: delete the remote secret for {name} yourself")
+
+
+def _plan_undoing(plan: Plan, site: Site, gone: set[str], remote: set[str], *, leaves: bool) -> None:
+    """Keep what is needed for calls through remote secrets, to or from the clusters *remote*."""
+    if kept := roots.only_for(site, gone) - roots.only_for(site, gone - remote):
+        plan.notes.append(
+            f"{site}: KEEPS the root {' and '.join(sorted(kept))}, which a remote secret here or there needs;"
+            " to remove that root, first delete the secret"
+        )
+    if roots.plan_distrust(plan, site, gone - remote) and not site.options.restart:
+        plan.notes.append(f"{site}: a removed root stays trusted until all {restarts.renewal(site)}")
+    flags = istiod.plan_former_settings(plan, site, has_secrets=bool(remote)) if leaves else {}
+    restarts.plan_istiod(plan, site, flags)
+    if "istiod" in plan.stale(site):
+        roots.check_loaded(plan, site)
+    restarts.plan_proxies(plan, site, adds_trust=False)
+
+
+def _plan_forgetting(plan: Plan, site: Site, gone: set[str], lost: Collection[str], *, leaves: bool) -> None:
+    names = sorted(gone & site.journal.peers.keys())
+    run = partial(_forget, site, names, lost, leaves=leaves)
+    if leaves:
+        plan.add(site, f"Delete Secret {NAME}", NO_EFFECT, run)
+    elif names:
+        plan.add(site, f"Remove {', '.join(names)} from Secret {NAME}", NO_EFFECT, run)
+
+
+async def _forget(site: Site, names: Sequence[str], lost: Collection[str], *, leaves: bool) -> None:
+    client, namespace = site.cluster.client, site.istio.namespace
+    for name in lost:
+        await client.delete(SECRET, namespace, remote_secrets.copy_name(name))
+    await mirrors.set_second_ids(site, remove=names)
+    if leaves:
+        await client.delete(SECRET, namespace, NAME)
+        return
+    for name in names:
+        del site.journal.peers[name]
+    await site.note()

@@ -1,0 +1,151 @@
+"""Hands a peer over between a remote secret and peerd's mirror, and waits until istiod reads the mirror.
+
+istiod takes each cluster id once. So while a remote secret has a peer's name, the mirror needs a second id.
+"""
+
+from collections.abc import Collection, Sequence
+from functools import partial
+
+import msgspec
+
+from peerd.kube.resources import DEPLOYMENT, SECRET
+from peerd.model import keys
+from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, mirror_secret
+from peerd.operate.apply import MANAGER
+from peerd.operate.control_plane import NoSuchPageError, PageError, read_page, running_replicas
+from peerd.operate.join.site import NO_EFFECT, PEERDS, Plan, Site
+from peerd.operate.trees import Tree, annotation, label
+
+_ALL = "*"
+
+
+async def read_view(site: Site) -> MirrorsView:
+    page = await read_page(site.cluster, (await running_replicas(site.cluster))[0], "mirrors")
+    return msgspec.convert(page, MirrorsView)
+
+
+async def _secrets(site: Site) -> list[Tree]:
+    """Each revision of peerd has one."""
+    return await site.cluster.client.list(SECRET, site.istio.namespace, labels=f"{MIRRORS_LABEL}=true")
+
+
+def _second_ids(secret: Tree) -> set[str]:
+    return {name.strip() for name in annotation(secret, SECOND_IDS).split(",")} - {""}
+
+
+def _in_use(site: Site, peers: Collection[str]) -> set[str]:
+    """Return the names that istiod has from elsewhere."""
+    return {site.istio.cluster, *site.remote_clusters}.intersection(peers)
+
+
+async def set_second_ids(site: Site, *, add: Collection[str] = (), remove: Collection[str] = ()) -> None:
+    for secret in await _secrets(site):
+        before = _second_ids(secret)
+        after = before.difference(remove).union(add)
+        if after != before and _ALL not in before:
+            patch = {"metadata": {"annotations": {SECOND_IDS: ",".join(sorted(after)) or None}}}
+            await _patch(site, secret, patch)
+
+
+async def _patch(site: Site, secret: Tree, patch: Tree) -> None:
+    place = site.istio.namespace, secret["metadata"]["name"]
+    await site.cluster.client.merge(SECRET, *place, patch, manager=MANAGER)
+
+
+async def _asked(site: Site) -> set[str]:
+    return {name for secret in await _secrets(site) for name in _second_ids(secret)}
+
+
+def _secret_of(peerd: Tree) -> str:
+    revision = label(peerd, keys.REVISION)
+    return mirror_secret("" if revision == "default" else revision)
+
+
+async def plan_second_ids(plan: Plan, site: Site, peers: Collection[str]) -> None:
+    """This comes before peerd starts. Otherwise a new istiod could take an empty mirror for the cluster."""
+    asked = await _asked(site)
+    missing = sorted(_in_use(site, peers) - asked)
+    if not missing or _ALL in asked:
+        return
+    name = _secret_of(site.peerd) if site.peerd else mirror_secret(site.istio.revision)
+
+    async def run() -> None:
+        if not await _secrets(site):
+            metadata = {"name": name, "namespace": site.istio.namespace, "labels": {MIRRORS_LABEL: "true"}}
+            await site.cluster.client.create(SECRET, {"metadata": metadata}, manager=MANAGER)
+        await set_second_ids(site, add=missing)
+
+    title = f"Ask peerd in Secret {name} to show {', '.join(missing)} to istiod under a second id"
+    plan.add(site, title, NO_EFFECT, run)
+
+
+async def plan_wait(plan: Plan, site: Site, peers: Sequence[str]) -> None:
+    """End each plan that changes *site* with the proof that its istiods read the mirrors of *peers*."""
+    has_steps = any(step.site is site for step in plan.steps)
+    needless = (await _asked(site)).intersection(peers) - _in_use(site, peers)
+    if not (has_steps or needless or site.journal.awaits_mirrors):
+        return
+    site.journal.awaits_mirrors = True
+
+    async def run() -> None:
+        await _delete_former_secrets(site)
+        await set_second_ids(site, add=_in_use(site, peers), remove=peers)
+        await site.until(partial(not_read, site, peers, if_too_old=""))
+        site.journal.awaits_mirrors = False
+        await site.note()
+
+    plan.add(site, "Wait until istiod reads the linked clusters from peerd", "none fails", run)
+
+
+async def _delete_former_secrets(site: Site) -> None:
+    """After a change of revision, the old Secret would keep istiod at its last view of the peers."""
+    peerds = await site.cluster.client.list(DEPLOYMENT, site.istio.namespace, labels=PEERDS)
+    for secret in await _secrets(site):
+        if (name := secret["metadata"]["name"]) not in map(_secret_of, peerds):
+            await site.until(partial(not_read, site, None, settled=False))
+            if name != (await read_view(site)).secret:
+                await site.cluster.client.delete(SECRET, site.istio.namespace, name)
+
+
+async def not_read(
+    site: Site,
+    peers: Collection[str] | None,
+    *,
+    settled: bool = True,
+    if_too_old: str = "its peerd is older than this command; upgrade it first, with --image",
+) -> str:
+    """Say why an istiod lacks the mirror of one of *peers*, or return "". None stands for all peers."""
+    try:
+        view = await read_view(site)
+    except NoSuchPageError:
+        return if_too_old
+    except PageError as error:  # the Pod may just have been replaced
+        return str(error)
+    if not view.secret:
+        return "peerd serves no mirrors, so istiod sees no peer; set its --mirror-addr, as its chart does"
+    secret = await site.cluster.client.get(SECRET, site.istio.namespace, view.secret)
+    if secret is None or view.second_ids != annotation(secret, SECOND_IDS):
+        return f"peerd does not keep Secret {view.secret} up to date: {view.error or 'see its log'}"
+    done = {mirror.cluster: mirror.settled if settled else mirror.taken for mirror in view.mirrors}
+    if waiting := sorted(name for name in (done if peers is None else peers) if not done.get(name)):
+        fix = f"let istiod reach {view.url}, and run `peerd multicluster check {site.cluster.option}`"
+        return f"not every istiod reads peerd's mirror of {', '.join(waiting)}; {view.error or fix}"
+    return ""
+
+
+async def free_id(site: Site, cluster: str) -> None:
+    """Move a mirror away from the id *cluster*. peerd drops that id only when istiod reads the second one."""
+
+    async def obstacle() -> str:
+        if any(cluster in (secret.get("data") or ()) for secret in await _secrets(site)):
+            return f"peerd's mirror keeps the id {cluster}, which the remote secret needs; see peerd's log"
+        return ""
+
+    await set_second_ids(site, add=[cluster])
+    await site.until(obstacle)
+
+
+async def drop_id(site: Site, cluster: str) -> None:
+    """Free the id without peerd. istiod then has no endpoint of that cluster."""
+    for secret in await _secrets(site):
+        await _patch(site, secret, {"data": {cluster: None}})

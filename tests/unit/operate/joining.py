@@ -1,0 +1,42 @@
+"""Situations and commands for the tests of `join` and `leave`."""
+
+import itertools
+import re
+
+from tests.support.fakes.running_istio import REMOTE, ca_files, recorded, secret, self_signed
+
+JOIN = "join --contexts east,west --image peerd:1 --set-istiod-flags"
+LEAVE = "leave --contexts east,west"
+
+
+def apart(meshes, *names):
+    """Meshes with the defaults of Istio's charts."""
+    return [meshes.add(name, *recorded("default"), self_signed(name)) for name in names or ("east", "west")]
+
+
+def with_secrets(meshes):
+    return [
+        meshes.add(
+            name,
+            *recorded("multicluster", {'"east': f'"{name}'}),
+            secret("cacerts", ca_files("common")),
+            secret("remote", {other: f"kubeconfig of {other}".encode()}, labels=REMOTE),
+        )
+        for name, other in itertools.permutations(("east", "west"))
+    ]
+
+
+def succeed(meshes, line):
+    result = meshes.run(line)
+    assert result.exit_code == 0, result.output
+    return result.output
+
+
+def steps(output, context="east"):
+    """Return the first words of a cluster's steps in the plan."""
+    return re.findall(rf"^ *\d+\. {context}: (\w+ (?:the )?\w+)", output, re.MULTILINE)
+
+
+def flags(cluster, name="istiod"):
+    env = cluster.get("Deployment", name)["spec"]["template"]["spec"]["containers"][0]["env"]
+    return {each["name"]: each.get("value") for each in env}

@@ -1,0 +1,325 @@
+"""A joined mesh later on: mirrors, upgrades, new values, lost clusters, and a second administrator."""
+
+import base64
+import json
+import time
+from concurrent.futures import ThreadPoolExecutor
+from copy import deepcopy
+
+import pytest
+
+from peerd.operate.control_plane import NoSuchPageError
+from tests.support.fakes.running_istio import (
+    REMOTE,
+    SYSTEM,
+    Meshes,
+    ca_files,
+    recorded,
+    root_pem,
+    secret,
+    self_signed,
+    tree_of,
+)
+from tests.unit.operate.joining import JOIN, LEAVE, apart, flags, steps, succeed, with_secrets
+
+AGAIN, ALL = "join --contexts east,west", JOIN.replace("west", "west,north")
+INTERNAL = {"metadata": {"annotations": {"networking.gke.io/load-balancer-type": "Internal"}}}
+MULTI_NETWORK = "AMBIENT_ENABLE_MULTI_NETWORK"
+
+
+@pytest.fixture
+def meshes(monkeypatch):
+    return Meshes(monkeypatch)
+
+
+@pytest.fixture
+def values(tmp_path):
+    def option(tree):
+        (tmp_path / "values").write_text(json.dumps(tree))
+        return f" --values {tmp_path}/values"
+
+    return option
+
+
+def gateway(**fields):
+    return {"peering": {"eastwest": fields}}
+
+
+def refusal(meshes, line):
+    result = meshes.run(line)
+    assert (result.exit_code, meshes.writes) == (1, 0), result.output
+    return result.stderr
+
+
+@pytest.mark.parametrize(
+    ("start", "line"), [(apart, JOIN), (with_secrets, JOIN), (with_secrets, f"{JOIN} --force")]
+)
+def test_join_is_not_done_until_istiod_reads_the_mirror(meshes, start, line):
+    east, _ = start(meshes)
+    east.reads_mirrors = False
+    for _ in range(2):
+        assert "not every istiod reads peerd's mirror of west" in meshes.run(line).stderr
+    east.reads_mirrors = True
+    assert "Done" in succeed(meshes, line)
+    assert (east.registered, east.dropped) == ({"west": "peerd-mirrors"}, set())
+    output = succeed(meshes, line)
+    assert "nothing to do" in output
+    assert "remote secret" not in output
+
+
+def test_the_mirror_gets_the_name_after_a_tool_has_removed_the_remote_secret(meshes):
+    east, _ = with_secrets(meshes)
+    succeed(meshes, f"{JOIN} --keep-remote-secrets east")
+    assert east.registered == {"west": "remote", "west-peerd-1": "peerd-mirrors"}
+    east.api.delete("Secret", SYSTEM, "remote")
+    succeed(meshes, AGAIN)
+    assert (east.registered, east.dropped) == ({"west": "peerd-mirrors"}, set())
+
+
+def test_a_peerd_without_mirrors_is_linked_but_replaces_no_remote_secret(meshes, monkeypatch):
+    async def too_old(_site):
+        raise NoSuchPageError
+
+    monkeypatch.setattr("peerd.operate.join.mirrors.read_view", too_old)
+    with_secrets(meshes)
+    succeed(meshes, f"{JOIN} --keep-remote-secrets east,west")
+    assert "upgrade it first" in meshes.run(JOIN).stderr
+
+
+def test_only_force_takes_the_id_from_a_peerd_that_does_not_run(meshes):
+    east, _ = with_secrets(meshes)
+    succeed(meshes, JOIN)
+    east.api.delete("Deployment", SYSTEM, "peerd")
+    assert "keeps the id west" in meshes.run(LEAVE).stderr
+    assert not east.dropped
+    succeed(meshes, f"{LEAVE} --force")
+    assert east.registered == {"west": "remote"}
+
+
+def test_a_new_revision_needs_flags_only_when_ztunnels_use_it_and_then_takes_over_the_mirrors(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    ztunnel = east.get("DaemonSet", "ztunnel") | {"apiVersion": "apps/v1", "kind": "DaemonSet"}
+    for tree in recorded("revision"):
+        if "blue" in tree["metadata"]["name"]:
+            east.api.put(tree)
+    assert "the proxies of istiod-blue, if any" in succeed(meshes, AGAIN)
+    east.api.put(json.loads(json.dumps(ztunnel).replace("istiod.", "istiod-blue.")))
+    assert "istiod-blue lacks flags" in refusal(meshes, AGAIN)
+    succeed(meshes, JOIN)
+    assert (east.registered, east.dropped) == ({"west": "peerd-mirrors-blue"}, set())
+
+
+def test_the_flag_is_not_set_over_sidecars_that_use_a_remote_secret(meshes):
+    east, _ = apart(meshes)
+    east.api.put(tree_of("v1", "Pod", "old", "shop", labels={"security.istio.io/tlsMode": "istio"}))
+    assert "FAIL" not in succeed(meshes, f"{JOIN} --dry-run")
+    east.api.put(secret("remote", {"south": b"kubeconfig"}, labels=REMOTE))
+    assert "such as shop/old" in refusal(meshes, JOIN)
+    assert "sidecars through a remote secret FAIL" in succeed(meshes, f"{JOIN} --force")
+
+
+def test_a_new_image_changes_nothing_else(meshes, values):
+    east, *_ = apart(meshes, "east", "west", "north")
+    succeed(meshes, ALL + values({"peerd": {"replicas": 3}}))
+    succeed(meshes, "leave --context north --peers east,west --no-restart")
+    east.releases["peerd"] |= {"size": "large", "replicas": 5}
+    east.releases["peering"]["eastwest"]["deployment"]["replicas"] = 8
+    east.api.delete("Gateway", SYSTEM, "west")
+    east.mirrors()
+    east.restarts.clear()
+    expected = east.state()
+    expected["releases"]["peerd"]["image"]["tag"] = "2"
+    output = succeed(meshes, f"{AGAIN} --image peerd:2")
+    assert (east.state(), east.restarts) == (expected, [])
+    assert {line.strip() for line in output.splitlines() if "->" in line} == {'peerd.image.tag: "1" -> "2"'}
+
+
+def test_proxies_that_have_renewed_are_not_restarted(meshes, monkeypatch):
+    east, _ = apart(meshes)
+    meshes.run(f"{JOIN} --no-restart")
+    later = time.time() + 14 * 3600
+    monkeypatch.setattr(time, "time", lambda: later)
+    succeed(meshes, JOIN)
+    assert "ztunnel" not in east.restarts
+
+
+def test_a_rollback_stays_until_the_image_is_named_again(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    old = deepcopy(east.releases)
+    succeed(meshes, f"{AGAIN} --image peerd:2")
+    east.releases = old
+    assert "nothing to do" in succeed(meshes, AGAIN)
+    succeed(meshes, f"{AGAIN} --image peerd:2")
+    assert east.releases["peerd"]["image"]["tag"] == "2"
+
+
+@pytest.mark.parametrize("fail_at", [None, 3, 4, 5])
+def test_a_corrected_file_replaces_the_former_one_also_after_an_interruption(meshes, values, fail_at):
+    east, _ = apart(meshes)
+    pull = [{"name": "regcred"}]
+    succeed(
+        meshes, JOIN + values(gateway(service=INTERNAL["metadata"]) | {"peerd": {"imagePullSecrets": pull}})
+    )
+    assert east.releases["peering"]["eastwest"]["deployment"]["imagePullSecrets"] == pull
+    east.releases["peering"]["eastwest"]["deployment"]["replicas"] = 8
+    meshes.run(AGAIN + values(gateway(service=INTERNAL)), fail_at=fail_at)
+    succeed(meshes, AGAIN)
+    now = east.releases["peering"]["eastwest"]
+    assert (now["service"], now["deployment"]) == (INTERNAL, {"replicas": 8})
+    assert "nothing to do" in succeed(meshes, AGAIN + values(gateway(service=INTERNAL)))
+
+
+def test_a_new_cluster_gets_the_common_values_or_needs_its_own(meshes, values):
+    east, _, north, _ = apart(meshes, "east", "west", "north", "south")
+    succeed(meshes, JOIN + values(gateway(service=INTERNAL)))
+    assert "INTERNET" not in succeed(meshes, ALL)
+    assert north.releases["peering"]["eastwest"]["service"] == INTERNAL
+    before = east.state()
+    assert "north: the gateway's load balancer may be OPEN" in succeed(
+        meshes, ALL + values({"contexts": {"north": {}}})
+    )
+    assert east.state() == before
+    assert "contexts.south" in refusal(meshes, ALL.replace("north", "north,south"))
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_open"),
+    [
+        ({}, True),
+        ({"service": {"spec": {"loadBalancerSourceRanges": ["10.0.0.0/8", "0.0.0.0/0"]}}}, True),
+        ({"service": {"spec": {"loadBalancerSourceRanges": ["10.0.0.0/8"]}}}, False),
+        ({"service": {"metadata": {"annotations": {"a/azure-load-balancer-internal": "false"}}}}, True),
+        ({"service": {"metadata": {"annotations": {"a/azure-load-balancer-internal": "true"}}}}, False),
+        ({"dataplaneServiceTypes": ["nodeport"]}, False),
+        ({"create": False}, False),
+    ],
+)
+def test_the_plan_names_an_open_load_balancer(meshes, values, fields, is_open):
+    apart(meshes)
+    assert ("INTERNET" in succeed(meshes, f"{JOIN} --dry-run{values(gateway(**fields))}")) == is_open
+
+
+@pytest.mark.parametrize(
+    "contexts", [{"eats": {}}, {"east": {"istiod": {}}}, {"east": 1}, {"east": {"peerd": 1}}]
+)
+def test_wrong_values_for_a_context_are_refused(meshes, values, contexts):
+    apart(meshes)
+    result = meshes.run(JOIN + values({"contexts": contexts}))
+    assert (result.exit_code, meshes.writes, "--values" in result.stderr) == (2, 0, True)
+
+
+def test_openshift_chooses_the_users(meshes):
+    east, _ = apart(meshes)
+    data = {"values": json.dumps({"global": {"platform": "openshift"}})}
+    east.api.put(tree_of("v1", "ConfigMap", "istio-sidecar-injector") | {"data": data})
+    succeed(meshes, JOIN)
+    assert east.releases["peerd"]["fixedUser"] is east.releases["peering"]["eastwest"]["fixedUser"] is False
+
+
+def test_a_lost_cluster_is_forgotten_and_only_then_can_another_have_its_name(meshes):
+    east, west, north = apart(meshes, "east", "west", "north")
+    succeed(meshes, JOIN)
+    before = east.state(), west.state()
+    succeed(meshes, ALL)
+    north.api.stop()
+    assert "leave --lost" in meshes.run("leave --context north --peers east,west --force").stderr
+    meshes.add("north", *recorded("default"), self_signed("rebuilt"))
+    assert "leave --lost north --peers east" in refusal(meshes, ALL)
+    assert "clusters: north" in refusal(meshes, "leave --lost nort --peers east,west")
+    assert "STAY TRUSTED" not in succeed(meshes, "leave --lost north --peers east,west")
+    assert (east.state(), west.state()) == before
+    succeed(meshes, ALL)
+    assert east.trusted == root_pem("east", "west", "rebuilt")
+
+
+def test_a_lost_cluster_under_the_common_root_is_said_to_stay_trusted(meshes):
+    east, _ = with_secrets(meshes)
+    succeed(meshes, JOIN)
+    assert "STAY TRUSTED" in succeed(meshes, "leave --lost west --peers east")
+    assert {name for _, name in east.api.objects("Secret")} == {"cacerts", "peerd-join", "peerd-mirrors"}
+    assert not east.registered
+
+
+def test_a_peer_catches_up_with_a_cluster_that_left_without_it(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    succeed(meshes, "leave --context west --force")
+    assert "Link to" in steps(succeed(meshes, f"{JOIN} --dry-run"))
+    succeed(meshes, "leave --context west --peers east")
+    assert (east.trusted, east.get("Gateway", "west")) == (root_pem("east"), None)
+
+
+def test_leave_keeps_what_a_later_remote_secret_needs_and_waits_until_it_works(meshes):
+    east, _ = (
+        meshes.add(name, *recorded("default", {'"Kubernetes"': f'"{name}"'}), self_signed(name))
+        for name in ("east", "west")
+    )
+    succeed(meshes, JOIN)
+    east.api.put(secret("remote", {"west": b"kubeconfig"}, labels=REMOTE))
+    meshes.sync_status = "timeout"
+    assert "cannot read west" in meshes.run(LEAVE).stderr
+    meshes.sync_status = "synced"
+    succeed(meshes, LEAVE)
+    assert (east.registered, east.dropped) == ({"west": "remote"}, set())
+    for cluster in meshes.clusters.values():  # west must still accept east's calls
+        assert all(root_pem(name) in cluster.trusted for name in meshes.clusters)
+        assert flags(cluster)[MULTI_NETWORK] == "true"
+
+
+def test_leave_touches_no_ca_that_is_not_loaded_or_not_ours(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    files = {key: base64.b64decode(value) for key, value in east.get("Secret", "cacerts")["data"].items()}
+    east.api.put(secret("cacerts", ca_files("next")))
+    assert "its next start would change the root" in refusal(meshes, LEAVE)
+    east.api.put(secret("cacerts", files, ownerReferences=[{"kind": "ExternalSecret", "name": "ca"}]))
+    assert "belongs to ExternalSecret ca" in refusal(meshes, LEAVE)
+
+
+@pytest.mark.parametrize("has_joined", [False, True])
+def test_a_plan_that_another_administrator_has_overtaken_changes_nothing(meshes, monkeypatch, has_joined):
+    east, *_ = apart(meshes, "east", "west", "north")
+    if has_joined:
+        succeed(meshes, JOIN.replace("east,west", "east"))
+    states = []
+
+    def other_is_faster(_question):
+        monkeypatch.setattr("click.confirm", lambda _: True)
+        with ThreadPoolExecutor() as pool:
+            pool.submit(succeed, meshes, JOIN).result()
+        states.append(meshes.state())
+        return True
+
+    monkeypatch.setattr("click.confirm", other_is_faster)
+    assert "has changed since this plan" in meshes.run(JOIN.replace("west", "north")).stderr
+    assert [meshes.state()] == states
+    succeed(meshes, JOIN.replace("west", "north"))
+    assert east.trusted == root_pem("east", "west", "north")
+
+
+def test_an_upgrade_does_not_overwrite_values_that_were_set_after_the_plan(meshes, monkeypatch):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    monkeypatch.setattr("click.confirm", lambda _: east.releases["peerd"].update(replicas=9) or True)
+    assert "have changed since this plan" in meshes.run(f"{AGAIN} --image peerd:2").stderr
+    assert east.releases["peerd"]["replicas"] == 9
+
+
+def test_gateways_of_istioctl_and_daemon_sets_get_the_new_root_too(meshes):
+    def workload(kind, name, labels, annotations):
+        spec = {"selector": {}, "template": {"metadata": {"annotations": annotations}, "spec": {}}}
+        return tree_of("apps/v1", kind, name, "edge", labels=labels) | {"spec": spec}
+
+    east = meshes.add(
+        "east",
+        *recorded("default"),
+        self_signed("east"),
+        workload("Deployment", "ingress", {"operator.istio.io/component": "IngressGateways"}, {}),
+        workload("DaemonSet", "on-nodes", {}, {"inject.istio.io/templates": "gateway"}),
+        workload("DaemonSet", "cni", {"operator.istio.io/component": "Cni"}, {}),
+    )
+    apart(meshes, "west")
+    succeed(meshes, JOIN)
+    assert set(east.restarts) == {"istiod", "ztunnel", "waypoint", "ingress", "on-nodes"}
