@@ -70,6 +70,7 @@ CHECKS = (
     Check("peers", "Peers Check", links.peers, linked=True),
     Check("control", "Control Plane Dial Check", links.control, linked=True),
     Check("data", "Data Plane Dial Check", links.data, linked=True),
+    Check("mirrors", "Mirror Check", control_planes.mirrors, linked=True),
     Check("calls", "Calls Check", calls.calls, linked=True),
     Check("drift", "Address Drift Check", links.drift, linked=True),
     Check("mesh", "Other Clusters Check", links.other_clusters, linked=True),

@@ -1,4 +1,4 @@
-"""Checks of control planes: istiod's flags, the lease holder and leftover objects."""
+"""Checks of control planes: istiod's flags and mirrors, the lease holder and leftover objects."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -10,7 +10,7 @@ from peerd.model.diagnostic import Level
 from peerd.model.generated import IstiodFlags
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
-from peerd.model.mirror_secret import is_mirror_secret
+from peerd.model.mirror_secret import MirrorsView, is_mirror_secret
 from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.istiod import IstiodProblem
@@ -75,6 +75,27 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         code=IstiodProblem.IstiodFlagsWrong.code,
     )
     yield line_of([finding])
+
+
+def mirrors(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
+    """Check that every istiod reads the mirror of every peer."""
+    here.page("overview")
+    # An older peerd has no such page.
+    page = next((replica.pages["mirrors"] for replica in here.replicas if "mirrors" in replica.pages), {})
+    if not page and any("mirrors" in replica.problems for replica in here.replicas):
+        here.page("mirrors")
+    view = msgspec.convert(page, MirrorsView)
+    # After a while peerd reports this itself, with a more exact cause.
+    reported = {(problem.code, problem.object): problem for problem in here.diagnostics}
+    findings = []
+    for mirror in view.mirrors:
+        readers = max(mirror.ids.values(), default=0)
+        cause = view.error or f"{readers} of {view.istiods} read its mirror at {view.url}"
+        for link in () if mirror.taken else mirror.links:
+            problem = IstiodProblem.MirrorNotRead(f"Gateway/{link}", "", mirror.cluster, cause)
+            problem = reported.get((problem.code, problem.object), problem)
+            findings.append(found(problem, works="calls within this cluster"))
+    yield line_of(findings, "istiod reads all mirrors" if view.secret else "this peerd serves no mirrors")
 
 
 def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:

@@ -19,7 +19,14 @@ from peerd.model.kube.gateway import EAST_WEST_CLASSES, REMOTE_CLASS
 from peerd.model.record import Record
 from peerd.operate.check.facts import ClusterFacts, Mesh, ReplicaFacts, UnknownError
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, Replica, find_replicas, read_page, searched
+from peerd.operate.control_plane import (
+    NoSuchPageError,
+    PageError,
+    Replica,
+    find_replicas,
+    read_page,
+    searched,
+)
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.namespaces import component_namespaces
 from peerd.operate.trees import Tree
@@ -156,7 +163,8 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
         try:
             return await read_page(cluster, replica, page, **query)
         except PageError as error:
-            if page not in {"mesh", "names", "differences", "mirrors"}:  # an older peerd has no such page
+            is_old = page == "mirrors" and isinstance(error, NoSuchPageError)
+            if not is_old and page not in {"mesh", "names", "differences"}:  # an older peerd has no such page
                 problems[page] = str(error)
             return None
 

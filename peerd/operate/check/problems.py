@@ -17,6 +17,7 @@ from peerd.operate.check.findings import Finding, Line, found
 _CHECK_OF_CODE = {
     IstiodProblem.IstiodFlagsWrong.code: "env",
     IstiodProblem.IstiodFlagUnsuitable.code: "env",
+    IstiodProblem.MirrorNotRead.code: "mirrors",
     ProcessProblem.PermissionMissing.code: "rights",
     ProcessProblem.ZtunnelLacksFeature.code: "versions",
     LinkProblem.LinkOutdated.code: "drift",

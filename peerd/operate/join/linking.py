@@ -83,7 +83,7 @@ async def make_link(site: Site, other: Site) -> None:
     await site.until(obstacle)
     if (name := planned[0].card.cluster) != other.name:
         raise NotDoneError(f"{other.cluster}: peerd calls it {name}, not {other.name}; correct its clusterId")
-    if _issuer(other) not in {"", planned[0].card.certificates.issuer}:
+    if wanted.pin and planned[0].card.certificates.issuer not in {"", _issuer(other)}:
         raise NotDoneError(
             f"{other.cluster}: peerd's certificate is not from the CA in Secret cacerts, so the link would"
             " pin the former CA; restart istiod there, and then peerd"

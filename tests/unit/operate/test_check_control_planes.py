@@ -1,8 +1,10 @@
 """Checks of istiod's flags, the lease holder, peerd's rights, and leftovers."""
 
+import msgspec
 import pytest
 
 from peerd.model.diagnostic import Level
+from peerd.model.mirror_secret import MirrorsView, MirrorView
 from peerd.operate.check import control_planes
 from tests.support.builders.checked_facts import (
     checked,
@@ -136,3 +138,29 @@ def test_leftovers_are_warnings_with_the_command_that_deletes_them():
 def test_a_problem_of_an_older_peerd_is_shown_once_by_its_check(check, fields, code):
     _, problem = one(checked(check, REFUSED | fields))
     assert (problem.code, problem.fix) == (code, (REFUSED | fields)["fix"])
+
+
+def test_in_addon_an_idle_istiod_without_flags_is_a_warning_also_during_a_rollout():
+    right = istiod(AMBIENT_ENABLE_MULTI_NETWORK="true", AMBIENT_ENABLE_MULTI_NETWORK_INGRESS="true")
+    right["status"]["replicas"] = 2
+    assert problems(lines(control_planes.env, beside("addon", right))) == []
+    idle = istiod()
+    idle["metadata"]["name"] = "canary"
+    (finding,) = lines(control_planes.env, beside("addon", right, idle))[0].findings
+    assert (finding.level, finding.object) == (Level.WARNING, "Deployment/istio-system/canary")
+
+
+def test_a_mirror_that_no_istiod_reads_is_reported_on_its_link():
+    read = MirrorView("north", ("istio-system/north",), {"north": 1}, taken=True)
+    unread = MirrorView("west", ("istio-system/west",), {"west": 0})
+    page = msgspec.to_builtins(MirrorsView("peerd-mirrors", istiods=1, mirrors=(read, unread)))
+    here = cluster("east", replicas=(replica("east"), replica("east", mirrors=page)))
+    (finding,) = lines(control_planes.mirrors, here)[0].findings
+    assert (finding.code, finding.object) == ("MirrorNotRead", "Gateway/istio-system/west")
+
+
+def test_the_mirrors_secret_is_no_leftover():
+    page = overview("east", writer={"leftoverSecrets": ["peerd-mirrors", "remote"]})
+    here = cluster("east", replicas=(replica("east", overview=page),))
+    (finding,) = lines(control_planes.stale, here)[0].findings
+    assert finding.object == "Secret/istio-system/remote"
