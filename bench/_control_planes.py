@@ -8,14 +8,12 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from bench._peerd import PEERD, cpu_seconds, free_ports, wait_ready
+import aiohttp
+import yaml
 
-_MESH = """\
-rootNamespace: istio-system
-trustDomain: cluster.local
-serviceScopeConfigs:
-  - {scope: GLOBAL, servicesSelector: {matchLabels: {istio.io/global: "true"}}}
-"""
+from bench._peerd import PEERD, cpu_seconds, free_ports, wait_ready
+from tests.support.rigs.bare_istiod import istiod
+
 _ALONE = "PEERD_BENCH_ALONE"
 
 
@@ -29,12 +27,15 @@ class Running:
         plain: int,
         tls: int,
         environment: Mapping[str, str] | None = None,
+        *,
+        monitoring: int = 0,
     ) -> None:
+        self._monitoring = monitoring or http
         self.http, self.plain, self.tls = http, plain, tls
         self.started = time.monotonic()
         self.process = subprocess.Popen(command, env=environment)
         try:
-            wait_ready(self.process, self.http, 120.0)
+            wait_ready(self.process, self.http, 300.0)
         except BaseException:
             self.stop()
             raise
@@ -46,6 +47,21 @@ class Running:
         lines = Path(f"/proc/{self.process.pid}/status").read_text().splitlines()
         return int(next(line.split()[1] for line in lines if line.startswith(f"{what}:"))) / 1024
 
+    async def metric(self, name: str) -> float:
+        """Return the sum over all labels."""
+        lines = (await self._page("/metrics")).decode().splitlines()
+        return sum(float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{")))
+
+    async def live_heap(self) -> float:
+        """Let istiod collect its garbage, and return the MiB that remain. They vary less than `VmRSS`."""
+        await self._page("/debug/pprof/heap?gc=1")
+        return await self.metric("go_memstats_heap_alloc_bytes") / (1 << 20)
+
+    async def _page(self, path: str) -> bytes:
+        url = f"http://127.0.0.1:{self._monitoring}{path}"
+        async with aiohttp.request("GET", url, raise_for_status=True) as answer:
+            return await answer.read()
+
     def stop(self) -> None:
         self.process.terminate()
         try:
@@ -55,7 +71,9 @@ class Running:
             self.process.wait()
 
 
-def run_peerd(root: Path, kubeconfig: Path, cluster: str = "bench", peer: int = 0) -> Running:
+def run_peerd(
+    root: Path, kubeconfig: Path, cluster: str = "bench", peer: int = 0, flags: Sequence[str] = ()
+) -> Running:
     """Start a peerd with an empty state directory, like a new Pod. It serves its peers on the port *peer*."""
     xds, any_port, web, plain = free_ports(4)
     command = [
@@ -63,7 +81,7 @@ def run_peerd(root: Path, kubeconfig: Path, cluster: str = "bench", peer: int = 
         "--ca-dir", str(root / "certs" / cluster), "--state-dir", tempfile.mkdtemp(dir=root),
         "--xds-addr", f"127.0.0.1:{xds}", "--peer-addr", f"127.0.0.1:{peer or any_port}",
         "--http-addr", f"127.0.0.1:{web}", "--insecure-plaintext-addr", f"127.0.0.1:{plain}",
-        "--log-level", "warning",
+        "--log-level", "warning", *flags,
     ]  # fmt: skip
     return Running(command, web, plain, xds)
 
@@ -71,21 +89,12 @@ def run_peerd(root: Path, kubeconfig: Path, cluster: str = "bench", peer: int = 
 def run_istiod(root: Path, kubeconfig: Path, cluster: str = "bench", **flags: str) -> Running:
     """Start the istiod that ISTIOD names. It serves only ztunnels. *flags* are more of its variables."""
     web, plain, tls, monitoring = free_ports(4)
-    (root / "mesh.yaml").write_text(_MESH)
-    command = [
-        os.environ["ISTIOD"], "discovery", f"--kubeconfig={kubeconfig}", f"--clusterID={cluster}",
-        "--namespace=istio-system", f"--meshConfig={root / 'mesh.yaml'}", f"--httpAddr=127.0.0.1:{web}",
-        "--httpsAddr=", f"--grpcAddr=127.0.0.1:{plain}", f"--secureGRPCAddr=127.0.0.1:{tls}",
-        f"--monitoringAddr=127.0.0.1:{monitoring}", "--ctrlz_port=0", "--log_output_level=all:error",
-    ]  # fmt: skip
-    environment = {
-        "PILOT_ENABLE_AMBIENT": "true",
-        "POD_NAMESPACE": "istio-system",
-        "POD_NAME": "istiod",
-        "ROOT_CA_DIR": str(root / "certs" / cluster),
-        "CLOUD_PLATFORM": "none",  # istiod must not look for a cloud's metadata server
-    }
-    return Running(command, web, plain, tls, {**os.environ, **environment, **flags})
+    mesh = root / "mesh.yaml"
+    mesh.write_text(yaml.safe_dump(istiod.MESH))
+    arguments = istiod.arguments(kubeconfig, cluster, mesh, (web, plain, tls, monitoring))
+    command = [os.environ["ISTIOD"], *arguments, "--log_output_level=all:error"]
+    environment = {**os.environ, **istiod.ENVIRONMENT, "ROOT_CA_DIR": str(root / "certs" / cluster), **flags}
+    return Running(command, web, plain, tls, environment, monitoring=monitoring)
 
 
 def prepare_for_istiod(module: str, arguments: Sequence[int]) -> None:

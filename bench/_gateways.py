@@ -19,7 +19,8 @@ async def handle(command: Command) -> Command:
 
     @cache
     def workload(authority: str) -> Workload:
-        identity = f"spiffe://cluster.local/ns/bench/sa/{authority.partition('.')[0]}"
+        name, namespace, _ = authority.split(".", 2)
+        identity = f"spiffe://cluster.local/ns/{namespace}/sa/{name}"
         return ztunnel_with(tls(root, "workloads", identity=identity).current(), [])
 
     ends = TunnelEnds(tls(root, "gateways").current(), workload)

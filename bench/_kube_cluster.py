@@ -5,7 +5,7 @@ import ssl
 import sys
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
@@ -48,8 +48,12 @@ async def session(server: ApiServer) -> AsyncIterator[aiohttp.ClientSession]:
 
 
 async def fill(api: aiohttp.ClientSession, nodes: int, services: int, pods: int) -> None:
-    for kind in manifests(nodes, services, pods):
-        await _each(api, kind, _create)
+    await create(api, *manifests(nodes, services, pods))
+
+
+async def create(api: aiohttp.ClientSession, *kinds: Iterable[Mapping[str, Any]]) -> None:
+    for kind in kinds:
+        await _each(api, map(dict, kind), _create)
 
 
 async def add_pods(api: aiohttp.ClientSession, numbers: range, services: int) -> None:
@@ -109,7 +113,8 @@ async def _each(
 async def _create(api: aiohttp.ClientSession, manifest: dict[str, Any]) -> None:
     plural = f"{manifest['kind'].lower()}s"
     namespace = manifest["metadata"].get("namespace")
-    path = f"/api/v1/namespaces/{namespace}/{plural}" if namespace else f"/api/v1/{plural}"
+    group = "/api/v1" if manifest["apiVersion"] == "v1" else f"/apis/{manifest['apiVersion']}"
+    path = f"{group}/namespaces/{namespace}/{plural}" if namespace else f"{group}/{plural}"
     await _send(api, "POST", path, manifest)
     if status := manifest.get("status"):
         await _send(api, "PATCH", f"{path}/{manifest['metadata']['name']}/status", {"status": status})

@@ -42,12 +42,12 @@ def wait_ready(process: subprocess.Popen[bytes], port: int, seconds: float = 30.
     began = time.monotonic()
     while (elapsed := time.monotonic() - began) < seconds:
         if process.poll() is not None:
-            raise SystemExit(f"peerd serve ended with code {process.returncode}")
+            raise SystemExit(f"the control plane ended with code {process.returncode}")
         with contextlib.suppress(OSError):  # not listening yet, or 503
             urlopen(f"http://127.0.0.1:{port}/ready", timeout=1).close()
             return
         time.sleep(max(0.005, elapsed / 100))  # pause, because each request slows peerd's start
-    raise SystemExit(f"peerd serve was not ready within {seconds:.0f} s")
+    raise SystemExit(f"the control plane was not ready within {seconds:.0f} s")
 
 
 def cpu_seconds(pid: int) -> float:

@@ -112,8 +112,18 @@ class Peers:
         match command["op"]:
             case "serve":
                 root = Path(command["root"])
-                await self.serve(root, command["peers"], command["names"], distinct=command["distinct"])
+                await self.serve(
+                    root,
+                    command["peers"],
+                    command["names"],
+                    distinct=command["distinct"],
+                    healthy=command.get("healthy", 3),
+                )
                 return {}
+            case "scale":
+                peer, name, now = command["peer"], command["name"], time.monotonic()
+                self.services[peer].commit([(f"bench/{name}", service(peer, name, command["healthy"]))])
+                return {"at": now}
             case "change":
                 rate, seconds, seed = command["rate"], command["seconds"], command["seed"]
                 return {"sent": await self.change(rate, seconds, seed, command.get("first", 10))}
@@ -123,7 +133,7 @@ class Peers:
             case _:
                 return usage()
 
-    async def serve(self, root: Path, peers: int, names: int, *, distinct: bool) -> None:
+    async def serve(self, root: Path, peers: int, names: int, *, distinct: bool, healthy: int) -> None:
         gc.disable()  # scanning these millions of permanent objects would delay the changes
         for number in range(peers):
             authorizer = PeerAuthorizer(lambda: parse_spiffe_id(IDENTITY), f"c{number}")
@@ -132,7 +142,7 @@ class Peers:
             )
             peer._exports = SameExports(f"e{number}", f"lineage-{number}")  # noqa: SLF001
             own = [f"s{number}-{k}" if distinct else f"s{k}" for k in range(names)]
-            peer.commit([(f"bench/{name}", service(number, name, 3)) for name in own])
+            peer.commit([(f"bench/{name}", service(number, name, healthy)) for name in own])
             info = PeerInfo(f"c{number}", f"net-{number}", "cluster.local", f"lineage-{number}")
             if os.environ.get("PEERD_LINKING") == "automatic":
                 info = msgspec.structs.replace(

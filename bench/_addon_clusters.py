@@ -1,0 +1,165 @@
+"""The clusters of `bench.addon`: ours, which runs istiod, and real or fake peers named c0, c1 and so on."""
+
+import asyncio
+import contextlib
+import tempfile
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+import yaml
+
+from bench import _kube_cluster as cluster
+from bench._control_planes import Running, run_istiod, run_peerd
+from bench._peers import PORT, address
+from bench._processes import Helper
+from bench.peering import GATEWAY
+from peerd.derive.generated.istiod_flags import installed_flags
+from peerd.identity.ca_create import load_root
+from peerd.model.mirror_secret import mirror_secret
+from peerd.model.mode import RunMode
+from peerd.operate.trees import Tree
+from tests.support.apiserver import ApiServer
+from tests.support.builders.kube_objects import HTTP, SYSTEM, namespace, pod, service
+from tests.support.fakes import istiod_stand_in
+from tests.support.oracles import rbac
+from tests.support.rigs.bare_istiod.objects import create, endpoint_slice
+
+PODS_OF_A_SERVICE = 5
+_PODS_OF_A_NODE = 49  # the Pods of a Service land in several zones
+_SERVICES_OF_A_POD = 10
+_ISTIO = "networking.istio.io"
+_FLAGS = installed_flags(RunMode.ADDON)
+
+Kinds = Sequence[Sequence[Tree]]
+"""Objects, grouped by kind in the order of their creation."""
+
+
+@dataclass
+class Site:
+    """A real API server. A stand-in signs peerd's certificate, so peerd can start before istiod."""
+
+    name: str
+    root: Path
+    server: ApiServer
+    api: aiohttp.ClientSession
+    ca: istiod_stand_in.Istiod
+    links: int = 0
+
+    def link(self, peers: int) -> None:
+        self.links = peers
+        for n in range(peers):
+            link = yaml.safe_load(GATEWAY % (n, n, n, address(n), PORT))
+            create(self.server, link | {"status": {"addresses": link["spec"]["addresses"]}})
+
+    def istiod(self) -> contextlib.AbstractAsyncContextManager[Running]:
+        return _running(partial(run_istiod, self.root, self.server.kubeconfig(), self.name, **_FLAGS))
+
+    def addon(self, *, global_names: bool) -> contextlib.AbstractAsyncContextManager[Running]:
+        token = self.server.root / "istio-token"
+        token.write_text(self.server.token(SYSTEM, "peerd", audiences=["istio-ca"]))
+        return self.peerd(
+            "--mode=addon",
+            f"--global-names={'on' if global_names else 'off'}",
+            "--mirror-addr=127.0.0.1:15019",
+            f"--istiod-addr={self.ca.address}",
+            f"--istiod-token-file={token}",
+            f"--istiod-root-file={self.ca.root_file}",
+        )
+
+    def peerd(self, *flags: str) -> contextlib.AbstractAsyncContextManager[Running]:
+        access = self.server.kubeconfig(self.server.token(SYSTEM, "peerd"), name="peerd")
+        return _running(partial(run_peerd, self.root, access, self.name, flags=flags))
+
+    async def mirror_ids(self) -> int:
+        async with self.api.get(f"/api/v1/namespaces/{SYSTEM}/secrets/{mirror_secret('')}") as answer:
+            return len((await answer.json()).get("data", ()))
+
+    async def generated(self) -> int:
+        kinds = (
+            (_ISTIO, "serviceentries"),
+            (_ISTIO, "workloadentries"),
+            ("gateway.networking.k8s.io", "gateways"),
+        )
+        return sum([await self._count(*kind) for kind in kinds]) - self.links
+
+    async def _count(self, group: str, plural: str) -> int:
+        async with self.api.get(f"/apis/{group}/v1/{plural}?limit=1") as answer:
+            page: dict[str, Any] = await answer.json()
+        return len(page["items"]) + int(page["metadata"].get("remainingItemCount", 0))
+
+
+@contextlib.asynccontextmanager
+async def site(root: Path, name: str, network: str, kinds: Kinds) -> AsyncIterator[Site]:
+    with cluster.api_server() as server:
+        async with cluster.session(server) as api:
+            await cluster.create(api, *kinds)
+            create(server, namespace(SYSTEM, {"topology.istio.io/network": network}))
+            rbac.bind(server, "cluster-admin", "peerd")
+            ca = istiod_stand_in.Istiod(
+                server, Path(tempfile.mkdtemp(dir=root)), load_root(root / "certs"), name
+            )
+            await ca.start(_FLAGS)
+            try:
+                yield Site(name, root, server, api, ca)
+            finally:
+                await ca.stop()
+
+
+@contextlib.asynccontextmanager
+async def _running(start: Callable[[], Running]) -> AsyncIterator[Running]:
+    running = await asyncio.to_thread(start)
+    try:
+        yield running
+    finally:
+        await asyncio.to_thread(running.stop)
+
+
+@contextlib.contextmanager
+def helper(module: str, root: Path, **options: object) -> Iterator[Helper]:
+    process = Helper(module)
+    try:
+        process.ask("serve", root=str(root / "certs"), **options)
+        yield process
+    finally:
+        process.stop()
+
+
+def ordinary(pods: int, *, only_global: bool = False) -> Kinds:
+    """Return a cluster with EndpointSlices. With *only_global*, leave out other Services and their Pods."""
+    kinds = cluster.manifests(pods // _PODS_OF_A_NODE + 1, pods // PODS_OF_A_SERVICE, pods)
+    namespaces, nodes, services, all_pods = map(list, kinds)
+    if only_global:
+        services = services[:: cluster.GLOBAL_SHARE]
+    members = by_service(all_pods)
+    groups = [(owner, *members[owner["metadata"]["name"]]) for owner in services]
+    kept = [member for group in groups for member in group[1:]]
+    return namespaces, nodes, services, kept, [endpoint_slice(*group) for group in groups]
+
+
+def by_service(pods: Iterable[Tree]) -> dict[str, list[Tree]]:
+    members = defaultdict(list)
+    for member in pods:
+        members[member["metadata"]["labels"]["app"]].append(member)
+    return members
+
+
+def like_fake_peers(services: int) -> Kinds:
+    """Return the Services of `bench._peers`. Each has a Pod, or mirrors would scale the peers' Pods down."""
+    shared = partial(service, labels={"istio.io/global": "true"}, ports=(HTTP,), namespace="bench")
+    ends = [f"{n // 250}.{n % 250 + 1}" for n in range(services)]
+    return (
+        [namespace("bench", {"istio.io/dataplane-mode": "ambient"})],
+        [
+            shared(f"s{n}", clusterIP=f"10.97.{end}", selector={"app": f"p{n - n % _SERVICES_OF_A_POD}"})
+            for n, end in enumerate(ends)
+        ],
+        [
+            pod(f"p{n}", f"p{n}", f"10.128.{ends[n]}", namespace="bench")
+            for n in range(0, services, _SERVICES_OF_A_POD)
+        ],
+    )
