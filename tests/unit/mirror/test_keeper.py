@@ -1,0 +1,178 @@
+"""The Secret of the mirrors over time, with a model of istiod that fails where the real one loses calls."""
+
+import re
+
+import msgspec
+import pytest
+
+from peerd import limits
+from peerd.mirror.keeper import Keeper
+from peerd.mirror.knowledge import Knowledge
+from peerd.mirror.kubeconfigs import Entry, kubeconfig, mirror_name, new_credentials, read_entry
+from peerd.mirror.readers import Readers
+from peerd.mirror.secret import Report
+from peerd.model.changes import ObjectChange
+from peerd.model.kube.core import Pod
+from peerd.model.kube.meta import ObjectKey
+from tests.support.builders.kube_objects import SYSTEM, pod
+
+URL = "https://peerd.istio-system.svc:15019"
+WEST = Entry("west", "west", new_credentials(URL, "", 2e9))
+
+
+def istiod_pod(name, **options):
+    tree = pod(name, "istiod", "10.0.0.1", **{"namespace": SYSTEM} | options)
+    return [ObjectChange("Pod", ObjectKey(tree["metadata"]["namespace"], name), msgspec.convert(tree, Pod))]
+
+
+class Cluster:
+    """istiod sees the Secret only every third second, and ignores the ids in `real`."""
+
+    def __init__(self, *real):
+        self.now, self.data, self.annotations = 2e9, {}, {}
+        self.real, self.taken = set(real), {}
+        self.peers = {"west": Knowledge()}
+        self.restart()
+
+    def time(self):
+        return self.now
+
+    monotonic = time
+
+    def restart(self):
+        self.readers = Readers("a", SYSTEM)
+        self.readers.apply(istiod_pod("istiod-0"))
+        self.keeper = Keeper(self.readers, self)
+        self.keeper.url = URL
+
+    def run(self, seconds, *, is_away=False):
+        for _ in range(seconds):
+            self.now += 1
+            self.keeper.update(
+                {key: read_entry(key, text) for key, text in self.data.items()}, self.annotations
+            )
+            if not self.now % 3:
+                self._istiod()
+            counts = {} if is_away else {entry.seat: [1] * 6 for entry in self.taken.values()}
+            self.readers.update(Report(counts), {}, self.now)
+            self.keeper.follow_readers(self.peers)
+            changed = self.data | self.keeper.changes(self.peers) | self.keeper.wake()
+            self.data = {key: text for key, text in changed.items() if text is not None}
+        return sorted(re.sub(r"-[0-9a-f]{6,}$", "", key) for key in self.data)
+
+    def _istiod(self):
+        before, self.taken = self.taken, {}
+        for key in self.data.keys() - self.real:
+            if entry := read_entry(key, self.data[key]) or before.get(key):
+                assert before.get(key, entry) == entry, "a kubeconfig has changed in place"
+                self.taken[key] = entry
+        had = {entry.name for entry in before.values()} & self.peers.keys()
+        assert had <= {entry.name for key, entry in before.items() if key in self.taken}, "a gap"
+
+
+CAUSES = {
+    "request": lambda cluster: cluster.annotations.update({"peerd.io/replace-credentials": "1"}),
+    "age": lambda cluster: setattr(cluster, "now", cluster.now + 400 * 86_400),
+    "damage": lambda cluster: cluster.data.update(west=b"{}", stranger=b"x"),
+}
+
+
+@pytest.mark.parametrize("restart_after", [0, 2, 8, 10, 12, 16])
+@pytest.mark.parametrize("cause", CAUSES)
+def test_credentials_are_replaced_without_a_gap_even_if_peerd_restarts(cause, restart_after):
+    cluster = Cluster()
+    assert cluster.run(10) == ["west"]
+    old = cluster.taken["west"].credentials
+    CAUSES[cause](cluster)
+    cluster.run(restart_after)
+    cluster.restart()
+    assert cluster.run(40) == ["west"]
+    new = cluster.taken["west"].credentials
+    assert (new.token != old.token, new.key != old.key, cluster.keeper.settled()) == (True, True, {"west"})
+
+
+def test_an_id_stays_while_one_ready_istiod_has_not_taken_the_next():
+    cluster = Cluster()
+    cluster.run(10)
+    cluster.readers.apply(istiod_pod("istiod-1") + istiod_pod("copy", namespace="tenant"))
+    cluster.annotations["peerd.io/second-ids"] = "north, west"
+    assert cluster.run(200) == ["west", "west-peerd"]
+    cluster.readers.apply(istiod_pod("istiod-1", ready=False))
+    assert cluster.run(10) == ["west-peerd"]
+    cluster.annotations.clear()
+    assert cluster.run(20) == ["west"]
+
+
+def test_a_mirror_stands_beside_a_real_remote_secret_until_that_is_deleted():
+    cluster = Cluster("west")
+    assert cluster.run(25) == ["west", "west-peerd"]
+    assert (cluster.keeper.is_taken("west"), cluster.keeper.is_any_ignored()) == (True, True)
+    CAUSES["request"](cluster)
+    assert cluster.run(40) == ["west", "west-peerd"]
+    assert cluster.keeper.is_replaced()
+    cluster.real.clear()
+    assert cluster.run(15) == ["west"]
+    assert not cluster.keeper.is_any_ignored()
+
+
+def test_nothing_moves_while_istiod_waits_after_an_outage():
+    cluster = Cluster()
+    cluster.run(10)
+    cluster.restart()
+    assert cluster.run(120, is_away=True) == ["west"]
+
+
+def test_an_empty_cluster_comes_and_goes_after_a_first_list_that_may_be_late():
+    cluster = Cluster()
+    cluster.run(5)
+    cluster.keeper.began(cluster.taken["west"])
+    assert cluster.run(20) == ["west"]
+    cluster.keeper.began(cluster.taken["west"])
+    assert cluster.run(5) == ["peerd-wake", "west"]
+    assert cluster.run(30) == ["west"]
+
+
+def test_peers_over_the_limit_displace_none_and_the_secret_fits_during_a_move():
+    cluster = Cluster()
+    cluster.run(2)
+    cluster.peers |= {f"production-eu-{number}": Knowledge() for number in range(limits.MIRRORS.value)}
+    assert (len(cluster.run(2)), "west" in cluster.data) == (limits.MIRRORS.value, True)
+    assert 3 * sum(map(len, cluster.data.values())) < 1 << 20
+    cluster.peers.clear()
+    assert cluster.run(1) == []
+
+
+@pytest.mark.parametrize("name", ["arn:aws:eks:eu:1:cluster/a", "a" * 253, "peerd-wake", "west-peerd-0a1b2c"])
+def test_a_peer_gets_a_valid_key_that_no_other_can_take(name):
+    key = mirror_name(name)
+    assert re.fullmatch(r"[-\w]{1,200}", key)
+    assert len({name, key, mirror_name(key)}) == 3
+
+
+def test_any_cut_from_a_kubeconfig_is_noticed_or_leaves_token_and_key_whole():
+    text = kubeconfig(WEST)
+    for at in range(len(text)):
+        entry = read_entry("west", text[:at] + text[at + 4 :])
+        assert entry is None or (entry.credentials.token, entry.credentials.key) == (
+            WEST.credentials.token,
+            WEST.credentials.key,
+        )
+
+
+def test_replicas_add_up_their_watches_and_forget_a_dead_replica():
+    replicas, stored = {name: Readers(name, SYSTEM) for name in "ab"}, {}
+
+    def exchange(**reports):
+        for _ in range(4):
+            for name, report in reports.items():
+                replicas[name].update(report, dict(stored), 0)
+                for key, text in replicas[name].annotations().items():
+                    stored.pop(key, None)
+                    stored.update({key: msgspec.json.decode(text, type=Report)} if text else {})
+                replicas[name].update(report, dict(stored), 0)
+        assert not any(replicas[name].annotations() for name in reports), "they never stop writing"
+
+    exchange(a=Report({WEST.seat: [1, 1, 1, 0, 0, 0]}, ("west",)), b=Report({WEST.seat: [0, 0, 0, 1, 1, 1]}))
+    assert (replicas["a"].count(WEST), replicas["a"].is_heard_elsewhere("west")) == (1, True)
+    exchange(a=Report({WEST.seat: [1, 1, 1, 1, 1, 0]}, ("west",)))
+    assert (replicas["a"].count(WEST), replicas["a"].is_heard_elsewhere("west")) == (0, False)
