@@ -40,7 +40,7 @@ class Keeper:
     def update(self, entries: Entries, annotations: Mapping[str, str]) -> None:
         now, before = self._clock.monotonic(), self._entries
         self._request = annotations.get(REPLACE_CREDENTIALS, "")[:_LONGEST_REQUEST]
-        names = annotations.get(SECOND_IDS, "").replace(",", " ").split()
+        names = annotations.get(SECOND_IDS, "").replace(",", " ").replace(";", " ").split()
         self._aside = {name if name == "*" else mirror_name(name) for name in names}
         self._entries, self._by_name = entries, defaultdict(dict)
         for key, entry in entries.items():

@@ -40,11 +40,15 @@ class Readers:
                 is_istiod = isinstance(change.object, Pod) and _is_ready_istiod(change.object)
                 (self._pods.add if is_istiod else self._pods.discard)(change.key.name)
 
-    def update(self, own: Report, stored: Mapping[str, Report], now: float) -> None:
-        self._own, self._reports = own, stored
-        self._published = stored.get(self._key, self._published)
+    def stored(self, reports: Mapping[str, Report]) -> None:
+        """Call this for every version of the Secret, or two replicas could remove each other for ever."""
+        self._reports = reports
+        self._published = reports.get(self._key, self._published)
+
+    def update(self, own: Report, now: float) -> None:
+        self._own = own
         rows: dict[str, list[list[int]]] = {}
-        for report in {**stored, self._key: own}.values():
+        for report in {**self._reports, self._key: own}.values():
             for seat, row in report.readers.items():
                 rows.setdefault(seat, []).append(row)
         self._counts = {seat: [*map(sum, zip(*found, strict=False))] or [0] for seat, found in rows.items()}

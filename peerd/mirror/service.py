@@ -150,6 +150,7 @@ class Mirrors:
 
     def _secret_changed(self) -> None:
         self._keeper.update(self.secret.entries, self.secret.metadata.annotations)
+        self.readers.stored(self.secret.reports)
         self._api.accept(entry.credentials for entry in self.secret.entries.values() if entry)
         self._name_links()
 
@@ -185,7 +186,7 @@ class Mirrors:
             and self.secret.entries.get(entry.id) == entry
         }
         unheard = tuple(name for name, peer in peers.items() if not peer.is_heard)
-        self.readers.update(Report(readers, unheard), self.secret.reports, now)
+        self.readers.update(Report(readers, unheard), now)
         self._keeper.follow_readers(peers)
         self._api.send_elsewhere({name for name, peer in peers.items() if peer.is_heard_elsewhere})
         self._untaken_since = {

@@ -220,6 +220,27 @@ GATEWAY_PORT = _label("networking.istio.io/gatewayPort")
 SLICE_SERVICE = _label("kubernetes.io/service-name")
 SLICE_MANAGED_BY = _label("endpointslice.kubernetes.io/managed-by")
 
+# -- the Secret of the mirrors ---------------------------------------------------------------------------
+
+SECOND_IDS = Key(
+    "peerd.io/second-ids",
+    ("Secret",),
+    str,
+    "",
+    "The peers whose [mirrors](../platform/mirrors.md#the-ids) leave their id to a real remote secret,"
+    " or `*`",
+    example="west",
+)
+REPLACE_CREDENTIALS = Key(
+    "peerd.io/replace-credentials",
+    ("Secret",),
+    str,
+    "",
+    "Each new value [replaces the token and the key](../platform/mirrors.md) of the mirrors",
+    example="2",
+)
+MIRRORS_LABEL = _label("peerd.io/mirrors")
+
 # -- marks that peerd and its commands put on objects ----------------------------------------------------
 
 GENERATED_LABEL = _label("peerd.io/generated")

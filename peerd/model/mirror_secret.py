@@ -2,14 +2,15 @@
 
 from collections.abc import Mapping
 
+from peerd.model import keys
 from peerd.model.mirror import MIRROR_SECRET
 from peerd.model.record import Record
 
-MIRRORS_LABEL = "peerd.io/mirrors"
+MIRRORS_LABEL = keys.MIRRORS_LABEL
 """Tells peerd's Secret from real remote secrets."""
-SECOND_IDS = "peerd.io/second-ids"
+SECOND_IDS = keys.SECOND_IDS.name
 """An annotation with the clusters whose names must stay free for real remote secrets; `*` means all."""
-REPLACE_CREDENTIALS = "peerd.io/replace-credentials"
+REPLACE_CREDENTIALS = keys.REPLACE_CREDENTIALS.name
 """An annotation. Each new value makes peerd replace the token and the key."""
 
 

@@ -2,8 +2,6 @@
 
 from contextlib import closing
 
-import pytest
-
 from tests.support.apiserver import ApiFailure
 from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace, remote_gateway, service
 from tests.support.rigs.mirroring import SECRET, grant
@@ -56,18 +54,11 @@ ATTEMPTS = {
 ALWAYS = {"write its Secret", "write a detour", "delete an old detour", "write a condition"}
 
 
-@pytest.mark.parametrize(
-    ("values", "more"),
-    [
-        ({"gateways": {"create": False}}, set()),
-        ({"settings": {"linking": "manual"}}, {"write a link", "delete istiod"}),
-    ],
-)
-def test_the_account_can_do_only_what_the_chosen_features_need(api_server, values, more):
+def test_the_account_can_do_only_what_the_chosen_features_need(new_api_server):
+    api_server = new_api_server(with_policies=True)
     account = kube_object("ServiceAccount", "peerd", SYSTEM)
     for tree in (namespace(SYSTEM), namespace("shop"), account, WEB, OLD_DETOUR, ISTIOD, CA):
         api_server.admin.apply(tree)
-    grant(api_server, **values)
 
     def succeeds(method, tree, subresource):
         path = (
@@ -83,5 +74,11 @@ def test_the_account_can_do_only_what_the_chosen_features_need(api_server, value
             return False
         return True
 
+    def possible():
+        return {what for what, how in ATTEMPTS.items() if succeeds(*how)}
+
     with closing(api_server.client(api_server.token(SYSTEM, "peerd"))) as peerd:
-        eventually_equal(lambda: {what for what, how in ATTEMPTS.items() if succeeds(*how)}, ALWAYS | more)
+        grant(api_server, gateways={"create": False})
+        eventually_equal(possible, ALWAYS)
+        grant(api_server, settings={"linking": "manual"})
+        eventually_equal(possible, ALWAYS | {"write a link", "delete istiod"})

@@ -2,12 +2,15 @@
 
 import asyncio
 import json
+import os
+import shutil
 
 import pytest
 
 from tests.support.builders.kube_objects import SYSTEM, kube_object, pod
 from tests.support.fakes.mirror_reader import MirrorReader, ask, read
 from tests.support.oracles import rbac
+from tests.support.rigs.documented import commands, run_in_bash
 from tests.support.rigs.mirroring import SECRET, mirroring
 from tests.support.waiting import background, until
 
@@ -119,3 +122,18 @@ async def test_istiod_changes_replica_and_gets_changes_while_the_api_server_is_a
             await until(lambda: endpoints(istiod) == 3)
         finally:
             await asyncio.to_thread(rig.east.api.start)
+
+
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is missing")
+async def test_the_commands_of_the_guide_work(rig, tmp_path):
+    await rig.start("east-0")
+    await kubeconfig_of_west(rig)
+    environment = os.environ | {"KUBECONFIG": str(rig.east.api.kubeconfig()), "HOME": str(tmp_path)}
+    servers, real_secrets, _ = (
+        run_in_bash(text, tmp_path, environment).stdout
+        for heading in ("See that it is local", "Replace the token and the key")
+        for text in commands("docs/platform/mirrors.md", heading)
+    )
+    assert servers == f"https://127.0.0.1:{rig.service.port}/west/west\n"
+    assert real_secrets.startswith("No resources found")
+    await until(lambda: len(rig.kubeconfigs()) == 2, pause=0.2)

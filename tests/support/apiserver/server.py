@@ -29,7 +29,7 @@ _NO_ADMISSION = (
     # The following plugins use processor time, and tests create nothing that needs them.
     "CertificateApproval,CertificateSigning,CertificateSubjectRestriction,ClusterTrustBundleAttest,"
     "DefaultIngressClass,DefaultStorageClass,PersistentVolumeClaimResize,RuntimeClass,"
-    "StorageObjectInUseProtection,ValidatingAdmissionPolicy,MutatingAdmissionPolicy"
+    "StorageObjectInUseProtection,MutatingAdmissionPolicy"
 )
 _OWN_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/apiserver-"
 _PREPARED = Path(__file__).parents[3] / ".cache" / "etcd"
@@ -42,7 +42,13 @@ class ApiServer:
     """
 
     def __init__(
-        self, root: Path, binaries: Binaries, *, flags: Sequence[str] = (), with_crds: bool = True
+        self,
+        root: Path,
+        binaries: Binaries,
+        *,
+        flags: Sequence[str] = (),
+        with_crds: bool = True,
+        with_policies: bool = False,
     ) -> None:
         self.root = root
         self.port = 0
@@ -50,6 +56,7 @@ class ApiServer:
         self.admin: Client
         self._binaries = binaries
         self._flags = tuple(flags)
+        self._with_policies = with_policies
         self._with_crds = with_crds
         self._etcd: subprocess.Popen[bytes] | None = None
         self._api: subprocess.Popen[bytes] | None = None
@@ -199,7 +206,8 @@ class ApiServer:
             "service-account-key-file": f"{self.root}/accounts.key",
             "service-account-signing-key-file": f"{self.root}/accounts.key",
             "service-cluster-ip-range": "10.96.0.0/12,fd00:96::/108",
-            "disable-admission-plugins": _NO_ADMISSION,
+            "disable-admission-plugins": _NO_ADMISSION
+            + ("" if self._with_policies else ",ValidatingAdmissionPolicy"),
             "enable-priority-and-fairness": "false",
             "endpoint-reconciler-type": "none",
             "allow-privileged": "true",

@@ -60,6 +60,8 @@ RUN_BY = {
     ("docs/platform/monitor.md", "See who is up to date"): "tests/e2e/test_guides.py",
     ("docs/platform/monitor.md", "The dashboard"): "tests/e2e/test_guides.py",
     ("docs/platform/troubleshooting.md", "Check the clusters"): "tests/e2e/test_guides.py",
+    ("docs/platform/mirrors.md", "See that it is local"): "tests/integration/test_mirrors.py",
+    ("docs/platform/mirrors.md", "Replace the token and the key"): "tests/integration/test_mirrors.py",
     ("docs/platform/gitops.md", "Generate the objects"): "tests/integration/test_gitops.py",
     ("docs/optional/trust-domains.md", "Add a trust domain later"): "tests/real/test_trust_domains.py",
     ("docs/optional/trust-domains.md", "A root for each cluster"): "tests/e2e/test_real_trust_domains.py",

@@ -54,7 +54,7 @@ class Cluster:
             if not self.now % 3:
                 self._istiod()
             counts = {} if is_away else {entry.seat: [1] * 6 for entry in self.taken.values()}
-            self.readers.update(Report(counts), {}, self.now)
+            self.readers.update(Report(counts), self.now)
             self.keeper.follow_readers(self.peers)
             changed = self.data | self.keeper.changes(self.peers) | self.keeper.wake()
             self.data = {key: text for key, text in changed.items() if text is not None}
@@ -165,11 +165,12 @@ def test_replicas_add_up_their_watches_and_forget_a_dead_replica():
     def exchange(**reports):
         for _ in range(4):
             for name, report in reports.items():
-                replicas[name].update(report, dict(stored), 0)
+                replicas[name].update(report, 0)
                 for key, text in replicas[name].annotations().items():
                     stored.pop(key, None)
                     stored.update({key: msgspec.json.decode(text, type=Report)} if text else {})
-                replicas[name].update(report, dict(stored), 0)
+                for replica in replicas.values():
+                    replica.stored(dict(stored))
         assert not any(replicas[name].annotations() for name in reports), "they never stop writing"
 
     exchange(a=Report({WEST.seat: [1, 1, 1, 0, 0, 0]}, ("west",)), b=Report({WEST.seat: [0, 0, 0, 1, 1, 1]}))

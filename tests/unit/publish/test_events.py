@@ -258,7 +258,8 @@ def remote_secrets(rig):
 
 async def test_remote_secrets_are_reported_and_counted(rig, remote_secrets):
     """See decision D36."""
-    for name, labels in (("remote-west", {"istio/multiCluster": "true"}), ("cacerts", {})):
+    remote = {"istio/multiCluster": "true"}
+    for name, labels in (("remote-west", remote), ("peerd-mirrors", remote), ("cacerts", {})):
         metadata = {"namespace": "istio-system", "name": name, "labels": labels}
         rig.api.put("secrets", {"metadata": metadata, "data": {"kubeconfig": "c2VjcmV0"}})
     assert await remote_secrets.check() >= INTERVAL * 0.9

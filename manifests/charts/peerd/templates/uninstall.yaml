@@ -27,7 +27,7 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [{{ include "peerd.mirrorSecret" . }}]
-    verbs: [get, list, delete]
+    verbs: [list, delete]
   {{- if .Values.uninstall.purge }}
   - apiGroups: [""]
     resources: [secrets]
