@@ -11,6 +11,7 @@ from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
 from peerd.operate.join import istiod, linking, mirrors, releases, remote_secrets, restarts, roots, values
 from peerd.operate.join.journal import NAME
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
+from peerd.operate.link import problem_of
 from peerd.operate.trees import Tree, key_of
 
 
@@ -60,7 +61,10 @@ async def plan_join(sites: Sequence[Site]) -> Plan:
     for site, other in linked:
         await remote_secrets.plan_removal(plan, site, other)
     for site in sites:
-        await mirrors.plan_wait(plan, site, [other.name for source, other in linked if source is site])
+        peers = {other.name for source, other in linked if source is site}
+        # An upgrade also concerns peers that are not named, but one that is down must not block it.
+        peers.update(link.cluster for link in await linking.read_links(site) if not problem_of(link.tree))
+        await mirrors.plan_wait(plan, site, sorted(peers - {site.name}))
     return plan
 
 

@@ -8,6 +8,7 @@ from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.kube import kinds
 from peerd.model.problems.addon import AddonProblem
+from peerd.model.routing import Reason
 from peerd.operate.control_plane import read_names, read_page, running_replicas
 from peerd.operate.join.site import Site
 from peerd.operate.trees import NAMESPACE, Tree, key_of, label
@@ -61,7 +62,8 @@ async def names_of(site: Site) -> list[Tree]:
 
 def _is_served(name: Tree, peer: str) -> bool:
     """A peer that is drained or avoided has no endpoint in its mirror, so another cluster must serve."""
-    shares = {row["cluster"]: row["share"] for row in name["clusters"] if row["healthy"] != 0}
+    usable = (row for row in name["clusters"] if row["healthy"] != 0 and row["reason"] != Reason.LEFT_OUT)
+    shares = {row["cluster"]: row["share"] for row in usable}
     return peer in shares and any(shares.values())
 
 

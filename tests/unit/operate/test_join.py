@@ -228,8 +228,17 @@ def test_a_remote_secret_stays_while_a_caller_needs_it(meshes):
     assert "sidecar, such as shop/old" in meshes.run(JOIN).stderr
     east.api.delete("Pod", "shop", "old")
     host = "reviews.shop.svc.cluster.local"
-    for healthy, share, stays in ((0, 100, True), (1, 0, True), (1, 100, False)):
-        meshes.names = [{"host": host, "clusters": [{"cluster": "west", "healthy": healthy, "share": share}]}]
+    for here, there, reason, stays in (
+        (1, 0, "serving", True),
+        (0, 1, "drained", True),
+        (1, 1, "left-out", True),
+        (0, 1, "serving", False),
+    ):
+        rows = [
+            {"cluster": "east", "healthy": here, "share": 100, "reason": "serving"},
+            {"cluster": "west", "healthy": there, "share": 100 * (reason == "serving"), "reason": reason},
+        ]
+        meshes.names = [{"host": host, "clusters": rows}]
         assert ("shop/reviews would lose" in meshes.run(JOIN).stderr) == stays
         assert bool(east.get("Secret", "remote")) == stays
 

@@ -12,7 +12,9 @@ import pytest
 from peerd.operate.control_plane import NoSuchPageError
 from peerd.operate.join.linking import make_link
 from peerd.operate.links import Side
+from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
 from tests.support.builders.cards import card, overview
+from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.running_istio import (
     REMOTE,
     SYSTEM,
@@ -69,6 +71,18 @@ def test_join_is_not_done_until_istiod_reads_the_mirror(meshes, start, line):
     output = succeed(meshes, line)
     assert "nothing to do" in output
     assert "remote secret" not in output
+
+
+@pytest.mark.parametrize("status", ["True", "False"])
+def test_an_upgrade_waits_for_a_peer_that_is_not_named_unless_it_is_down(meshes, status):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    east.reads_mirrors = False
+    states = [{"type": name, "status": status, "message": "-"} for name in (CONNECTED, SUCCEEDED, DATA_PLANE)]
+    east.api.put(kinds.remote_gateway("north", "203.0.113.9") | {"status": {"conditions": states}})
+    assert ("mirror of north" in meshes.run("join --context east --image peerd:2").stderr) == (
+        status == "True"
+    )
 
 
 def test_the_mirror_gets_the_name_after_a_tool_has_removed_the_remote_secret(meshes):
