@@ -82,7 +82,7 @@ class Reason(StrEnum):
     RENEWING = "renewing"
     OTHER_CA = "other-ca"
     NO_GLOBAL_NAMES = "no-global-names"
-    FARTHER = "farther"  # its endpoints are in place
+    FARTHER = "farther"
     LEFT_OUT = "left-out"
     # These protect policies:
     CLOSED = "closed"

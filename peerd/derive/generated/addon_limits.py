@@ -5,16 +5,15 @@ from collections.abc import Iterator
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import Backend
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
-from peerd.derive.names.global_names import global_load_balancing
+from peerd.derive.names.global_names import PREFER_REGION, global_load_balancing
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed
-from peerd.derive.routing.decision import Routing
-from peerd.derive.routing.steering_policies import SteeringPolicy
+from peerd.derive.routing.calls import Calls
 from peerd.model.address import LoadBalancing, Mode
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.key import Metadata
@@ -27,21 +26,15 @@ from peerd.model.problems.names import NameProblem
 class AddonLimits:
     """A Service is checked once a peer has it too."""
 
-    def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        *,
-        routing: Routing,
-        steering: Collection[str, SteeringPolicy],
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, calls: Calls) -> None:
         self._names = given.global_services
         self._inputs = given.inputs
         self._hostnames = given.hostnames
         self._has_global_names = given.settings.global_names
         self._flags = given.inputs.istiod
-        self._routing = routing
-        self._steering = steering
+        self._routing = calls.routing
+        self._nearness = calls.nearness
+        self._steering = calls.steering.table
         self._scope = IstiodScope(given)
         self.diagnostics = engine.derive_many("limits of mode addon", self._names.scoped, self._check)
 
@@ -85,7 +78,7 @@ class AddonLimits:
         if mode is Mode.FAILOVER and (field := self._takes_our_calls(ctx, info.key)):
             yield AddonProblem.DistributionBeforeSteering(info.where, field, host)
         distribution = DISTRIBUTION.read(*self._metadata(ctx, info))
-        if mode is Mode.UNSPECIFIED and global_load_balancing(distribution) and self._has_peers(ctx, info):
+        if mode is Mode.UNSPECIFIED and self._is_ignored(ctx, info, distribution):
             yield AddonProblem.DistributionIgnored(info.where, DISTRIBUTION.field, host, distribution)
         if not info.service.addresses and self._has_far_peers(ctx, info):
             yield NameProblem.TakeoverHeadless(info.where, TAKEOVER.field, host, "network")
@@ -94,6 +87,20 @@ class AddonLimits:
             for backend in route.backends:
                 if (route in own or backend.host == host) and (kind := self._of_backend(ctx, backend)):
                     yield kind(info.where, ATTACHED_FIELD, str(route), str(backend))
+
+    def _is_ignored(self, ctx: Context, info: ServiceInfo, distribution: str) -> bool:
+        """Return whether mirrors cannot stand in for a distribution that istiod does not know.
+
+        Envoys with outlier detection keep the farther peers, and only a locality puts those behind our Pods.
+        """
+        balancing = global_load_balancing(distribution)
+        if balancing is None or not self._has_peers(ctx, info):
+            return False
+        if (policy := ctx.get(self._steering, info.key)) is not None and policy.binds_us:
+            return not policy.steering.weights and not policy.steering.failover
+        rules = self._names.traffic.of(ctx, info, info.service.hostname)
+        needs_locality = balancing == PREFER_REGION or any(rule.leaves_ready_pods for rule in rules)
+        return needs_locality and not self._nearness.knows_callers(ctx)
 
     def _of_backend(self, ctx: Context, backend: Backend) -> Problem[str, str] | None:
         """Return why a backend gets no remote endpoint, or None.

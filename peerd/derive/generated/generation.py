@@ -84,7 +84,7 @@ class Generation:
         sidecars = RemoteSidecars(engine, given, routing=routing, near=detours.near)
         of_peers = (calls.remote.wire, self._flat, sidecars.table)
         self.mirrors = mirrors = Mirrors(engine, given, calls, detours=detours.by_name, workloads=of_peers)
-        peers = PeerEntries(engine, given, routing=routing, switched_off=mirrors.networks.switched_off)
+        peers = PeerEntries(engine, given, calls, switched_off=mirrors.networks.switched_off)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
         local = LocalNameEntries(engine, given, self._placement, routing, heavy=mirrors.heavy)
@@ -92,9 +92,9 @@ class Generation:
         self.tables += [entries, detours.table]
         self._add_workload_entries(self._services.targets, endpoints, sidecars=sidecars)
         self._add_workload_entries(local.targets, mirrors.heavy)
-        limits = AddonLimits(engine, given, routing=routing, steering=calls.steering.table)
+        limits = AddonLimits(engine, given, calls)
         self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics, limits.diagnostics]
-        self.diagnostics += mirrors.diagnostics
+        self.diagnostics += [*mirrors.diagnostics, calls.nearness.diagnostics]
 
     def _for_split(self, called: Collection[str, Workload]) -> None:
         engine, given, routing = self._engine, self._given, self._calls.routing

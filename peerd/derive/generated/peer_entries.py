@@ -14,24 +14,27 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.mirrors.networks import private_network, switched_network
-from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid
 from peerd.model.address import Locality, ServicePorts, Workload
 from peerd.model.federation import count_healthy
 from peerd.model.routing import Health, Reason
 
 _WHOLE = 1_000_000  # the weight of all peers of a steered name; a reserve has 1
+_NEAREST = 10_000  # the weight of each Pod of the nearest peers
+_NEARER = 30  # the weight of a farther peer in our region; one in another region has 1
 
 
 class PeerEntries:
     """Workloads by uid. *switched_off* has the clusters whose gateway has left the mirror."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, *, routing: Routing, switched_off: Collection[str, bool]
+        self, engine: Engine, given: GivenNames, calls: Calls, *, switched_off: Collection[str, bool]
     ) -> None:
         self._names = names = given.global_services
         self._hostnames = given.hostnames.table
-        self._routing = routing
+        self._routing = calls.routing
+        self._behind = calls.nearness.behind
         self._switched_off = switched_off
         self._with_rivals = engine.derive(
             "names in several peers",
@@ -64,7 +67,7 @@ class PeerEntries:
             healthy = replace(origin, gateway_health=Health.GOOD)
             if origin.gateway_health is not Health.GOOD:
                 healthy = replace(healthy, service_health=Health.GOOD)
-            weight, _ = self._weight(ctx, replace(imported, origin=healthy), key)
+            weight, is_steered = self._weight(ctx, replace(imported, origin=healthy), key)
         uid = remote_uid(imported, key)
         places = [fill_locality(capacity.locality, origin.locality) for capacity in imported.service.capacity]
         return Workload(
@@ -79,9 +82,13 @@ class PeerEntries:
         )
 
     def _weight(self, ctx: Context, imported: Import, key: str) -> tuple[int, bool]:
-        """Return the weight, and whether annotations have set it."""
+        """Return the weight, and whether it must come before the locality."""
         route, plan = self._routing.route(ctx, imported, key), ctx.get(self._routing.plans, key)
         usual = route.weight(count_healthy(imported.service.capacity))
+        if usual and (behind := ctx.get(self._behind, key)):
+            if imported.origin.peer in behind:
+                return _NEARER if behind[imported.origin.peer] else 1, True
+            return min(usual * _NEAREST, 10 * _WHOLE), True
         if plan is None or not (plan.weighted or plan.reserves):
             return usual, False
         weight = usual if route.part is None else round(_WHOLE * route.part)

@@ -70,8 +70,9 @@ class Portions:
         self._hostnames = given.hostnames.table
         self._exports = calls.exports
         self._plans = calls.routing.plans
+        self._farther = calls.nearness.farther
         self._workloads = engine.index("workloads of peers by name", workloads, _names_of)
-        joined = (self._workloads, self._plans, self._names.definitions, self._hostnames)
+        joined = (self._workloads, self._plans, self._names.definitions, self._hostnames, self._farther)
         wanted = engine.derive_many("wanted portions", targets, self._portions, joined=joined)
         self._caps = engine.derive("caps of large mirrors", engine.aggregate("sizes", (wanted,), _size), _cap)
         self.table = engine.derive("portions", wanted, self._within_limit)
@@ -91,17 +92,24 @@ class Portions:
         ours, plan = self._exports.count_endpoints(ctx, key), ctx.same(self._plans)
         if target.is_detour:
             ours = 0
-        weights = self._weights([portion for portion in portions if portion.workloads], ours, plan)
-        sidecars = beside_ours({p.cluster: _sum(p.sidecars) for p in portions}, most_pods(ours))
-        reserves = plan.reserves if plan and weights and self._detects_outliers(ctx) else ()
+        farther = ctx.same(self._farther) or frozenset()
+        called = [portion for portion in portions if portion.link not in farther]
+        if not ours and not any(portion.workloads for portion in called):
+            called, farther = portions, frozenset()  # the nearer Pods have not arrived
+        weights = self._weights([portion for portion in called if portion.workloads], ours, plan)
+        waiting = plan.reserves if plan else {p.link for p in portions if p.link in farther and p.workloads}
+        detects = (waiting or farther) and (weights or ours) and self._detects_outliers(ctx)
+        reserves = waiting if detects else ()
+        with_sidecars = portions if detects else called
+        sidecars = beside_ours({p.cluster: _sum(p.sidecars) for p in with_sidecars}, most_pods(ours))
         factor = max(1, _BEFORE_RESERVES // sum(weights.values())) if reserves and not ours else 1
         return {
             (key, portion.cluster): replace(
                 portion,
                 weight=weights.get(portion.cluster, 0),
                 envoy_weight=weights.get(portion.cluster, 0) * factor or int(portion.link in reserves),
-                sidecar_weight=sidecars[portion.cluster],
-                keeps_locality=not reserves and not (plan and plan.weighted),
+                sidecar_weight=sidecars.get(portion.cluster, 0),
+                keeps_locality=not (plan and (reserves or plan.weighted)),
             )
             for portion in portions
         }

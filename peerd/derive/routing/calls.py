@@ -8,6 +8,7 @@ from peerd.derive.hop.links import HopLinks
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.drained_exports import DrainedExports
+from peerd.derive.routing.nearness import Nearness
 from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
 from peerd.derive.routing.steering_policies import SteeringPolicies
@@ -35,6 +36,8 @@ class Calls:
         self.routing = routing = Routing(
             engine, given, exports=exports, steering=self.steering.table, is_usable=is_usable
         )
+        if given.settings.mode.has_mirrors:
+            self.nearness = Nearness(engine, given, routing)
         self.conflicts = PolicyConflicts(engine, given.global_services)
         self.detours = detours = Detours(engine, given, routing=routing, for_machines=self.for_machines)
         self.remote = RemoteEndpoints(engine, given, routing=routing, detours=detours, hop=hop)

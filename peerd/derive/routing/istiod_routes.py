@@ -32,8 +32,9 @@ class IstiodRoutes:
         self._flags = given.inputs.istiod
         self._routing = calls.routing
         self._meant = calls.unusual.by_name
+        self._farther = calls.nearness.farther
         self.shares = shares
-        joined = (self._meant, self._routing.plans, self._hostnames, shares)
+        joined = (self._meant, self._routing.plans, self._hostnames, self._farther, shares)
         self.by_name = engine.derive("routes in istiod", self._names.definitions, self._routes, joined=joined)
 
     def _routes(
@@ -60,6 +61,9 @@ class IstiodRoutes:
             is_mirrored, waiting = False, []
         else:  # so do ztunnels on our network, and they take no detour then
             is_mirrored, waiting = not near, [link for link in called if near and link not in near]
+        if flags is None or flags.safe:
+            farther = ctx.same(self._farther) or ()
+            waiting = [*waiting, *(link for link in farther if clusters[link] not in weights)]
         for link in called:
             if link in waiting:
                 routes[link] = Route(Reason.FARTHER, routes[link].share)

@@ -63,6 +63,11 @@ class AddonProblem(Area):
         "calls to {host} spread over all clusters: istiod does not know {distribution}",
         "write PreferClose, which prefers the caller's network, then its region and zone",
     )
+    CallersInSeveralPlaces = Warn[str](
+        "calls that leave this cluster spread over {clusters}, whichever is nearer to the caller: our nodes"
+        " are in several zones or regions, and istiod gives all of them the same peers",
+        "to choose an order, annotate the Service with peering.peerd.io/failover",
+    )
     DistributionBeforeSteering = Warn[str](
         "calls to {host} prefer near endpoints, because istiod applies the traffic distribution first",
         "remove the traffic distribution from the Service and its Namespace",

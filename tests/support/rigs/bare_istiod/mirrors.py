@@ -10,7 +10,6 @@ from typing import Self
 from peerd.mirror.api import MirrorApi
 from peerd.mirror.kubeconfigs import Entry, kubeconfig, mirror_name, new_credentials
 from peerd.mirror.store import MirrorStore
-
 from peerd.model.mirror import Mirrored, MirrorKey
 from peerd.model.mirror_secret import mirror_secret
 from peerd.operate.trees import Tree

@@ -1,0 +1,97 @@
+"""In mode addon, a traffic distribution chooses among other networks. Each peer's region has its name."""
+
+from functools import partial
+
+import pytest
+
+from tests.support.builders import attached
+from tests.support.rigs.addon import BY_RULE, HTTP, ORDINARY, mesh_of, ours
+from tests.support.rigs.clusters import node, put
+from tests.support.rigs.routing import FAILING, GOOD, HOST, SERVICE, change, notes, pods, reviews, scale
+
+DISTRIBUTION = "networking.istio.io/traffic-distribution"
+HALVES = {"west": 50, "north": 50}
+IN_WEST = node("n", "west", "west-b")
+both_names = pytest.mark.parametrize("host", [ORDINARY, HOST])
+
+
+def preferring(value, *east, **options):
+    wish = {DISTRIBUTION: value}
+    theirs = partial(reviews, labels=BY_RULE, annotations=wish)
+    return mesh_of(ours(annotations=wish), *east, objects=theirs, **options)
+
+
+def only(mesh, host):
+    """Return the one peer that ztunnels, Envoys and the status agree on."""
+    (peer,), weights = mesh.percent(host), mesh.of_envoys(host)
+    assert weights[peer] > 0.995 * weights.total()
+    assert mesh.east.federation[f"shop/{host}"].called == (peer,)
+    return peer
+
+
+@both_names
+@pytest.mark.parametrize("value", ["PreferClose", "PreferRegion"])
+def test_calls_go_to_our_region_and_fail_over_without_a_write(value, host):
+    mesh = preferring(value, IN_WEST)
+    written = dict(mesh.east.generated)
+    for health, peer in ((GOOD, "west"), (FAILING, "north"), (GOOD, "west")):
+        mesh.probed("west", health)
+        assert only(mesh, host) == peer
+        assert mesh.east.generated == written
+    scale(mesh, "west", 0)
+    assert only(mesh, host) == "north"
+
+
+@both_names
+def test_the_zone_counts_if_all_our_nodes_share_it(host):
+    mesh = preferring("PreferClose", IN_WEST)
+    change(mesh, "north", IN_WEST)
+    assert only(mesh, host) == "north"
+
+
+@both_names
+@pytest.mark.provokes("CallersInSeveralPlaces")
+@pytest.mark.parametrize("place", [("north", "north-a"), ("west", "west-c")])
+def test_callers_that_would_choose_differently_share_the_peers_and_are_told(host, place):
+    mesh = preferring("PreferClose", IN_WEST)
+    change(mesh, "north", node("n", *place))
+    assert not mesh.east.codes(SERVICE)
+    mesh.east.apply([node("second", *place)])
+    assert mesh.percent(host) == HALVES
+    assert mesh.east.codes(SERVICE) == ["CallersInSeveralPlaces"]
+
+
+@both_names
+def test_prefer_network_stays_here_and_then_knows_no_region(host):
+    mesh = preferring("PreferNetwork", IN_WEST, *pods("east"))
+    assert (mesh.percent(host), mesh.of_envoys(host)) == ({"east": 100}, {})
+    scale(mesh, "east", 0)
+    assert mesh.percent(host) == HALVES
+
+
+def test_prefer_network_counts_a_peer_on_our_network_as_near():
+    assert preferring("PreferNetwork", *pods("east"), flat=True).percent().keys() == {"east", *HALVES}
+
+
+def test_all_peers_stay_in_place_while_istiod_prefers_our_pods():
+    assert preferring("PreferClose", IN_WEST, *pods("east")).of_envoys().keys() == HALVES.keys()
+
+
+def test_envoys_with_outlier_detection_keep_the_farther_peer():
+    policy = {"outlierDetection": {"consecutive5xxErrors": 1}}
+    rule = put("DestinationRule", attached.attached("DestinationRule", host="reviews", trafficPolicy=policy))
+    mesh = preferring("PreferClose", IN_WEST, rule)
+    assert only(mesh, ORDINARY) == "west"
+    assert mesh.of_envoys()["north"]
+
+
+def test_a_farther_peer_stays_for_a_port_that_the_nearer_lacks():
+    wide = ours(ports=(HTTP, {"name": "admin", "port": 81}), annotations={DISTRIBUTION: "PreferClose"})
+    mesh = preferring("PreferClose", IN_WEST, wide)
+    change(mesh, "north", wide)
+    assert "north" in mesh.percent()
+
+
+def test_an_order_of_fail_over_comes_first():
+    steered = ours(annotations={DISTRIBUTION: "PreferClose", **notes(failover="north,west")})
+    assert only(preferring("PreferClose", IN_WEST, steered), ORDINARY) == "north"
