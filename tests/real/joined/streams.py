@@ -1,15 +1,15 @@
 """Several kinds of calls at once, from one Pod in each calling cluster."""
 
 import math
-import re
 import time
 from contextlib import ExitStack, contextmanager
 from typing import NamedTuple
 
 from tests.real import sample
 from tests.real.calls import Caller, Calls
-from tests.real.clusters import Cluster, at_once, conditions, until
+from tests.real.clusters import Cluster, at_once, until
 from tests.real.pods import pod_spec, running
+from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import ordinary
 
 DOOR, DENIED = ordinary("door-istio"), "denied"
@@ -77,6 +77,13 @@ class Streams:
         self.at_rest()
         self._steps.append((title, began, time.monotonic()))
         self._report(*self._steps[-1])
+        self.expect_routed(began)
+
+    def expect_routed(self, start):
+        """Compare the status with who has answered Pods that call an ordinary name."""
+        for title, calls in self.calls(start).items():
+            if title.endswith("Pod, ordinary name"):
+                expect_routed(self.plans[title].cluster, self.plans[title].hosts[0].partition(".")[0], calls)
 
     def wrong(self, start, end=math.inf):
         return {
@@ -99,7 +106,7 @@ def listed(by_title):
 
 
 @contextmanager
-def streaming(plans, *, warm=True):
+def streaming(plans):
     """Run the `Stream`s of *plans*, which has them by title."""
     with ExitStack() as stack:
 
@@ -115,28 +122,11 @@ def streaming(plans, *, warm=True):
             return cluster, program
 
         streams = Streams(plans, dict(at_once(start, {plan.cluster for plan in plans.values()})))
-        if warm:
-            streams.at_rest()
+        streams.at_rest()
         yield streams
     streams.judge()
 
 
 def expect_routed(cluster, service, calls):
     """The Service's condition `Routed` must name exactly the clusters that answered *calls*."""
-    answered = {call.answer.split()[0] for call in calls if call.answer not in {"", DENIED}}
-    said = {}
-
-    def agrees():
-        found = conditions(cluster.get("service", service)).values()
-        said.update(next((one for one in found if one["type"].endswith("Routed")), {"message": ""}))
-        named = "".join(re.findall(" go to ([^;]+)", said["message"])[:1])
-        named = re.sub(r" \(.*?\)", "", named).replace("this cluster", cluster.id)
-        return set(filter(None, named.split(", "))) == ids
-
-    ids = {Cluster(context).id for context in answered}
-    try:
-        until(agrees, f"Routed of {service} in {cluster} names {ids}", seconds=60)
-    except AssertionError as error:
-        error.add_note(str(said))
-        raise
-    print(f"\n{cluster}: Routed={said['status']}: {said['message']}")
+    shop.expect_routed(cluster, service, {call.answer.split()[0] for call in calls if call.answer})

@@ -75,8 +75,8 @@ class Team:
         """Run commands with the peerd of the checkout *source*."""
         return self.operator.run(f"export PYTHONPATH='{source}'; {text}")
 
-    def join(self, image=NEW_IMAGE, source=ROOT):
-        (text,) = (block for block in commands("README.md", "Install") if "peerd join" in block)
+    def join(self, image=NEW_IMAGE, source=ROOT, section=("README.md", "Install")):
+        (text,) = (block for block in commands(*section) if "peerd join" in block)
         text = text.replace("east,west", ",".join(ROLES)).replace("registry.example.com/peerd:0.1.0", image)
         self.run(f"{text.rstrip()} --values small.yaml <<< y", source)
         at_once(lambda cluster: cluster.settle(cluster.peerd()), self.clusters)

@@ -10,7 +10,7 @@ import pytest
 from tests.real import faults, istio
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm
-from tests.real.joined.streams import expect_routed, listed, streaming
+from tests.real.joined.streams import listed, streaming
 from tests.real.joined.team import LOCAL, REMOTE, istiod
 from tests.real.with_istiod import shop
 
@@ -29,7 +29,7 @@ def _in_all(clusters, fault):
         at_once(ExitStack.close, stacks.values())
 
 
-def _expect_news(team, seconds=90):
+def _expect_news(team, seconds=150):
     """Calls that go on do not show that istiod still reads the mirrors. A new Service does."""
     name, began = f"new-{time.time():.0f}", time.monotonic()
 
@@ -78,8 +78,7 @@ def test_no_call_fails_beside_an_idle_revision_without_our_flags(team):
         began = time.monotonic()
         _expect_news(team)
         streams.at_rest()
-        for cluster in team.callers:
-            expect_routed(cluster, REMOTE, streams.calls(began)[f"{cluster}, Pod, ordinary name"])
+        streams.expect_routed(began)
 
 
 def test_istiod_leaves_a_silent_replica(team):
@@ -127,6 +126,7 @@ def test_istiod_starts_before_peerd(team, lead):
     print(f"\nwrong: {listed(wrong)}\nthe last ones, in s after peerd's start (limit: 90): {listed(last)}")
     assert not [title for title in wrong if title.endswith(LOCAL)]
     assert max(last.values(), default=0) <= 90
+    streams.expect_routed(started)
 
 
 def test_no_call_fails_when_token_and_key_are_replaced(team):

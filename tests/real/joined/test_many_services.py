@@ -11,7 +11,7 @@ import pytest
 
 from tests.real import faults
 from tests.real.clusters import NAMESPACE, SYSTEM, at_once, until
-from tests.real.joined.streams import NAMES, expect_routed, in_all_ways, listed, streaming
+from tests.real.joined.streams import NAMES, in_all_ways, listed, streaming
 from tests.real.joined.team import REMOTE, generated, istiod
 from tests.real.with_istiod import shop
 
@@ -112,7 +112,7 @@ def test_calls_leave_a_peer_that_is_cut_off(team, many, has_api):
                 time.sleep(18)  # a call needs 5 s to fail
                 seen = streams.calls(fault.began)
                 if has_api and not last:
-                    expect_routed(east, SERVICES[0], next(iter(seen.values())).between(fault.complete + 1))
+                    streams.expect_routed(fault.complete + 1)
             for title, calls in seen.items():
                 assert not calls.between(fault.complete + 1).answered_by(lost), "the fault did not work"
                 assert calls.between(fault.began + 10).answered_by(other), f"{title}: {calls}"

@@ -6,20 +6,17 @@ import time
 import pytest
 
 from tests.real.clusters import SYSTEM, at_once, until
-from tests.real.empty import helm
 from tests.real.joined.streams import streaming
 from tests.real.joined.team import ROOT, generated
+from tests.real.operators import ROLES
+from tests.support.rigs.documented import commands
 
+PAGE = "docs/platform/upgrade.md"
 RELEASED, IMAGE = "e6ece763", os.environ.get("PEERD_TEST_ENTRIES_IMAGE", "")
 
 
 def _has_entries(cluster):
     return any("/autogensvc." in name for name in generated(cluster, "workloadentries"))
-
-
-def _roll_back(cluster):
-    helm(cluster, "rollback", "peerd", "--namespace", SYSTEM)
-    cluster.settle(cluster.peerd())
 
 
 @pytest.mark.timeout(1800)
@@ -33,13 +30,12 @@ def test_no_call_fails_in_the_upgrade_to_mirrors_and_on_the_way_back(with_istio,
     with streaming(team.usual_calls()) as streams:
         assert all(map(_has_entries, team.callers))
         with streams.step("the upgrade"):
-            team.join()
+            team.join(section=(PAGE, "Upgrade to mirrors"))
             until(lambda: not any(map(_has_entries, team.callers)), "the entries are gone", pause=3)
             time.sleep(5)
-        with streams.step("the rollback"):
-            at_once(_roll_back, team.clusters)
-            until(lambda: all(map(_has_entries, team.callers)), "the entries are back", pause=3)
-        with streams.step("the mirrors' Secret is deleted"):
-            for cluster in team.clusters:
-                cluster.kubectl("delete", "secret", "peerd-mirrors", namespace=SYSTEM)
+        with streams.step("the way back"):
+            (text,) = commands(PAGE, "Go back to a release without mirrors")
+            at_once(lambda role: team.run(text.replace("context east", f"context {role}")), ROLES)
             time.sleep(10)
+        assert all(map(_has_entries, team.callers))
+        assert not any(cluster.get("secret", "peerd-mirrors", SYSTEM) for cluster in team.clusters)

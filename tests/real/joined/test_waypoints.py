@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from tests.real import faults
-from tests.real.clusters import at_once, conditions
+from tests.real.clusters import at_once
 from tests.real.joined.streams import DENIED, DOOR, Stream, contexts, expect_routed, listed, streaming
 from tests.real.joined.team import SERVERS, start
 from tests.real.pods import named
@@ -128,9 +128,9 @@ def test_our_deny_holds_when_our_global_waypoint_dies(team):
         at_once(lambda one: one.kubectl("label", "service", WAYPOINT, "istio.io/global=true"), team.clusters)
         for cluster in team.callers:
             with faults.stopped(cluster, cluster.get("deployment", WAYPOINT)):
+                stopped = time.monotonic()
                 time.sleep(8)
-                said = conditions(cluster.get("service", "ours")).items()
-                print(listed({kind: f"{one['status']}: {one['message']}" for kind, one in said}))
+                expect_routed(cluster, "ours", streams.calls(stopped + 2)[cluster.context])
         streams.at_rest()
     print(listed(streams.calls(began)))
     assert not _let_through(streams.calls(began))

@@ -7,7 +7,7 @@ import yaml
 from click.testing import CliRunner
 
 from peerd.cli.main import main
-from tests.real.clusters import NAMESPACE, conditions, until
+from tests.real.clusters import NAMESPACE, Cluster, conditions, until
 from tests.real.pods import named, pod_spec
 
 GATEWAY_API = "gateway.networking.k8s.io"
@@ -117,6 +117,25 @@ def in_status(cluster, name, pattern):
         return re.search(pattern, "\n".join(messages))
 
     return until(search, f"the status of {name} in {cluster} says {pattern}", seconds=90)
+
+
+def expect_routed(cluster, name, contexts):
+    """Wait until a Service's condition `Routed` names exactly these clusters. Without any, it is false."""
+    ids, said = {Cluster(context).id for context in contexts}, {"status": "", "message": ""}
+
+    def agrees():
+        said.update(conditions(cluster.get("service", name)).get("peering.peerd.io/Routed", {}))
+        called = "".join(re.findall(" go to ([^;]+)", said["message"])[:1]).replace(
+            "this cluster", cluster.id
+        )
+        return {part.split()[0] for part in called.split(", ") if part} == ids and said["status"] == str(
+            bool(ids)
+        )
+
+    try:
+        until(agrees, f"Routed of {name} in {cluster} names {ids}", seconds=60)
+    finally:
+        print(f"\n{cluster}: Routed={said['status']}: {said['message']}", end="")
 
 
 def follow_advice(cluster, name, tree):

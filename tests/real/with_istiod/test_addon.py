@@ -51,6 +51,12 @@ def _until_answered(cluster, host, expected, **headers):
         raise
 
 
+def _until_routed(cluster, name, contexts):
+    """Wait until exactly these clusters answer the ordinary name, and the status says so."""
+    _until_answered(cluster, ordinary(name), contexts)
+    shop.expect_routed(cluster, name, contexts)
+
+
 @contextmanager
 def _in_both(pair, name, labels=EVERYWHERE):
     east, west = pair
@@ -130,6 +136,7 @@ def test_who_reaches_whom(pair):
         shop.ready(east, "legacy")
         print("\nwithout a bridge:")
         rows(is_bridged=False)
+        shop.expect_routed(east, "ambient", [west.context])
         west.kubectl("annotate", "service", "ambient", "guarded", "sidecar", "peering.peerd.io/bridge=*")
         print("with a bridge:")
         rows(is_bridged=True)
@@ -140,10 +147,11 @@ def test_calls_leave_a_cluster_that_is_cut_off(pair):
     with _in_both(pair, "cut"), calling(east, ordinary("cut"), pair) as caller:
         with faults.cut_off(west, faults.VANISH, [east]) as fault:
             time.sleep(20)
+            _until_routed(east, "cut", [east.context])
         until(lambda: caller.calls().between(fault.repaired).answered_by(west), "calls return", seconds=60)
     last = caller.calls().failed()[-1].began - fault.began
-    print(f"\n{caller.calls()}\nthe last failed call began {last:.2f} s after the fault (limit: 8 s)")
-    assert last <= 8
+    print(f"\n{caller.calls()}\nthe last failed call began {last:.2f} s after the fault (limit: 5 s)")
+    assert last <= 5
 
 
 @pytest.mark.parametrize(
@@ -161,9 +169,11 @@ def test_calls_move_when_the_last_pod_here_goes_and_returns(pair, name, labels, 
         for change, answering in ((f"{name}-", west), (f"{name}=yes", east)):
             east.kubectl("label", "pod", name, change)
             time.sleep(6)
-            assert caller.calls().between(time.monotonic() - 2).answered_by(answering)
+            calls = caller.calls().between(time.monotonic() - 2)
+            assert calls.answered_by(answering)
+            shop.expect_routed(east, name, {call.answer for call in calls})
     print(f"\n{caller.calls()}")
-    # Except in the first case, peerd must write before calls can move.
+    # Except in the first case, peerd may have to act before calls can move.
     assert len(caller.calls().failed()) <= (0 if name == "plain" else 10)
 
 
@@ -177,6 +187,7 @@ def test_a_users_workload_entry_stays_in_its_service(pair):
         entry = named("networking.istio.io/v1", "WorkloadEntry", "machine", {"mixed": "yes"})
         with east.applied(entry | {"spec": {"address": east.get("pod", "machine")["status"]["podIP"]}}):
             _until_answered(east, ordinary("mixed"), ["machine", west.context])
+            shop.expect_routed(east, "mixed", [east.context, west.context])
 
 
 @pytest.mark.usefixtures("door")
@@ -198,6 +209,7 @@ def test_a_peer_joins_no_other_service_and_may_have_named_ports_and_several_acco
         for host, answers in expected.items():
             _until_answered(east, host, answers)
             _until_answered(east, "door-istio", answers, to=host)
+        shop.expect_routed(east, "shared", [east.context, west.context])
 
 
 def test_of_two_equal_waypoints_only_the_callers_applies(pair):
@@ -214,7 +226,7 @@ def test_of_two_equal_waypoints_only_the_callers_applies(pair):
             shop.expect(east, [(host, "/late", {})] * 10, [403] * 10)
             assert shop.explain(pair, host, "/late", {})["result"] == "failed"
         with east.applied(_server(east, "equal")):
-            _until_answered(east, host, [east.context])
+            _until_routed(east, "equal", [east.context, west.context])
 
 
 def test_weights_export_to_and_a_drain_move_the_calls_of_an_ordinary_name(pair):
@@ -228,13 +240,13 @@ def test_weights_export_to_and_a_drain_move_the_calls_of_an_ordinary_name(pair):
             west.kubectl(
                 "annotate", "service", "moved", f"peering.peerd.io/export-to={chosen}", "--overwrite"
             )
-            _until_answered(east, host, answering)
+            _until_routed(east, "moved", answering)
         try:
             _peerd("drain", west.id, f"--context={west}")
-            _until_answered(east, host, both[:1])
+            _until_routed(east, "moved", both[:1])
         finally:
             _peerd("drain", west.id, "--weight=0", f"--context={west}")
-        _until_answered(east, host, both)
+        _until_routed(east, "moved", both)
 
 
 def test_the_name_of_one_pod_works_without_a_local_service(pair):

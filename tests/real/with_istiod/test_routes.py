@@ -105,7 +105,7 @@ def _waypoint_requests(pair):
 def test_no_request_goes_round_when_both_clusters_answer_with_errors(pair):
     east, west = pair
     if east.mode == "addon":
-        pytest.skip("a waypoint with ready Pods gets no other waypoint; test_addon.py shows that")
+        pytest.skip("in mode addon, joined/test_waypoints.py looks for circles")
     host, rule, route = sample.host("reviews"), _documented("DestinationRule"), _documented("VirtualService")
     del route["spec"]["http"][1]["retries"]
     files = shop.service("reviews", BEHIND_WAYPOINT | {SCOPE: "global"}), rule
