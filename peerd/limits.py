@@ -126,10 +126,10 @@ GENERATED_BYTES = Limit("generated_bytes", 1_000_000, "bytes",
     "The generated object stays as it is. A problem names it.",
     "etcd refuses objects above 1.5 MiB, including metadata. A ServiceEntry needs about 10,000 identities"
     " to reach the limit.")
-PEER_OBJECTS = Limit("peer_objects", 20_000, "objects",
+PEER_OBJECTS = Limit("peer_objects", 65_000, "objects",
     "Further objects are not written. A problem on the peer's link says so.",
     "Counts the objects that one peer causes in this cluster. A service causes up to three, and a Pod on"
-    " this cluster's network one.")
+    " this cluster's network one. So 5,000 services and 50,000 Pods fit.")
 STATUS_REWRITES = Limit("status_rewrites", 20, "Services/s",
     "The statuses wait for 5 s, and then take turns.",
     "The loss of a peer changes the status of every Service, just when moving their calls needs the CPU.")
