@@ -84,7 +84,7 @@ def refused(cluster, **changed):
 
 
 @pytest.mark.parametrize(
-    "flag", ["xds-addr", "peer-addr", "http-addr", "gateway-addr", "insecure-plaintext-addr"]
+    "flag", ["xds-addr", "peer-addr", "http-addr", "gateway-addr", "mirror-addr", "insecure-plaintext-addr"]
 )
 def test_a_port_in_use_is_named_with_its_flag(cluster, flag):
     """Every listener is checked at start-up, even one that is not used until much later."""

@@ -13,8 +13,8 @@ from peerd.mirror.service import Mirrors
 from peerd.model.config import ServeConfig
 from peerd.model.mirror import Mirror
 from tests.simulation.loop import SimClock
-from tests.support.builders.kube_objects import SYSTEM, namespace
-from tests.support.fakes.fake_apiserver import FakeApiServer
+from tests.support.builders.kube_objects import SYSTEM
+from tests.support.fakes.fake_apiserver import kinds
 from tests.support.rigs.virtual import virtual
 from tests.support.waiting import background
 
@@ -26,11 +26,10 @@ from tests.support.waiting import background
 )
 @virtual
 async def test_a_mirror_that_stays_unread_is_a_problem_of_its_link(address, forbidden, cause):
-    api = FakeApiServer()
-    api.put(namespace(SYSTEM))
+    api = kinds.cluster()
     api.forbidden.add((forbidden, "secrets"))
     mirrors = Mirrors(
-        ServeConfig(source="kube", mirror_addr=address),
+        ServeConfig(source="kube", state_dir="unused", mirror_addr=address),
         WatchedServer(api.transport(), SYSTEM, Random(1)),
         replica="a",
         permit=AlwaysAllowed(),
