@@ -21,9 +21,7 @@ def site_of(cluster):
     istio = SimpleNamespace(
         namespace=SYSTEM, cluster=cluster.context, revision="", domain="cluster.local", mesh=MeshConfig()
     )
-    return Site(
-        cluster, Options(print, patience=90), istio, None, "", Journal(cluster.context), None, None, []
-    )
+    return Site(cluster, Options(print, patience=90), istio, None, "", Journal(cluster.context), None, [], [])
 
 
 @pytest.mark.timeout(400)

@@ -1,6 +1,6 @@
 """The settings that istiod needs: its flags, and a network name for its Envoys."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import msgspec
 
@@ -94,7 +94,15 @@ def plan_former_settings(plan: Plan, site: Site, *, has_secrets: bool) -> Flags:
         if has_secrets and not site.istio.proxy_variables.get(PROXY_NETWORK):
             plan.notes.append(f"{site}: ProxyConfig {NAME} stays; delete it when you set global.network")
         else:
-            plan.add(site, f"Delete ProxyConfig {NAME}", NO_EFFECT, run, "istiod", "gateways")
+            later = [f"ProxyConfig {key_of(tree)} then BEGINS TO APPLY" for tree in site.proxy_configs[1:]]
+            plan.add(
+                site,
+                f"Delete ProxyConfig {NAME}",
+                later[0] if later else NO_EFFECT,
+                run,
+                "istiod",
+                "gateways",
+            )
     return flags
 
 
@@ -122,6 +130,7 @@ def plan_network(plan: Plan, site: Site) -> None:
     skip the waypoints of all Services, and so their policies, until it restarts.
     """
     if envoy_network(site):
+        plan.notes += _side_effects(site)
         return
     network = site.journal.network
     if site.proxy_config:
@@ -141,3 +150,15 @@ def plan_network(plan: Plan, site: Site) -> None:
 
     title = f"Create ProxyConfig {NAME}, which puts waypoints and ingress gateways on network {network}"
     plan.add(site, title, NO_EFFECT, run, "istiod", "gateways")
+
+
+def _side_effects(site: Site) -> Iterator[str]:
+    """Say how our ProxyConfig disturbs what a team has set since `join`."""
+    if not site.proxy_config or site.proxy_config["metadata"]["name"] != NAME:
+        return
+    delete = f"`{site.tools.kubectl} delete proxyconfig {NAME} --namespace {site.istio.root_namespace}`"
+    if site.istio.proxy_variables.get(PROXY_NETWORK):
+        yield f"{site}: the mesh has a network now, so istiod may deploy no gateway until you run {delete}"
+    for tree in site.proxy_configs[1:2]:
+        fix = f"copy the variable of {NAME} to it, and run {delete}"
+        yield f"{site}: istiod ignores ProxyConfig {key_of(tree)}; {fix}"

@@ -52,8 +52,8 @@ class Site:
     """Empty while the cluster has no journal."""
     journal: Journal
     peerd: Tree | None
-    proxy_config: Tree | None
-    """The ProxyConfig that applies to the whole mesh."""
+    proxy_configs: list[Tree]
+    """Those for the whole mesh, the oldest first."""
     remote_secrets: list[Tree]
     """Those with credentials of other clusters, so not that of peerd's mirrors."""
 
@@ -68,6 +68,11 @@ class Site:
     @property
     def tools(self) -> Tools:
         return Tools(self.options.kubeconfig, self.cluster.context)
+
+    @property
+    def proxy_config(self) -> Tree | None:
+        """Istiod uses only the oldest one."""
+        return next(iter(self.proxy_configs), None)
 
     @property
     def remote_clusters(self) -> set[str]:
@@ -98,7 +103,7 @@ async def read_site(cluster: Cluster, options: Options) -> Site:
     istio, client = await read_istio(cluster), cluster.client
     peerds = await client.list(DEPLOYMENT, istio.namespace, labels=PEERDS)
     configs = await client.list(PROXY_CONFIG, istio.root_namespace)
-    configs.sort(key=lambda tree: str(tree["metadata"]["creationTimestamp"]))  # istiod uses the oldest
+    configs.sort(key=lambda tree: str(tree["metadata"]["creationTimestamp"]))
     secrets = await client.list(SECRET, istio.namespace, labels=_REMOTE_SECRETS)
     return Site(
         cluster=cluster,
@@ -108,7 +113,7 @@ async def read_site(cluster: Cluster, options: Options) -> Site:
         journal_version=await journal_version(cluster, istio.namespace),  # first, so it is never the newer
         journal=await read_journal(cluster, istio.namespace),
         peerd=next(iter(peerds), None),
-        proxy_config=next((tree for tree in configs if not tree.get("spec", {}).get("selector")), None),
+        proxy_configs=[tree for tree in configs if not tree.get("spec", {}).get("selector")],
         remote_secrets=[tree for tree in secrets if not label(tree, MIRRORS_LABEL)],
     )
 

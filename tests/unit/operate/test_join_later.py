@@ -353,3 +353,19 @@ def test_no_link_is_pinned_to_a_ca_that_the_peer_has_replaced(meshes, monkeypatc
     before = set(east.api.objects("Gateway"))
     assert "would pin the former CA" in meshes.run(JOIN).stderr
     assert set(east.api.objects("Gateway")) == before
+
+
+def test_the_plans_say_what_our_proxy_config_disturbs(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    assert "Note" not in succeed(meshes, AGAIN)
+    data = {"values": json.dumps({"global": {"network": "east-net"}})}
+    east.api.put(tree_of("v1", "ConfigMap", "istio-sidecar-injector") | {"data": data})
+    assert "delete proxyconfig peerd-join" in succeed(meshes, AGAIN)
+    east.api.put(
+        tree_of(
+            "networking.istio.io/v1beta1", "ProxyConfig", "team", creationTimestamp="2099-01-01T00:00:00Z"
+        )
+    )
+    assert "ignores ProxyConfig istio-system/team" in succeed(meshes, AGAIN)
+    assert "team then BEGINS TO APPLY" in succeed(meshes, f"{LEAVE} --dry-run")
