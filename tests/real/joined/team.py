@@ -67,8 +67,10 @@ class Team:
     def usual_calls(self):
         plans = {}
         for cluster in self.callers:
-            plans |= in_all_ways(cluster, [REMOTE], [self.west])
-            plans[f"{cluster}, {LOCAL}"] = Stream(cluster, [shop.ordinary(LOCAL)], contexts(cluster))
+            plans |= in_all_ways(cluster, [REMOTE], [self.west], rate=2.5)
+            plans[f"{cluster}, {LOCAL}"] = Stream(
+                cluster, [shop.ordinary(LOCAL)], contexts(cluster), rate=2.5
+            )
         return plans
 
     def run(self, text, source=ROOT):

@@ -32,7 +32,7 @@ def many(team, request):
     trees = [shop.service(name, shop.EVERYWHERE | {"many": "yes"}) for name in SERVICES]
     text = "\n".join(map(json.dumps, trees))
     try:
-        with streaming(in_all_ways(east, [REMOTE], [west], names, rate=3)) as older:
+        with streaming(in_all_ways(east, [REMOTE], [west], names, rate=2)) as older:
             before, began = at_once(generated, team.clusters), time.monotonic()
             at_once(lambda one: one.kubectl("create", "--filename=-", text=text), team.clusters)
             print(f"\nthe API servers had the Services after {time.monotonic() - began:.0f} s")
@@ -99,8 +99,8 @@ def test_new_services_work_soon_and_cost_few_objects(team, many):
 def test_calls_leave_a_peer_that_is_cut_off(team, many, has_api):
     """The median of three faults counts. The peers take turns, because a repeated fault heals slowly."""
     east, west, north = team.clusters
-    plans = in_all_ways(east, SERVICES, [west, north], many.names, rate=10)
-    at_the_door = in_all_ways(east, AT_THE_DOOR, [west, north], many.names, rate=10)
+    plans = in_all_ways(east, SERVICES, [west, north], many.names, rate=5)
+    at_the_door = in_all_ways(east, AT_THE_DOOR, [west, north], many.names, rate=5)
     plans |= {title: plan for title, plan in at_the_door.items() if plan.door}
     readers = [*east.pods(east.peerd()), *east.pods(istiod(east))]
     first, second = (west, north) if has_api else (north, west)
