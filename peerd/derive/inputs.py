@@ -44,6 +44,7 @@ from peerd.model.changes import (
     ProbeChange,
     TakeoverChange,
     TrustChange,
+    UptakeChange,
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
@@ -110,6 +111,7 @@ class Inputs:
         self.takeovers: Input[str, Takeover] = engine.input("recorded takeovers")
         self.istiod: Input[str, IstiodFlags] = engine.input("flags of istiod")
         self.istiod.common = True
+        self.taken: Input[str, dict[str, bool]] = engine.input("mirrors that istiod has taken")
         self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
         self.own_issuer: Input[str, str] = engine.input("issuer of this cluster")
         self.has_revocations: Input[str, bool] = engine.input("whether any certificate is revoked")
@@ -154,7 +156,9 @@ class Inputs:
             else:
                 yield self._link(change)
 
-    def _link(self, change: PeerChange | GatewayHistoryChange | ProbeChange) -> _Put:
+    def _link(self, change: PeerChange | GatewayHistoryChange | ProbeChange | UptakeChange) -> _Put:
+        if isinstance(change, UptakeChange):
+            return self.taken, ONLY, change.taken
         if isinstance(change, PeerChange):
             return self.views, str(change.peer), change.view
         if isinstance(change, GatewayHistoryChange):

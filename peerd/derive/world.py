@@ -71,6 +71,7 @@ from peerd.derive.routing.istiod_routes import IstiodRoutes
 from peerd.derive.routing.name_status import NameStatus
 from peerd.derive.routing.probe_targets import ProbeTargets
 from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing.unusual_routes import affected_by_links
 from peerd.derive.routing.weights import Weights
 from peerd.derive.workloads.endpoints import Endpoints
 from peerd.derive.workloads.ownership import Ownership
@@ -106,7 +107,8 @@ class World:
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics)
         self._choose_probes(given)
-        differences = self._compare_policies(given, calls)
+        past = PastWaypoints(self.engine, given, exports) if settings.mode.has_mirrors else None
+        differences = self._compare_policies(given, calls, past)
         self._configure_gateways(given, exports)
         istiod = None
         if settings.mode.writes_objects:
@@ -114,7 +116,10 @@ class World:
             self._commit_as("federation", NameStatus(self.engine, given, calls, obstacles, istiod).table)
         else:
             self._commit_as("takeovers", self.global_services.takeovers)
-        self.served_names = ServedNames(given, calls, differences, istiod)
+        routes = calls.unusual.table if istiod is None else istiod.table
+        self._commit_as("routes", routes)
+        self._commit_as("affected", affected_by_links(self.engine, routes))
+        self.served_names = ServedNames(given, calls, differences, istiod, past)
         self.engine.submit([(self.mesh.anchor, ONLY, "mesh")])
 
     def _commit_as(self, field: str, *tables: Collection[Any, Any]) -> None:
@@ -270,8 +275,6 @@ class World:
         self._commit_as("hop_routes", hop.table)
         services = engine.union("services as ztunnels get them", hop.services, weights.services, services)
         self._commit_as("addresses", services, gateways, *workloads, weights.copies)
-        self._commit_as("routes", calls.unusual.table)
-        self._commit_as("affected", calls.unusual.affected)
         self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
         self._report(*calls.steering.diagnostics, *calls.routing.diagnostics, calls.conflicts.diagnostics)
         return calls
@@ -282,10 +285,11 @@ class World:
         self._commit_as("probed_services", targets.services)
         self._commit_as("probed_endpoints", targets.endpoints)
 
-    def _compare_policies(self, given: GivenWorkloads, calls: Calls) -> Differences:
+    def _compare_policies(
+        self, given: GivenWorkloads, calls: Calls, past: PastWaypoints | None
+    ) -> Differences:
         engine, offers = self.engine, calls.drained.offers
-        if given.settings.mode.has_mirrors:
-            past = PastWaypoints(engine, given, calls.exports)
+        if past is not None:
             self._commit_as("gateway_clusters", past.clusters)
             self._commit_as("gateway_endpoints", past.endpoints)
             self._report(past.diagnostics)

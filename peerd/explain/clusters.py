@@ -44,7 +44,9 @@ def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home
     text = listed(f"{cluster} gets {percent(share)}" for cluster, share in shares.items())
     if text and home.served.steered_by:
         text += f", by the annotations in {home.served.steered_by}"
-    result = Result.OK if shares else Result.WARNING
+    partly = [to for to in destinations if to.share and to.reason == Reason.PARTLY_TAKEN]
+    text += "".join(f"; {to.cluster} {Reason.PARTLY_TAKEN.text}" for to in partly)
+    result = Result.OK if shares and not partly else Result.WARNING
     return Hop(
         Step.CLUSTERS, result, text or "none gets calls", "", home.cluster, total, (), tuple(destinations)
     )

@@ -77,7 +77,8 @@ def _closed_in(far: View | None, called: Service) -> _Ranked | None:
 
 def _of_peer(cluster: str, share: Share | None, service: Service, port: int, home: View) -> _Ranked | None:
     """Return the cause if *home* itself knows why it does not call a peer."""
-    if any(each.cluster_id == cluster and not each.addresses for each in home.records.ready(service)):
+    is_offered = any(far.cluster_id == cluster and not far.addresses for far in home.records.ready(service))
+    if is_offered and (share is None or share.called):
         problem = CallProblem.ClusterLacksPort.of(cluster, port)
     elif share is None or share.reason in {Reason.SERVING, Reason.NO_ENDPOINTS, Reason.FARTHER}:
         return None

@@ -78,6 +78,7 @@ def collect(
         steered_by="" if served is None else served.steered_by,
         problems=tuple(problem for problem in cluster.problems if problem.object in objects),
         exported_to=None if served is None else served.exported_to,
+        refused_waypoints=() if service is None else names.refused_waypoints(service),
         nearby=tuple(sorted(nearby)) if service is None else (),
     )
 

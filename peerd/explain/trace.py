@@ -366,6 +366,9 @@ class _Trace:
     def _from_gateway(
         self, far: View, caller: Caller, called: Service, service: Service, share: Fraction
     ) -> Iterator[Hop]:
+        if (service.hostname, self._home.cluster, str(caller.identity)) in far.served.refused_waypoints:
+            yield far.fails(Step.GATEWAY, CallProblem.GatewayRefusesWaypoint.of(self._home.cluster), share)
+            return
         if called.has_waypoint and addon.passes_waypoint(caller, service, self._home, far):
             text = (
                 f"the gateway skips the waypoint, because that of {self._home.cluster} has the same policies"

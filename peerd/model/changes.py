@@ -86,6 +86,12 @@ class IstiodChange(Record, frozen=True):
     flags: IstiodFlags
 
 
+class UptakeChange(Record, frozen=True):
+    """`taken` has each cluster whose mirror an istiod has read, and whether all istiods follow it."""
+
+    taken: dict[str, bool]
+
+
 class TrustChange(Record, frozen=True):
     """A change of the roots and trust domains that our cluster trusts."""
 
@@ -104,5 +110,6 @@ Change = (
     | AllocationChange
     | TakeoverChange
     | IstiodChange
+    | UptakeChange
     | TrustChange
 )

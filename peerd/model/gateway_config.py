@@ -113,6 +113,7 @@ class RefusedWaypoint(Record, frozen=True, order=True):
     identity: str
     issuer: str
     hides_callers: bool  # from our policies; otherwise its requests could go in a circle
+    cluster: str = ""
 
 
 class GatewayCluster(Record, frozen=True):

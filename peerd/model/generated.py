@@ -70,6 +70,14 @@ def is_derived(kind: str, metadata: Mapping[str, Any]) -> bool:
     return kind in GENERATED_KINDS and is_generated(metadata)
 
 
+class Istiod(Record, frozen=True):
+    """One Deployment of istiod."""
+
+    revision: str
+    version: tuple[int, ...]  # empty: unknown
+    has_flags: bool
+
+
 class IstiodFlags(Record, frozen=True):
     """Whether the istiod in our cluster reads generated entries correctly (decision D41)."""
 
@@ -78,6 +86,7 @@ class IstiodFlags(Record, frozen=True):
     where: str = ""  # the object or setting that a diagnostic names if `safe` is false
     flag: str = ""  # the environment variable of istiod that is wrong; empty if unknown
     warnings: tuple[Diagnostic, ...] = ()  # of wrong flags that leave the entries safe
+    istiods: tuple[Istiod, ...] = ()  # in mode addon: those of all revisions, because all read the mirrors
 
 
 class GeneratedPort(Record, frozen=True):

@@ -84,6 +84,8 @@ class Reason(StrEnum):
     NO_GLOBAL_NAMES = "no-global-names"
     FARTHER = "farther"
     LEFT_OUT = "left-out"
+    NOT_TAKEN = "not-taken"
+    PARTLY_TAKEN = "partly-taken"
     # These protect policies:
     CLOSED = "closed"
     OTHER_POLICIES = "other-policies"
@@ -122,6 +124,8 @@ _TEXTS = {
     Reason.NO_GLOBAL_NAMES: "has global names off, and takes calls only by the cluster-local name",
     Reason.FARTHER: "stands by, because the name prefers nearer endpoints",
     Reason.LEFT_OUT: "has endpoints that istiod cannot use for this name",
+    Reason.NOT_TAKEN: "has a mirror that the callers' istiod does not use",
+    Reason.PARTLY_TAKEN: "may get no calls from some proxies, because their istiod does not use its mirror",
     Reason.CLOSED: "gets no calls by this name, because they would skip a policy",
     Reason.OTHER_POLICIES: "has other policies at its waypoint than we have at ours",
     Reason.WHOLE_PRINCIPAL: "has a policy for a whole principal, which would miss our callers",
@@ -139,10 +143,11 @@ _BROKEN = REFUSALS | {
     Reason.UNREACHABLE,
     Reason.WORKLOADS_UNREACHABLE,
     Reason.NO_GATEWAY,
+    Reason.NOT_TAKEN,
     Reason.WAYPOINT_DOWN,
 }
 _IDLE = (Reason.NO_ENDPOINTS, Reason.FARTHER)
-_AVOIDED = _BROKEN | {Reason.RECOVERING, Reason.STALE}
+_AVOIDED = _BROKEN | {Reason.RECOVERING, Reason.STALE, Reason.PARTLY_TAKEN}
 
 
 class Effect(StrEnum):

@@ -154,7 +154,9 @@ class PastWaypoints:
             if theirs.protection.spreads and (hides or may_circle):
                 issuers = (peer.issuer for peer in known.clusters if peer.cluster == origin.cluster)
                 yield from (
-                    RefusedWaypoint(uri, issuer, hides) for issuer in issuers for uri in theirs.identities
+                    RefusedWaypoint(uri, issuer, hides, origin.cluster)
+                    for issuer in issuers
+                    for uri in theirs.identities
                 )
 
 

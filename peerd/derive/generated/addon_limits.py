@@ -1,26 +1,33 @@
-"""Reports what istiod cannot do for a global Service in `--mode=addon`."""
+"""Reports what istiod cannot do for a global Service or a link in `--mode=addon`."""
 
 from collections.abc import Iterator
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import Backend
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.imports.health import healthiest
+from peerd.derive.imports.network_gateways import remote_network
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import PREFER_REGION, global_load_balancing
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.problems import keyed
+from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.calls import Calls
 from peerd.model.address import LoadBalancing, Mode
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, asks_alone_for_waypoint, dotted
 from peerd.model.key import Metadata
-from peerd.model.keys import DISTRIBUTION, SCOPE, TAKEOVER
+from peerd.model.keys import DISTRIBUTION, INGRESS_USE_WAYPOINT, SCOPE, TAKEOVER
+from peerd.model.kube.core import Service
+from peerd.model.kube.gateway import Gateway
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.base import Problem
 from peerd.model.problems.names import NameProblem
+from peerd.model.routing import Health
 
 
 class AddonLimits:
@@ -36,7 +43,44 @@ class AddonLimits:
         self._nearness = calls.nearness
         self._steering = calls.steering.table
         self._scope = IstiodScope(given)
-        self.diagnostics = engine.derive_many("limits of mode addon", self._names.scoped, self._check)
+        self._gateways = given.gateways
+        labelled = engine.filter(
+            "Services with the label for ingress",
+            (given.inputs.services,),
+            lambda service: INGRESS_USE_WAYPOINT in service.metadata.labels,
+        )
+        self.diagnostics = (
+            engine.derive_many("limits of mode addon", self._names.scoped, self._check),
+            engine.derive_many("waypoints that an ingress may skip", labelled, self._check_ingress),
+            engine.derive_many("dead addresses in use", given.gateways.remote, self._check_addresses),
+        )
+
+    def _check_ingress(self, ctx: Context, _key: str, service: Service) -> dict[str, Diagnostic]:
+        """Report the label that istiod may forget, also without a peer: a remote secret has that effect."""
+        meta, fault, flags = service.metadata, INGRESS_SKIPS_WAYPOINT, ctx.get(self._flags, ONLY)
+        oldest = min((istiod.version for istiod in (flags.istiods if flags else ())), default=())
+        namespace = ctx.get(self._inputs.namespaces, meta.namespace)
+        host = self._names.local_host(meta.name, meta.namespace)
+        info = ctx.get(self._hostnames.table, f"{meta.namespace}/{host}")
+        if info is None or not fault.affects(oldest) or not self._scope.is_global(ctx, info):
+            return {}
+        if not asks_alone_for_waypoint(meta.labels, namespace.labels if namespace else {}):
+            return {}
+        field, release = f"metadata.labels[{INGRESS_USE_WAYPOINT}]", dotted(fault.mended)
+        return keyed([AddonProblem.IngressMaySkipWaypoint(info.where, field, release, meta.namespace)])
+
+    def _check_addresses(self, ctx: Context, key: str, link: Gateway) -> dict[str, Diagnostic]:
+        """Report dead addresses if ztunnels use the link, and not the gateway in the mirror (networks.py)."""
+        gateways = self._gateways.present(ctx, key, remote_network(link, ctx.get(self._inputs.views, key)))
+        best = healthiest(gateways)
+        if all(gateway.address.hbone_mtls_port == HBONE_PORT for gateway in best):
+            return {}
+        dead = {way.value for way in gateways if way.health is Health.FAILING and way not in best}
+        dead &= {address.value for address in link.spec.addresses}
+        where = f"Gateway/{key}"
+        return keyed(
+            [AddonProblem.DeadAddressStillUsed(where, "spec.addresses", some_of(dead))] if dead else []
+        )
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         if is_narrow(key):

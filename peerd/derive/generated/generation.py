@@ -93,8 +93,8 @@ class Generation:
         self._add_workload_entries(self._services.targets, endpoints, sidecars=sidecars)
         self._add_workload_entries(local.targets, mirrors.heavy)
         limits = AddonLimits(engine, given, calls)
-        self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics, limits.diagnostics]
-        self.diagnostics += [*mirrors.diagnostics, calls.nearness.diagnostics]
+        self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics]
+        self.diagnostics += [*limits.diagnostics, *mirrors.diagnostics, calls.nearness.diagnostics]
 
     def _for_split(self, called: Collection[str, Workload]) -> None:
         engine, given, routing = self._engine, self._given, self._calls.routing

@@ -1,11 +1,13 @@
 """Check in istiod's Deployments that istiod has the flags that peerd needs (decision D41)."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterator
 from itertools import filterfalse
 
 from peerd.derive import labels
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.generated import IstiodFlags
+from peerd.model.generated import Istiod, IstiodFlags
+from peerd.model.istio_faults import version_of_image
+from peerd.model.keys import REVISION
 from peerd.model.kube.core import DeployedContainer, Deployment
 from peerd.model.mode import RunMode
 from peerd.model.problems.istiod import IstiodProblem
@@ -61,7 +63,7 @@ def installed_flags(mode: RunMode) -> dict[str, str]:
 
 
 def istiod_flags(
-    deployments: Iterable[Deployment],
+    deployments: Collection[Deployment],
     *,
     namespace: str,
     revision: str = "",
@@ -97,7 +99,17 @@ def istiod_flags(
         for deployment in filterfalse(_is_rolled_out, istiods):
             problem = "its Pods are being replaced; older ones may have other flags"
             return IstiodFlags(False, problem, f"Deployment/{deployment.key}")
-    return IstiodFlags(True, warnings=tuple(warnings))
+    every = (found for found in deployments if mode.has_mirrors and _is_istiod(found, ""))
+    return IstiodFlags(True, warnings=tuple(warnings), istiods=tuple(_describe(d, mode) for d in every))
+
+
+def _describe(deployment: Deployment, mode: RunMode) -> Istiod:
+    images = {container.name: container.image for container in deployment.spec.template.spec.containers}
+    return Istiod(
+        revision=deployment.metadata.labels.get(REVISION) or "default",
+        version=version_of_image(images.get(_CONTAINER, "")),
+        has_flags=_flags_of(deployment, mode).safe,
+    )
 
 
 def _flags_of(deployment: Deployment, mode: RunMode) -> IstiodFlags:

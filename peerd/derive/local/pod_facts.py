@@ -84,6 +84,7 @@ class PodFacts(Record, frozen=True):
     host_network: bool
     created: str
     terminating: bool
+    revision: str = ""  # of the istiod that serves its proxy, if it says so
 
 
 class PodName(Record, frozen=True):
@@ -209,6 +210,7 @@ def pod_facts(
             pod.spec.host_network,
             sys.intern(meta.creation_timestamp),
             bool(meta.deletion_timestamp),
+            sys.intern(meta.annotations.get(keys.REVISION, "")),
         ),
         (),
     )

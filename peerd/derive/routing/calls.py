@@ -13,6 +13,7 @@ from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
 from peerd.derive.routing.steering_policies import SteeringPolicies
 from peerd.derive.routing.unusual_routes import UnusualRoutes
+from peerd.derive.routing.uptake import Uptake
 from peerd.derive.routing.waypoint_failover import Detours
 
 
@@ -37,7 +38,8 @@ class Calls:
             engine, given, exports=exports, steering=self.steering.table, is_usable=is_usable
         )
         if given.settings.mode.has_mirrors:
-            self.nearness = Nearness(engine, given, routing)
+            self.uptake = Uptake(engine, given.inputs)
+            self.nearness = Nearness(engine, given, routing, self.uptake)
         self.conflicts = PolicyConflicts(engine, given.global_services)
         self.detours = detours = Detours(engine, given, routing=routing, for_machines=self.for_machines)
         self.remote = RemoteEndpoints(engine, given, routing=routing, detours=detours, hop=hop)

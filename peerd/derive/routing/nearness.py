@@ -16,6 +16,7 @@ from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.remote_endpoints import fill_locality
+from peerd.derive.routing.uptake import Uptake
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope
 from peerd.model.diagnostic import Diagnostic
@@ -41,11 +42,12 @@ class Nearness:
     would be farther if all peers were healthy, so it stays the same during a fail-over.
     """
 
-    def __init__(self, engine: Engine, given: GivenNames, routing: Routing) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, routing: Routing, uptake: Uptake) -> None:
         self._names = names = given.global_services
         self._hostnames = given.hostnames.table
         self._namespaces = given.inputs.namespaces
         self._routing = routing
+        self._uptake = uptake
         nodes = engine.aggregate("nodes by zone", (given.inputs.localities,), _zone_of)
         zones = engine.derive("zones of nodes", nodes, lambda _ctx, zone, _nodes: Locality(*zone))
         self._callers = engine.index("places of callers", zones, lambda _key, _zone: (ONLY,))
@@ -82,7 +84,9 @@ class Nearness:
         if wish.by_istiod and (serves or any(to.is_direct and _is_usable(to) for to in called)):
             return None  # all peers stay, so that istiod can fail over without us
         if not serves:
-            return frozenset(_outdone(called, wish.scopes, callers)) or None
+            # A new peer must not replace the others before istiod has it.
+            taken = [to for to in called if self._uptake.gap(ctx, to.origin.cluster) is not Reason.NOT_TAKEN]
+            return frozenset(_outdone(taken, wish.scopes, callers)) or None
         ours = _SAME_NETWORK if Scope.NETWORK in wish.scopes else _SAME_REGION if callers else _ELSEWHERE
         farther = (to for to in called if _closeness(to, wish.scopes, callers) < ours)
         return frozenset(to.origin.peer for to in farther) or None

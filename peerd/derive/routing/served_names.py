@@ -10,12 +10,15 @@ import msgspec
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.differences.differences import Differences
+from peerd.derive.exports.past_waypoints import PastWaypoints
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.istiod_routes import IstiodRoutes
+from peerd.model.address import Service
 from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
+from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.routing import WHOLE, Effect, Reason, Route, effect_of
 
 
@@ -27,7 +30,12 @@ class ServedNames:
     """
 
     def __init__(
-        self, given: GivenNames, calls: Calls, differences: Differences, istiod: IstiodRoutes | None
+        self,
+        given: GivenNames,
+        calls: Calls,
+        differences: Differences,
+        istiod: IstiodRoutes | None,
+        past: PastWaypoints | None,
     ) -> None:
         self._mesh = given.mesh.facts.values
         self.differences = differences
@@ -39,6 +47,7 @@ class ServedNames:
         self._hostnames = given.hostnames.table.values
         self._unusual = (calls.unusual.by_name if istiod is None else istiod.by_name).values
         self._shares = {} if istiod is None else istiod.shares.values
+        self._passages = {} if past is None else past.clusters.values
         self._plans = calls.routing.plans.values
 
     @property
@@ -65,6 +74,14 @@ class ServedNames:
     def weights(self, key: str) -> dict[str, int]:
         """Return the weight of each cluster in the mirrors of a name; empty if it has none."""
         return dict(self._shares.get(key, ()))
+
+    def refused_waypoints(self, service: Service) -> tuple[tuple[str, str, str], ...]:
+        """Return the host, the cluster and the identity for each waypoint that our gateway refuses."""
+        host = service.hostname
+        ways = (self._passages.get(f"{PAST_WAYPOINT}{host}:{port.service_port}") for port in service.ports)
+        return tuple(
+            sorted({(host, who.cluster, who.identity) for way in ways if way for who in way.refused})
+        )
 
     def is_exported(self, service: str) -> bool:
         return service in self._exports

@@ -20,7 +20,7 @@ _Routes = dict[tuple[str, str], ClusterRoute]  # by the name's resource name and
 
 
 class UnusualRoutes:
-    """`table` and `by_name` have the routes of each name. `affected` has their numbers by link."""
+    """`table` and `by_name` have the routes of each name."""
 
     def __init__(self, engine: Engine, given: GivenNames, *, routing: Routing, detours: Detours) -> None:
         self._cluster = given.settings.cluster_id
@@ -48,9 +48,6 @@ class UnusualRoutes:
             engine.derive_many("routes of steered names", routing.plans, _of_plan),
         )
         self.by_name = engine.index("unusual routes by name", routes, lambda key, _route: (key[0],))
-        self.affected = engine.derive(
-            "names that links affect", engine.aggregate("effects of links", (routes,), _effects), _affected
-        )
 
     def _if_waiting(self, ctx: Context, _key: tuple[str, str], imported: Import) -> Import | None:
         local = ctx.same(self._global_services.taken_over)
@@ -94,6 +91,13 @@ class UnusualRoutes:
                 routes[key, each.peer] = ClusterRoute(each.cluster, each.peer, route)
         is_last = detour is None and not any(to.route.is_called for to in routes.values())
         return {(key, ""): ClusterRoute(self._cluster, "", Route(own, 0, last=is_last)), **routes}
+
+
+def affected_by_links(
+    engine: Engine, routes: Collection[tuple[str, str], ClusterRoute]
+) -> Collection[str, Affected]:
+    effects = engine.aggregate("effects of links", (routes,), _effects)
+    return engine.derive("names that links affect", effects, _affected)
 
 
 def _through(stand_in: Route, imported: Import) -> Route:

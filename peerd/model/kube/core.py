@@ -207,6 +207,7 @@ class DeployedContainer(KubeRecord, frozen=True):
     """A container in the template of a Deployment."""
 
     name: str = ""
+    image: str = ""
     env: tuple[EnvVar, ...] = ()
     env_from: tuple[dict[str, object], ...] = ()
 

@@ -33,6 +33,18 @@ class AddonProblem(Area):
         "calls reach the wrong cluster: istiod uses one gateway for network {network}, which has {clusters}",
         "give each of these clusters a network name of its own, or a gateway on port 15008",
     )
+    DeadAddressStillUsed = Warn[str](
+        "ztunnels may still call {addresses}, where probes get no answer: on another port than 15008, istiod"
+        " chooses among the addresses of this link",
+        "remove the address from the link, or let the peer's gateway use port 15008",
+    )
+    IngressMaySkipWaypoint = Warn[str, str](
+        "ingress gateways can skip the waypoint and its policies: an istiod before {release} forgets this"
+        " label while a remote secret or a WorkloadEntry adds an endpoint in another network, and from when"
+        " the Service gets its waypoint until peerd has seen that",
+        "label Namespace {namespace} istio.io/ingress-use-waypoint=true, or run an istiod whose image's tag"
+        " is {release} or later",
+    )
     NamespaceNeeded = Warn[str](
         "Pods do not reach the global names of namespace {namespace} in other networks: istiod does not see"
         " that namespace in this cluster",

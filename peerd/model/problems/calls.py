@@ -41,6 +41,11 @@ class CallProblem(Area):
         "there is no waypoint, so nothing enforces AuthorizationPolicy {policies}",
         f"label the Service {USE_WAYPOINT}",
     )
+    GatewayRefusesWaypoint = Error[str](
+        "the gateway refuses the waypoint of {cluster} (waypoint-refused): its requests could go in a circle,"
+        " or hide their callers from a policy",
+        "give both waypoints the same policies, and check that the links work in both directions",
+    )
     WaypointDenies = Error[str, str](
         "at the waypoint, {policy} denies {request}", "change or delete that policy"
     )

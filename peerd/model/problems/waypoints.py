@@ -32,7 +32,7 @@ class ClosedProblem(Area):
         "let peerd's ClusterRole list and watch it" + _RESTORE,
     )
     AddedNameClosed = Warn[str, str](
-        "the cluster-local name spans clusters with all its policies, but {problem}",
+        "the cluster-local name spans clusters, but {problem}",
         "if you need that name too, {fix}",
     )
     PolicyMissesCallers = Error[str, str, str](

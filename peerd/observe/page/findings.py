@@ -332,8 +332,10 @@ def serving(cluster: ServingCluster) -> Finding:
 
 def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Finding:
     faults = [f"{each.cluster} {each.reason.text}" for each in clusters if each.reason not in _NO_FAULTS]
+    is_of_istiod = any(found.reason in {Reason.NOT_TAKEN, Reason.PARTLY_TAKEN} for found in clusters)
+    of_fault = _see("mirrors", "Run the checks `mirrors` and `env`.") if is_of_istiod else _SEE_SILENT_PEER
     if effect is Effect.FAILING:
-        return Finding(CheckProblem.CallsHaveNoPath.severity, "not reachable", some(faults), _SEE_SILENT_PEER)
+        return Finding(CheckProblem.CallsHaveNoPath.severity, "not reachable", some(faults), of_fault)
     called = [each for each in clusters if each.healthy and each.share]
     if not called:
         if any(each.healthy is None for each in clusters):
@@ -348,7 +350,7 @@ def _service(clusters: Sequence[ServingCluster], effect: Effect) -> Finding:
         )
     if effect is Effect.MOVED:
         text = f"{some(faults)}; calls go to {some([each.cluster for each in called])}"
-        return Finding(CheckProblem.CallsAvoidCluster.severity, "moved", text, _SEE_SILENT_PEER)
+        return Finding(CheckProblem.CallsAvoidCluster.severity, "moved", text, of_fault)
     return _staleness(clusters, called)
 
 

@@ -4,6 +4,7 @@ from functools import partial
 
 import pytest
 
+from peerd.model.changes import UptakeChange
 from tests.support.builders import attached
 from tests.support.rigs.addon import BY_RULE, HTTP, ORDINARY, mesh_of, ours
 from tests.support.rigs.clusters import node, put
@@ -95,3 +96,7 @@ def test_a_farther_peer_stays_for_a_port_that_the_nearer_lacks():
 def test_an_order_of_fail_over_comes_first():
     steered = ours(annotations={DISTRIBUTION: "PreferClose", **notes(failover="north,west")})
     assert only(preferring("PreferClose", IN_WEST, steered), ORDINARY) == "north"
+
+
+def test_a_new_peer_replaces_no_other_before_istiod_has_taken_its_mirror():
+    assert "north" in preferring("PreferClose", IN_WEST, UptakeChange({"north": True})).percent()

@@ -3,16 +3,21 @@
 import re
 from functools import partial
 
+import msgspec
 import pytest
 
-from peerd.model.changes import IstiodChange
+from peerd.derive.generated.istiod_flags import installed_flags, istiod_flags
+from peerd.model.changes import IstiodChange, UptakeChange
+from peerd.model.kube.core import Deployment
+from peerd.model.mode import RunMode
+from peerd.model.routing import Affected, Probed, ProbedAddress
 from peerd.publish.service_conditions import FEDERATED, ROUTED, service_conditions
 from peerd.publish.steady_names import SteadyNames
-from tests.support.builders import attached
+from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import UNSAFE
 from tests.support.rigs.addon import BY_RULE, GUARDED, ORDINARY, TWIN, mesh_of, ours, twin
-from tests.support.rigs.clusters import put
-from tests.support.rigs.routing import FAILING, HOST, SERVICE, change, notes, pods, reviews, scale
+from tests.support.rigs.clusters import namespace, put
+from tests.support.rigs.routing import FAILING, GOOD, HOST, SERVICE, change, notes, pods, reviews, scale
 from tests.unit.derive.builders import GLOBAL
 
 DISTRIBUTION = "networking.istio.io/traffic-distribution"
@@ -151,3 +156,72 @@ def test_an_ingress_route_to_a_subset_that_no_peer_fills_is_reported(label, read
         attached.attached("VirtualService", hosts=["www.example.com"], gateways=["public"], http=http),
     )
     assert mesh_of(ours(), *pods("east", ready), *objects, global_names=False).east.codes(SERVICE) == codes
+
+
+def istiods(*, image="pilot:1.30.3", **has_flags):
+    """Return what peerd reads from one Deployment for each revision."""
+    flags = [{"name": name, "value": value} for name, value in installed_flags(RunMode.ADDON).items()]
+    deployments = []
+    for revision, is_right in has_flags.items():
+        spec = {"containers": [{"name": "discovery", "image": image, "env": flags * is_right}]}
+        meta = {"name": revision, "labels": {"app": "istiod", "istio.io/rev": revision}}
+        deployments.append(
+            msgspec.convert({"metadata": meta, "spec": {"template": {"spec": spec}}}, Deployment)
+        )
+    return IstiodChange(istiod_flags(deployments, namespace="", revision="default", mode=RunMode.ADDON))
+
+
+def proxy(number, app, revision):
+    tree = kube_objects.pod(f"proxy-{number}", app, f"10.8.0.{number}", namespace="istio-system")
+    tree["metadata"]["annotations"] = {"istio.io/rev": revision} if revision else {}
+    return put("Pod", tree)
+
+
+def test_a_peer_gets_calls_only_once_istiod_has_taken_its_mirror():
+    mesh = mesh_of(ours(annotations=notes(weights="west=25,north=75")), UptakeChange({}))
+    assert status(mesh).reason == "NoWay"
+    world = mesh.east.world
+    world.apply([UptakeChange({"west": True})])
+    world.work()
+    commit = world.commit()
+    assert dict(commit.affected) == {"istio-system/west": None, "istio-system/north": Affected(moved=2)}
+    assert dict(commit.routes)[f"shop/{ORDINARY}", "istio-system/west"].route.part == 1
+    assert {name.called for _, name in commit.federation} == {("west",)}
+
+
+def test_an_istiod_without_flags_counts_as_far_as_proxies_use_it():
+    mesh = mesh_of(ours(), *pods("east"), istiods(default=True, canary=False), proxy(1, "ztunnel", ""))
+    assert status(mesh).reason == "AsUsual"
+    for app in ("ingress", "ztunnel"):
+        mesh.east.apply([proxy(2, app, "canary")])
+        assert "west may get no calls from some proxies" in status(mesh).message
+    mesh.east.apply([proxy(1, "ztunnel", "canary")])
+    assert called(mesh) == {"east"}
+    mesh.east.apply([istiods(default=True, canary=True)])
+    assert status(mesh).reason == "AsUsual"
+
+
+@pytest.mark.provokes("IngressMaySkipWaypoint")
+def test_the_label_that_an_istiod_may_forget_is_reported_until_the_namespace_has_it():
+    label = {"istio.io/ingress-use-waypoint": "true"}
+    mesh = mesh_of(ours(GUARDED | label), *changes(*attached.waypoint()))
+    for step, is_reported in (
+        (istiods(default=True), True),
+        (istiods(default=True, image="10.1.2.3:5000/pilot:1.31.0-distroless"), False),
+        (istiods(default=True, image="pilot@sha256:131"), True),
+        (istiods(default=True, image="pilot:2026.3"), True),
+        (namespace("shop", label), False),
+    ):
+        mesh.east.apply([step])
+        assert ("IngressMaySkipWaypoint" in mesh.east.codes(SERVICE)) is is_reported
+
+
+@pytest.mark.provokes("DeadAddressStillUsed")
+@pytest.mark.parametrize(("port", "codes"), [(15008, []), (31008, ["DeadAddressStillUsed"])])
+def test_a_dead_address_that_ztunnels_keep_is_reported(port, codes):
+    mesh, healths = mesh_of(ours()), {"198.51.100.20": FAILING, "198.51.100.21": GOOD}
+    mesh.link("west", *healths, data=port)
+    mesh.results(
+        "west", Probed(tuple(ProbedAddress(f"{ip}:{port}", health) for ip, health in healths.items()))
+    )
+    assert mesh.east.codes("Gateway/istio-system/west") == codes

@@ -3,12 +3,14 @@
 import pytest
 
 from peerd.limits import SELECTED_ACCOUNTS
+from peerd.model.changes import UptakeChange
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import CLIENT, HOST, HTTP, ORDINARY, SERVER, TO_SERVICE, policy, waypoint
 from tests.support.builders.audiences import key_of
 from tests.support.builders.kube_objects import pod, service
 from tests.support.rigs.addon import BY_RULE
+from tests.support.rigs.clusters import put
 from tests.support.rigs.explained import Mesh
 
 PLAIN = service("reviews", BY_RULE, ports=[HTTP])
@@ -105,3 +107,21 @@ def test_it_gives_the_shares_that_whole_pods_allow(weights, west):
     steered = service("reviews", BY_RULE, ports=[HTTP], annotations={"peering.peerd.io/weights": weights})
     (hop,) = (hop for hop in mesh_of([steered, OURS]).explain(ORDINARY).hops if hop.destinations)
     assert {to.cluster: 100 * to.share for to in hop.destinations} == {"east": 100 - west, "west": west}
+
+
+@pytest.mark.parametrize("host", [HOST, ORDINARY])
+def test_it_says_if_istiod_has_not_taken_the_mirror(host):
+    mesh = mesh_of([PLAIN])
+    mesh.clusters["east"].apply([UptakeChange({})])
+    assert "istiod does not use" in mesh.explain(host).verdict
+    mesh.clusters["east"].apply([UptakeChange({"west": False})])
+    assert any("from some proxies" in hop.text for hop in mesh.explain(host).hops)
+
+
+@pytest.mark.provokes("GatewayRefusesWaypoint")
+def test_the_gateway_refuses_a_waypoint_that_has_not_heard_of_a_new_policy():
+    mesh = mesh_of(GUARDED, GUARDED)
+    mesh.link_back("west")
+    deny = policy(TO_SERVICE, name="more", source={"serviceAccounts": ["other"]})
+    mesh.clusters["west"].apply([put("AuthorizationPolicy", deny)])
+    assert mesh.explain(ORDINARY).decisive.code == "GatewayRefusesWaypoint"

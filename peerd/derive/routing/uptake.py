@@ -1,0 +1,45 @@
+"""Whether the istiods in use have taken the mirror of a peer (`--mode=addon`).
+
+An istiod is in use if a Pod of ztunnel or with an Envoy names its revision. Without our flags, it reads the
+mirrors, but gives these proxies no peers.
+"""
+
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.inputs import Inputs
+from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.pod_facts import PodFacts
+from peerd.model.routing import Reason
+
+
+class Uptake:
+    """Mirrors count as taken until an `UptakeChange` tells."""
+
+    def __init__(self, engine: Engine, inputs: Inputs) -> None:
+        self._inputs = inputs
+        counts = engine.aggregate("proxies by revision", (inputs.pods,), _proxy_of)
+        kinds = engine.derive("kinds of proxies", counts, lambda _ctx, kind, _count: kind)
+        self._proxies = engine.index("revisions in use", kinds, lambda _key, _kind: (ONLY,))
+        self._gaps = engine.memo("gaps in istiod's use of mirrors", self._gap)
+
+    def gap(self, ctx: Context, cluster: str, *, by_waypoint: bool = False) -> Reason | None:
+        """Return NOT_TAKEN, PARTLY_TAKEN or None. *by_waypoint*: Envoys call the peer, and no ztunnel."""
+        return ctx.ask(self._gaps, (cluster, by_waypoint))
+
+    def _gap(self, ctx: Context, question: tuple[str, bool]) -> Reason | None:
+        cluster, by_waypoint = question
+        taken, flags = ctx.get(self._inputs.taken, ONLY), ctx.get(self._inputs.istiod, ONLY)
+        by_all = True if taken is None else taken.get(cluster)
+        istiods = () if flags is None else flags.istiods
+        wrong = {istiod.revision for istiod in istiods if not istiod.has_flags}
+        right = {istiod.revision for istiod in istiods if istiod.has_flags}
+        proxies = ctx.find(self._proxies, ONLY)
+        envoys = {revision for revision, is_ztunnel in proxies if not is_ztunnel}
+        callers = envoys if by_waypoint else {revision for revision, is_ztunnel in proxies if is_ztunnel}
+        if by_all is None or (callers and callers <= wrong - right):
+            return Reason.NOT_TAKEN
+        return None if by_all and wrong.isdisjoint(callers | envoys) else Reason.PARTLY_TAKEN
+
+
+def _proxy_of(_uid: str, pod: PodFacts) -> list[tuple[tuple[str, bool], int]]:
+    is_ztunnel = ("app", "ztunnel") in pod.shape.labels
+    return [((pod.revision or "default", is_ztunnel), 1)] if is_ztunnel or pod.revision else []
