@@ -10,8 +10,9 @@ import click
 from peerd.cli.contexts import FINDINGS, context_option, kubeconfig_option
 from peerd.cli.parameters import Duration, InputFile, choice
 from peerd.cli.terminal import fail, say
+from peerd.model.istio_faults import dotted
 from peerd.operate.errors import NotDoneError
-from peerd.operate.install import readiness, script, versions
+from peerd.operate.install import readiness, script
 from peerd.operate.install.gitops import gitops
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.preflight import Preflight
@@ -93,7 +94,7 @@ def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
         _stop(found.problems, "Nothing was changed.")
     say(
         f"Installing cluster {wanted.cluster} with Istio {wanted.version},"
-        f" Kubernetes {versions.dotted(found.kubernetes)} and helm {versions.dotted(found.helm)}"
+        f" Kubernetes {dotted(found.kubernetes)} and helm {dotted(found.helm)}"
     )
     for step in script.steps(found.wanted, tools):
         say(f"  {step.title}")

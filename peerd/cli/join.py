@@ -17,7 +17,7 @@ from peerd.model.documents import UnreadableFileError, read_settings
 from peerd.model.key_values import sha256
 from peerd.operate.clusters import Cluster
 from peerd.operate.join.leaving import FORGET, plan_leave
-from peerd.operate.join.plans import findings, plan_join
+from peerd.operate.join.plans import findings, istio_faults, plan_join
 from peerd.operate.join.site import Options, Plan, read_site
 from peerd.operate.join.values import CONTEXTS, NAMES
 
@@ -134,6 +134,8 @@ async def join(
     sites = [await read_site(cluster, options) for cluster in clusters]
     for site in sites:
         _say_lines("\n".join((f"Found in {site}:", *findings(site))))
+        if faults := await istio_faults(site):
+            _say_lines("\n".join((f"Faults of the istiod in {site}:", *faults)))
     plan = await plan_join(sites)
     unapproved = plan.new_roots - set(map(sha256, roots))
     if yes and unapproved:

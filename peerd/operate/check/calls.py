@@ -17,6 +17,7 @@ _FIXES = {
     Reason.WORKLOADS_UNREACHABLE: WORKLOADS_FIX,
     Reason.NO_GATEWAY: "run an east-west gateway in {cluster} (`peerd multicluster expose`), and link again",
     Reason.STALE: "the check `control` says which step of a connection fails",
+    **dict.fromkeys((Reason.NOT_TAKEN, Reason.PARTLY_TAKEN), "the checks `mirrors` and `env` say why"),
     Reason.RECOVERING: "wait a minute",
     Reason.WAYPOINT_DOWN: "repair the waypoint of the Service",
     **dict.fromkeys(sorted(REFUSALS), "the check `trust` says what the link to {cluster} needs"),

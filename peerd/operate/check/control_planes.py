@@ -8,6 +8,7 @@ import msgspec
 from peerd.derive.generated.istiod_flags import istiod_flags, needed_flags
 from peerd.model.diagnostic import Level
 from peerd.model.generated import IstiodFlags
+from peerd.model.istio_faults import advice
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
 from peerd.model.mirror_secret import MirrorsView, is_mirror_secret
@@ -54,7 +55,10 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         # All revisions read the mirrors, so warn of a new one before proxies move to it.
         findings = [finding_of(warning) for warning in judge().warnings if mode.has_mirrors]
         fine = "istiod's required flags are right" if flags.warnings else "istiod's flags are right"
-        yield line_of(findings) if findings else only(Level.OK, fine)
+        faults = tuple(advice(min((istiod.version for istiod in flags.istiods), default=()), mode))
+        if faults:
+            fine += f"; --verbose lists {len(faults)} faults that its release may have"
+        yield line_of(findings or [Finding(Level.OK, fine, details=faults)], fine)
         return
     value = {each.name: each.value for each in needed_flags(mode)}.get(flags.flag)
     name = flags.where.rpartition("/")[2]

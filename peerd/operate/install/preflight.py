@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from peerd.kube.resources import ROOTS_CONFIG_MAP
+from peerd.model.istio_faults import Version, dotted, numbers
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
 from peerd.operate.install.foreign import foreign_mesh
@@ -36,8 +37,8 @@ class Preflight:
         """The install file, adapted to the cluster's version."""
         self.problems: list[str] = []
         self.warnings: list[str] = []
-        self.helm: versions.Version = ()
-        self.kubernetes: versions.Version = ()
+        self.helm: Version = ()
+        self.kubernetes: Version = ()
         self._tools = tools
 
     def look(self) -> None:
@@ -63,8 +64,8 @@ class Preflight:
                 yield f"{name}: is not on the PATH; install it"
 
     def _versions(self) -> Iterator[str]:
-        self.helm = versions.numbers(ask("helm version --short"))
-        helm, fix = f"helm {versions.dotted(self.helm)}", f"use {versions.dotted(versions.HELM)} or later"
+        self.helm = numbers(ask("helm version --short"))
+        helm, fix = f"helm {dotted(self.helm)}", f"use {dotted(versions.HELM)} or later"
         if self.helm < versions.HELM:
             if self.wanted.takes_ownership:
                 yield f"{helm}: cannot take over objects, as `onConflict: Force` asks; {fix}"
@@ -75,9 +76,9 @@ class Preflight:
             raise NotDoneError(
                 f"the cluster does not answer; check --context and --kubeconfig: {error}"
             ) from None
-        self.kubernetes = versions.numbers(told["gitVersion"])
-        cluster = f"Kubernetes {versions.dotted(self.kubernetes)}"
-        fix = f"use {versions.dotted(versions.KUBERNETES)} or later"
+        self.kubernetes = numbers(told["gitVersion"])
+        cluster = f"Kubernetes {dotted(self.kubernetes)}"
+        fix = f"use {dotted(versions.KUBERNETES)} or later"
         if self.kubernetes < versions.OLDEST_KUBERNETES:
             yield f"{cluster}: is too old for peerd's chart; {fix}"
         elif self.kubernetes < versions.KUBERNETES:
@@ -127,7 +128,7 @@ class Preflight:
 
     def _charts(self, planned: tuple[Release, ...]) -> Iterator[str]:
         for release in planned:
-            flags = f"--namespace {release.namespace} --kube-version {versions.dotted(self.kubernetes)}"
+            flags = f"--namespace {release.namespace} --kube-version {dotted(self.kubernetes)}"
             command = f"helm template {release.name} {chart(self.wanted, release)} {flags}"
             if error := _error_of(f"{command} --values - {inline(release.values)}"):
                 source = "peerd.charts" if release.name in {"peerd", "peering"} else "repository.url, version"

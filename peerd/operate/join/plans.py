@@ -4,12 +4,21 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations, permutations
 
 from peerd.model import forms, keys
+from peerd.model.istio_faults import (
+    INGRESS_SKIPS_WAYPOINT,
+    advice,
+    asks_alone_for_waypoint,
+    dotted,
+    numbers,
+    version_of_image,
+)
 from peerd.model.mode import RunMode
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.install import versions
 from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
 from peerd.operate.join import istiod, linking, mirrors, releases, remote_secrets, restarts, roots, values
 from peerd.operate.join.journal import NAME
+from peerd.operate.join.replacement import global_services
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
 from peerd.operate.link import problem_of
 from peerd.operate.trees import Tree, key_of
@@ -30,8 +39,18 @@ def findings(site: Site) -> Iterator[str]:
 
 
 def _version(workload: Tree) -> str:
-    image = next(containers(workload))["image"].partition("@")[0].rpartition("/")[2]
-    return versions.dotted(versions.numbers(image.partition(":")[2]))
+    return dotted(version_of_image(next(containers(workload))["image"]))
+
+
+async def istio_faults(site: Site) -> list[str]:
+    """Describe the faults of the oldest istiod. The Services that may lose a policy come first."""
+    oldest, lines = min(numbers(_version(tree)) for tree in site.istio.istiods), []
+    if INGRESS_SKIPS_WAYPOINT.affects(oldest):
+        lines += [
+            f"Service {key}: ingress gateways may skip its waypoint; {INGRESS_SKIPS_WAYPOINT.remedy}"
+            for key in sorted(await global_services(site, asks_alone_for_waypoint))
+        ]
+    return lines + advice(oldest, RunMode.ADDON)
 
 
 async def plan_join(sites: Sequence[Site]) -> Plan:

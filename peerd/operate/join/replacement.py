@@ -1,5 +1,7 @@
 """Finds the Services that get endpoints from a remote secret, but none from peerd."""
 
+from collections.abc import Callable
+
 import msgspec
 
 from peerd.derive.names.scope import is_global_by_rule
@@ -13,6 +15,7 @@ from peerd.operate.control_plane import read_names, read_page, running_replicas
 from peerd.operate.join.site import Site
 from peerd.operate.trees import NAMESPACE, Tree, key_of, label
 
+_NOT_IN_ISTIOD = (Reason.LEFT_OUT, Reason.NOT_TAKEN)
 _DIFFERENCES = {
     each.code
     for each in (
@@ -25,7 +28,7 @@ _DIFFERENCES = {
 
 async def unreplaced_services(site: Site, other: Site) -> list[str]:
     """Return the Services of *site* that reach *other* only while istiod reads that cluster."""
-    here, there = await _global_services(site), await _global_services(other)
+    here, there = await global_services(site), await global_services(other)
     imported = {name["host"] for name in await names_of(site) if _is_served(name, other.name)}
 
     def host(key: str) -> str:
@@ -43,7 +46,7 @@ async def a_sidecar(site: Site) -> str:
 
 async def blocking_problems(site: Site) -> list[Diagnostic]:
     """Return what peerd reports that would make calls fail, or take another way than with remote secrets."""
-    services = {f"Service/{key}" for key in await _global_services(site)}
+    services = {f"Service/{key}" for key in await global_services(site)}
     return [
         each
         for each in await problems_of(site)
@@ -62,13 +65,15 @@ async def names_of(site: Site) -> list[Tree]:
 
 def _is_served(name: Tree, peer: str) -> bool:
     """A peer that is drained or avoided has no endpoint in its mirror, so another cluster must serve."""
-    usable = (row for row in name["clusters"] if row["healthy"] != 0 and row["reason"] != Reason.LEFT_OUT)
+    usable = (row for row in name["clusters"] if row["healthy"] != 0 and row["reason"] not in _NOT_IN_ISTIOD)
     shares = {row["cluster"]: row["share"] for row in usable}
     return peer in shares and any(shares.values())
 
 
-async def _global_services(site: Site) -> set[str]:
-    """Return the Services that are global to istiod."""
+async def global_services(
+    site: Site, keeps: Callable[[Tree, Tree], bool] = lambda _own, _above: True
+) -> set[str]:
+    """Return the Services that are global to istiod. *keeps* gets their labels and their Namespace's."""
     client, rules = site.cluster.client, site.istio.mesh.service_scope_configs
     namespaces = {key_of(tree): tree["metadata"].get("labels", {}) for tree in await client.list(NAMESPACE)}
     found = set()
@@ -76,7 +81,7 @@ async def _global_services(site: Site) -> set[str]:
         own, above = tree["metadata"].get("labels", {}), namespaces.get(tree["metadata"]["namespace"], {})
         # Istio asks for the label on waypoints too, but peerd reaches them through their Services' names.
         is_helper = own.get(keys.GATEWAY_MANAGED) == "istio.io-mesh-controller" or keys.GENERATED_LABEL in own
-        if is_global_by_rule(own, above, rules) and not is_helper:
+        if is_global_by_rule(own, above, rules) and not is_helper and keeps(own, above):
             found.add(key_of(tree))
     return found
 

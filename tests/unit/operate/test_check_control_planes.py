@@ -164,3 +164,11 @@ def test_the_mirrors_secret_is_no_leftover():
     here = cluster("east", replicas=(replica("east", overview=page),))
     (finding,) = lines(control_planes.stale, here)[0].findings
     assert finding.object == "Secret/istio-system/remote"
+
+
+@pytest.mark.parametrize(("tag", "is_affected"), [("1.30.3", True), ("latest", True), ("1.31.0", False)])
+def test_the_faults_of_istiods_release_are_listed(tag, is_affected):
+    tree = istiod(AMBIENT_ENABLE_MULTI_NETWORK="true", AMBIENT_ENABLE_MULTI_NETWORK_INGRESS="true")
+    tree["spec"]["template"]["spec"]["containers"][0]["image"] = f"pilot:{tag}"
+    (finding,) = lines(control_planes.env, beside("addon", tree))[0].findings
+    assert ("ingress-use-waypoint" in " ".join(finding.details)) is is_affected

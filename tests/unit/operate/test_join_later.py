@@ -369,3 +369,17 @@ def test_the_plans_say_what_our_proxy_config_disturbs(meshes):
     )
     assert "ignores ProxyConfig istio-system/team" in succeed(meshes, AGAIN)
     assert "team then BEGINS TO APPLY" in succeed(meshes, f"{LEAVE} --dry-run")
+
+
+def test_services_whose_waypoint_an_ingress_may_skip_are_listed_before_the_plan(meshes):
+    ingress, shared = {"istio.io/ingress-use-waypoint": "true"}, {"istio.io/global": "true"}
+    trees = [
+        tree_of("v1", "Namespace", "safe", "", labels=ingress),
+        tree_of("v1", "Service", "covered", "safe", labels=ingress | shared),
+        tree_of("v1", "Service", "exposed", labels=ingress | shared),
+        tree_of("v1", "Service", "private", labels=ingress),
+    ]
+    meshes.add("east", *recorded("default"), self_signed("east"), *trees)
+    apart(meshes, "west")
+    first = succeed(meshes, f"{JOIN} --dry-run").partition("Plan:")[0]
+    assert [name for name in ("covered", "exposed", "private") if f"/{name}" in first] == ["exposed"]
