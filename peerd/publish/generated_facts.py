@@ -26,6 +26,7 @@ class Facts(Record, frozen=True):
     ports: tuple[dict[str, Any], ...]
     identities: tuple[str, ...]
     address: str
+    network: str
     waypoint: str
     labels: tuple[tuple[str, str], ...]  # those by which it may be selected
     selector: tuple[tuple[str, str], ...]
@@ -39,6 +40,7 @@ class Facts(Record, frozen=True):
         """Whether the object leads calls where the *wanted* one would not."""
         return (
             (self.waypoint, self.selector, self.address) != (wanted.waypoint, wanted.selector, wanted.address)
+            or self.network != wanted.network
             or not set(self.hosts) <= set(wanted.hosts)
             or not _numbers(self) <= _numbers(wanted)
             or not set(self.topics) <= set(wanted.topics)
@@ -57,6 +59,7 @@ def facts_of(tree: Mapping[str, Any]) -> Facts:
         ports=tuple(ports) if isinstance(ports, list) else (),
         identities=tuple(spec.get("subjectAltNames") or ()),
         address=spec.get("address", ""),
+        network=spec.get("network", ""),
         waypoint=labels.get(USE_WAYPOINT, ""),
         labels=tuple(sorted(label for label in labels.items() if label[0] not in _SELECT_NOTHING)),
         selector=tuple(sorted(selector.items())),

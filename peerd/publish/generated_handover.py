@@ -12,6 +12,7 @@ An endpoint that nothing replaces waits for nothing: it is dead, or its name is 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 
+from peerd.derive.mirrors.networks import private_network, switched_network
 from peerd.derive.names.generated_names import detour_name
 from peerd.model.generated import DETOUR_PREFIX, Generated, GeneratedWorkloadEntry
 from peerd.model.keys import AUTO_ALLOCATE, ENTRY_LABEL
@@ -57,6 +58,12 @@ class Handover:
         if self.untaken is not None and (key.startswith(_ENDPOINT) or self.only_selects(key)):
             self.held.add(key)
 
+    def is_behind_link(self, key: str) -> bool:
+        """Whether a peerd without mirrors wrote the entry. Ours has the same name, but needs the mirror."""
+        live = self._live[key]
+        ours = {"", private_network(live.cluster), switched_network(live.cluster)}
+        return self.untaken is not None and live.network not in ours
+
     def only_selects(self, key: str) -> bool:
         """Whether the object defines no name, and only leads a mirrored Service to its endpoints."""
         return self.untaken is not None and (
@@ -81,7 +88,7 @@ class Handover:
         old = {key: live for key, live in self._live.items() if key not in self._wanted}
         called = {_subject(key, live) for key, live in old.items() if _OF_SERVICE in key}
         labelled: defaultdict[tuple[str, tuple[str, str]], list[Facts]] = defaultdict(list)
-        for key, live in old.items():
+        for key, live in self._live.items():
             for label in live.labels:
                 labelled[key.split("/")[1], label].append(live)
 
@@ -104,7 +111,7 @@ class Handover:
     def _awaits_successor(self, key: str, written: Mapping[_Subject, bool]) -> bool:
         live, wanted = self._live[key], self._wanted.get(key)
         is_untaken = live.gateway in (self.untaken or ())
-        if isinstance(wanted, GeneratedWorkloadEntry):
+        if isinstance(wanted, GeneratedWorkloadEntry) and not self.is_behind_link(key):
             # The entry of a Pod stays for global names, and loses the labels that our Services select.
             return is_untaken and self._is_shown(key) and not set(live.labels) <= set(wanted.labels)
         if _OF_ENVOYS in key and (subject := _subject(key, live)) in written:

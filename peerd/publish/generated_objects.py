@@ -186,6 +186,9 @@ class GeneratedObjects:
                 self._live[key] = facts_of(change.object)
                 if is_new and key not in self._ever_wanted:
                     self._handover.inherit(key)
+                elif key in self._wanted and self._handover.is_behind_link(key):
+                    self._handover.inherit(key)
+                    self._writer.forget(ref)
                 meta = change.object["metadata"]
                 live = LiveObject(
                     meta.get("uid", ""), meta.get("resourceVersion", ""), change.object, applied=True

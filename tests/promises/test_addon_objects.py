@@ -30,7 +30,9 @@ class Upgrade(Replica):
         return {meta["annotations"][ENTRY_CLUSTER] for meta in entries if meta["labels"].get("app") == app}
 
     def left(self, text):
-        return {key for key in self.released.keys() & self.objects.keys() if text in key}
+        """Return the released objects that exist, and have not moved into the network of a mirror."""
+        kept = (key for key in self.released.keys() & self.objects.keys() if text in key)
+        return {key for key in kept if not self.objects[key]["spec"].get("network", "").startswith("peerd")}
 
     def lose_imports_of_west(self):
         change(self.mesh, "west", *(gone("Service", "shop", app) for app in ("reviews", "cart", "ratings")))
@@ -42,11 +44,11 @@ async def test_each_peer_changes_over_when_istiod_has_taken_its_mirror(network):
     upgrade = Upgrade(network)
     kept = upgrade.left("WorkloadEntry/" if network == "flat" else "")
     await upgrade.work()
-    assert kept <= upgrade.objects.keys()
+    assert kept <= upgrade.left("")
     assert upgrade.selected("reviews") == {"west", "north"}
     upgrade.untaken = {NORTH}
     await upgrade.work()
-    assert {key for key in kept if ".west." not in key} <= upgrade.objects.keys()
+    assert {key for key in kept if ".west." not in key} <= upgrade.left("")
     assert upgrade.selected("reviews") == {"north"}
     upgrade.untaken = set()
     await upgrade.work()
@@ -60,8 +62,7 @@ async def test_endpoints_go_after_their_replacements_and_before_what_they_need()
     await upgrade.work()
     writes = [f"{write[0]} {write[3]}" for write in upgrade.api.writes if "reviews" in write[3]]
     for first, second in (
-        ("PATCH autogen.west.", "DELETE autogen.west."),
-        ("DELETE autogen.west.", "DELETE autogen.svc."),
+        ("PATCH autogen.west.", "DELETE autogen.svc."),
         ("DELETE autogensvc.", "DELETE autogenaccount."),
         ("DELETE autogensvc.", "DELETE autogen-"),
     ):
@@ -129,3 +130,10 @@ async def test_what_an_older_replica_writes_during_the_rollout_stays_too():
         replica.api.put(recorded["plural"], recorded["object"])
     await replica.work()
     assert "DELETE" not in [write[0] for write in replica.api.writes]
+
+
+def test_after_a_rollback_no_endpoint_of_a_global_name_must_be_deleted():
+    upgrade = Upgrade()
+    entries = {key for key in upgrade.mesh.east.generated if key.startswith("WorkloadEntry/")}
+    assert entries
+    assert entries <= upgrade.released.keys()

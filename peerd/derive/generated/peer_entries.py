@@ -15,7 +15,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.mirrors.networks import private_network, switched_network
 from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid
+from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid, remote_workloads
 from peerd.model.address import Locality, ServicePorts, Workload
 from peerd.model.federation import count_healthy
 from peerd.model.routing import Health, Reason
@@ -33,6 +33,7 @@ class PeerEntries:
     ) -> None:
         self._names = names = given.global_services
         self._hostnames = given.hostnames.table
+        self._gateways = given.gateways
         self._routing = calls.routing
         self._behind = calls.nearness.behind
         self._switched_off = switched_off
@@ -68,7 +69,7 @@ class PeerEntries:
             if origin.gateway_health is not Health.GOOD:
                 healthy = replace(healthy, service_health=Health.GOOD)
             weight, is_steered = self._weight(ctx, replace(imported, origin=healthy), key)
-        uid = remote_uid(imported, key)
+        uid = self._uid(ctx, imported, key)
         places = [fill_locality(capacity.locality, origin.locality) for capacity in imported.service.capacity]
         return Workload(
             uid=uid,
@@ -80,6 +81,15 @@ class PeerEntries:
             locality=None if is_steered else _common(places),  # it would come before the weight
             capacity=weight,
         )
+
+    def _uid(self, ctx: Context, imported: Import, key: str) -> str:
+        """Return the uid that a peerd without mirrors has for its first entry, if there is one.
+
+        After a rollback, it then changes the entry in place. Its deletion of ours could overtake a creation.
+        """
+        gateways = self._gateways.for_calls(ctx, imported.origin.peer, imported.origin.network)
+        usual = remote_workloads(imported, gateways[:1], (), own_network="") if key == imported.key else {}
+        return next(iter(usual), "") or remote_uid(imported, key)
 
     def _weight(self, ctx: Context, imported: Import, key: str) -> tuple[int, bool]:
         """Return the weight, and whether it must come before the locality."""
