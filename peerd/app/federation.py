@@ -412,14 +412,16 @@ class Federation:
     def knowledge(self, key: ObjectKey) -> Knowledge:
         """Return how new the imports through a link are."""
         is_synced = key not in self._unsynced
-        row = self.table.row(key) if is_synced else None
-        is_heard = row is not None and row.connected
-        heard_at = self._restored_at.get(key, 0.0) if row is None else row.counts.last_heartbeat
+        row = self.table.row(key)
+        is_connected = row is not None and row.connected
+        heard_at = 0.0 if row is None else row.counts.last_heartbeat
+        newest = self._parts.clock.time() if is_connected else heard_at
         return Knowledge(
-            self._parts.clock.time() if is_heard else heard_at,
-            is_heard=is_heard,
+            newest if is_synced else self._restored_at.get(key, 0.0),
+            is_heard=is_synced and is_connected,
             is_synced=is_synced,
             has_imports=is_synced or key in self._restored,
+            partly_known_at=newest if is_connected else 0.0,
         )
 
     def _add_unsynced(self, changes: Iterable[tuple[str, RemotePeer | None]]) -> None:

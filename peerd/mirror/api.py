@@ -104,7 +104,7 @@ class MirrorApi:
         self._knowledge = knowledge
         self._began = began
         self._accepted: dict[Credentials, ssl.SSLContext] = {}
-        self._requests: set[_Request] = set()
+        self._requests: dict[_Request, None] = {}  # ordered, so that a simulation can be repeated
         self._server = Http2Server(
             address,
             {},
@@ -180,12 +180,12 @@ class MirrorApi:
         entry, now = Entry(match["id"], match["name"], credentials), asyncio.get_running_loop().time()
         version = match["api"] if plural == "gateways" else _KINDS[plural][0]  # older istiods ask for v1beta1
         request = _Request(stream, entry, plural, version, dict(parse_qsl(query)), Watch(), now)
-        self._requests.add(request)
+        self._requests[request] = None
         try:
             with self._store.watching(entry.name, plural, request.watch) as collection:
                 await self._read(request, collection)
         finally:
-            self._requests.discard(request)
+            del self._requests[request]
 
     def _authenticate(self, stream: Http2Stream) -> Credentials:
         shown = stream.metadata.get("authorization", "").encode(errors="replace")
@@ -241,7 +241,8 @@ class MirrorApi:
             await _send_events(request, iter(events), self._version(request, collection))
 
     def _version(self, request: _Request, collection: Collection) -> Version:
-        return Version(self._knowledge(request.entry.name).known_at, collection.digest)
+        knowledge = self._knowledge(request.entry.name)
+        return Version(max(knowledge.known_at, knowledge.partly_known_at), collection.digest)
 
 
 async def _send(stream: Http2Stream, data: bytes) -> None:

@@ -34,6 +34,7 @@ class Knowledge(Record, frozen=True):
     has_imports: bool = True  # from the peer or from a snapshot
     is_avoided: bool = False
     is_heard_elsewhere: bool = False  # not here, but at another replica
+    partly_known_at: float = 0.0  # imports reach the mirror before the first sync counts as complete
 
     @property
     def is_enough(self) -> bool:

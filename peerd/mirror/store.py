@@ -67,7 +67,7 @@ class Collection:
     def __init__(self) -> None:
         self.objects: dict[tuple[str, str], Stored] = {}
         self.digest = 0
-        self.watches: set[Watch] = set()
+        self.watches: dict[Watch, None] = {}
 
     def put(self, key: tuple[str, str], new: Stored | None) -> None:
         old = self.objects.get(key)
@@ -110,11 +110,11 @@ class MirrorStore:
     @contextmanager
     def watching(self, name: str, plural: str, watch: Watch) -> Iterator[Collection]:
         collection = self._collections[name, plural]
-        collection.watches.add(watch)
+        collection.watches[watch] = None
         try:
             yield collection
         finally:
-            collection.watches.discard(watch)
+            del collection.watches[watch]
             self._forget_unused((name, plural))
 
     def count(self, name: str) -> int:
