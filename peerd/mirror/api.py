@@ -52,6 +52,7 @@ _PATH = re.compile(
     r"(/namespaces/[-\w]+(?=/secrets|/configmaps))?/(?P<plural>\w+))",
     re.ASCII,
 )
+_OF_REVISION = re.compile(r"metadata\.name=(istio-[-a-z0-9]{1,63})")
 _JSON = {"content-type": "application/json"}
 _ISTIOD = Allowance("istiod", trusted=True, lasting=True)
 _OBJECTS_AT_ONCE = 200
@@ -252,10 +253,13 @@ async def _send(stream: Http2Stream, data: bytes) -> None:
 
 async def _send_objects(request: _Request, pieces: Iterator[bytes]) -> None:
     own_version = _KINDS[request.plural][0]
+    asked = _OF_REVISION.fullmatch(request.query.get("fieldSelector", ""))
     while batch := list(islice(pieces, _OBJECTS_AT_ONCE)):
         data = b"".join(batch)
         if request.api_version != own_version:
             data = data.replace(f'"{own_version}"'.encode(), f'"{request.api_version}"'.encode())
+        if asked and request.plural == "configmaps":  # each revision has its own name for the mesh's
+            data = data.replace(b'"name":"istio"', f'"name":"{asked[1]}"'.encode())
         await _send(request.stream, data)
         if len(batch) == _OBJECTS_AT_ONCE:
             await asyncio.sleep(0)

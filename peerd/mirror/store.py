@@ -21,6 +21,7 @@ from peerd.transport.tasks import Slice
 
 PLURALS = ("namespaces", "nodes", "gateways", "services", "pods", "endpointslices")
 """Each kind refers only to earlier ones."""
+_ORDER = ("configmaps", *PLURALS)  # not every istiod watches ConfigMaps
 
 Event = tuple[bytes, bytes]
 """The type and the object."""
@@ -95,8 +96,8 @@ class MirrorStore:
         steps: defaultdict[tuple[int, str, str], list[tuple[MirrorKey, Mirrored | None]]] = defaultdict(list)
         for change in changes:
             (cluster, plural, _, _), record = change
-            rank = PLURALS.index(plural)
-            steps[2 * len(PLURALS) - rank if record is None else rank, cluster, plural].append(change)
+            rank = _ORDER.index(plural)
+            steps[2 * len(_ORDER) - rank if record is None else rank, cluster, plural].append(change)
             await work.pause()
         for (_, cluster, plural), step in sorted(steps.items()):
             place = mirror_name(cluster), plural
