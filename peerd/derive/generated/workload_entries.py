@@ -120,7 +120,10 @@ class GeneratedWorkloads:
             ports=tuple(sorted(different_ports.items())),
         )
         if self._has_mirrors and workload.addresses:
-            entry = replace(entry, network="")  # istiod may know our network by no name
+            # istiod may know our network by no name. For Envoys, it looks up by network whether an address
+            # takes HBONE, so without this label they would send plain text.
+            tunnel = {} if workload.sidecar else {"networking.istio.io/tunnel": "http"}
+            entry = replace(entry, network="", labels=labels.freeze(entry_labels | tunnel))
         return {f"WorkloadEntry/{namespace}/{entry.name}": entry}
 
     def _origin(self, ctx: Context, workload: Workload) -> _Origin | None:
