@@ -33,7 +33,6 @@ _GATEWAY_API = "gateway.networking.k8s.io"
 _CRDS = "customresourcedefinitions"
 _KINDS = KINDS | {
     "secrets": ("v1", "Secret"),
-    "configmaps": ("v1", "ConfigMap"),
     _CRDS: ("meta.k8s.io/v1", "PartialObjectMetadata"),
 }
 _GATEWAY_CRD = stored(

@@ -1,5 +1,6 @@
 """The objects of a mirror, as Kubernetes would write them. Only fields that istiod reads are set."""
 
+import json
 from typing import Any
 
 from msgspec.structs import astuple
@@ -10,6 +11,7 @@ from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
 from peerd.model.mirror import (
     SIDECARS,
     ZTUNNELS,
+    MirrorConfig,
     Mirrored,
     MirrorGateway,
     MirrorKey,
@@ -22,6 +24,7 @@ from peerd.model.mirror import (
 )
 
 KINDS = {
+    "configmaps": ("v1", "ConfigMap"),
     "namespaces": ("v1", "Namespace"),
     "nodes": ("v1", "Node"),
     "pods": ("v1", "Pod"),
@@ -54,8 +57,10 @@ def manifest(key: MirrorKey, record: Mirrored) -> _Tree:
     return {"apiVersion": version, "kind": kind, **body, "metadata": metadata | body["metadata"]}
 
 
-def _body(record: Mirrored) -> _Tree:
+def _body(record: Mirrored) -> _Tree:  # noqa: PLR0911 (one for each kind)
     match record:
+        case MirrorConfig(trust_domain):
+            return {"metadata": {}, "data": {"mesh": json.dumps({"trustDomain": trust_domain})}}
         case MirrorNamespace(labels):
             return {"metadata": {"labels": dict(labels)}}
         case MirrorNode(place):

@@ -67,6 +67,19 @@ class CaCertificate(KubeRecord, frozen=True):
     trust_domains: tuple[str, ...] = ()
 
 
+class HostSettings(KubeRecord, frozen=True):
+    """The field `settings` of an entry of `serviceSettings`."""
+
+    cluster_local: bool = False
+
+
+class ServiceSettings(KubeRecord, frozen=True):
+    """An entry of `serviceSettings`. A host may begin with `*`."""
+
+    hosts: tuple[str, ...] = ()
+    settings: HostSettings = HostSettings()
+
+
 class MeshConfig(KubeRecord, frozen=True):
     """The fields of Istio's MeshConfig that peerd reads, with the ambient profile's defaults (D6, D25)."""
 
@@ -80,3 +93,11 @@ class MeshConfig(KubeRecord, frozen=True):
     service_entry_visibility: ServiceEntryVisibility = ServiceEntryVisibility()
     default_service_export_to: tuple[str, ...] = ()
     ca_certificates: tuple[CaCertificate, ...] = ()
+    service_settings: tuple[ServiceSettings, ...] = ()
+
+    def is_cluster_local(self, host: str) -> bool:
+        """Return whether istiod keeps Envoys' calls to a Service in the cluster. The narrowest rule wins."""
+        rules = {"*.kube-system." + host.split(".", 2)[-1]: True}
+        rules |= {name: rule.settings.cluster_local for rule in self.service_settings for name in rule.hosts}
+        wildcards = (name for name in rules if name.startswith("*") and host.endswith(name[1:]))
+        return rules.get(host, rules.get(max(wildcards, key=len, default=host), False))

@@ -23,6 +23,12 @@ class Mirror(Record, frozen=True):
     is_avoided: bool = False
 
 
+class MirrorConfig(Record, frozen=True):
+    """The mesh configuration. Without it, sidecars would expect the Pods' identities in `cluster.local`."""
+
+    trust_domain: str
+
+
 class MirrorNamespace(Record, frozen=True):
     """Has our own labels, because istiod applies `discoverySelectors` and scopes to each cluster."""
 
@@ -98,4 +104,6 @@ class MirrorGateway(Record, frozen=True):
 
 ZTUNNELS, ENVOYS, SIDECARS = "ztunnels", "envoys", "sidecars"
 
-Mirrored = MirrorNamespace | MirrorNode | MirrorService | MirrorPod | MirrorSlice | MirrorGateway
+Mirrored = (
+    MirrorConfig | MirrorNamespace | MirrorNode | MirrorService | MirrorPod | MirrorSlice | MirrorGateway
+)

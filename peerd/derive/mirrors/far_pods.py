@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from itertools import cycle
 
 import xxhash
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from peerd.derive.mirrors.networks import sidecar_network
 from peerd.derive.mirrors.portions import Portion
@@ -41,14 +41,18 @@ class FarPods:
     def _add_ambient(self, envoy_weight: int) -> None:
         portion = self._portion
         labels = self._labels(portion.network, for_sidecars=portion.bridged is Way.FROM_SIDECARS)
-        places = list(self._places()) or [Locality()] * min(1, envoy_weight)
+        places = sorted(self._places(), key=lambda place: "/".join(astuple(place)))
+        places = places or [Locality()] * min(1, envoy_weight)
         pods = [self._pod(who, place, labels) for who, place in zip(cycle(portion.identities), places)]
         others = [self._pod(who, Locality(), labels) for who in portion.identities[len(pods) :]]
         # Behind our waypoint, ztunnels need no endpoint. With one, istiod 1.30 would forget the label
         # istio.io/ingress-use-waypoint, and ingress gateways would skip the waypoint's policies.
         for_ztunnels = bool(portion.weight) and not self._target.has_waypoint
         ports = self._ports() if envoy_weight else NO_PORT
-        self._slice("pods", ports, _fill(pods, envoy_weight), for_ztunnels=for_ztunnels)
+        # istiod lists the gateway once for each locality, and Envoy keeps only the first. So that one needs
+        # the whole weight.
+        dropped = sum(place != places[0] for place in places)
+        self._slice("pods", ports, _fill(pods, envoy_weight + dropped), for_ztunnels=for_ztunnels)
         self._slice("accounts", NO_PORT, others, for_ztunnels=for_ztunnels)
 
     def _places(self) -> Iterator[Locality]:

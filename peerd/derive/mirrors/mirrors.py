@@ -19,7 +19,15 @@ from peerd.derive.routing.calls import Calls
 from peerd.model.address import Locality, Workload
 from peerd.model.generated import DetourGateway
 from peerd.model.keys import NETWORK
-from peerd.model.mirror import Mirrored, MirrorKey, MirrorNamespace, MirrorNode, MirrorPod, node_name
+from peerd.model.mirror import (
+    MirrorConfig,
+    Mirrored,
+    MirrorKey,
+    MirrorNamespace,
+    MirrorNode,
+    MirrorPod,
+    node_name,
+)
 
 _Objects = dict[MirrorKey, Mirrored]
 
@@ -82,9 +90,15 @@ class Mirrors:
         return {(cluster, "namespaces", "", name): MirrorNamespace(labels.freeze(self._labels(ctx, name)))}
 
     def _system_namespace(self, ctx: Context, cluster: str, network: str) -> _Objects:
-        name = self._settings.system_namespace
+        name, mesh = self._settings.system_namespace, self._mesh.of(ctx)
+        if network == mesh.network:  # istiod may know our network by no name
+            own = ctx.get(self._mesh.namespaces, name)
+            network = "" if own is None else own.labels.get(NETWORK, "")
         namespace = MirrorNamespace(labels.freeze(self._labels(ctx, name) | {NETWORK: network}))
-        return {(cluster, "namespaces", "", name): namespace}
+        return {
+            (cluster, "namespaces", "", name): namespace,
+            (cluster, "configmaps", name, "istio"): MirrorConfig(mesh.identity_domain),
+        }
 
     def _labels(self, ctx: Context, namespace: str) -> dict[str, str]:
         """Return our labels. If istiod would not see a namespace with those, return some that it sees."""

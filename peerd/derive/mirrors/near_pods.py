@@ -57,7 +57,7 @@ class NearPods:
             ports=shared(tuple((port_name(number), port) for number, port in theirs.items())),
         )
         # Envoys would not notice a change of these fields, so it makes another Pod.
-        name = mirrored_name(target.name, repr((workload.uid, pod.account, pod.locality)))
+        name = mirrored_name(target.name, repr((workload.uid, pod.account, pod.locality, pod.labels)))
         names = [name, *(f"{name}-{copy}" for copy in range(1, member.weight))]
         ports = tuple(
             (port.name, theirs[port.number]) for port in target.service.ports if port.number in theirs
@@ -93,7 +93,8 @@ def _members(_ctx: Context, key: tuple[str, str], portion: Portion) -> dict[tupl
 
 
 def _if_heavy(_ctx: Context, key: tuple[str, str], member: _Member) -> dict[str, Workload]:
-    if member.weight == 1:
+    """Istiod takes an entry for a Pod of our own cluster, so `clusterLocal` would not keep Envoys from it."""
+    if member.weight == 1 or not member.for_envoys or member.target.is_cluster_local:
         return {}
     uid = f"{member.workload.uid}.{member.target.name}"
     services = tuple(entry for entry in member.workload.services if entry.service == key[0])

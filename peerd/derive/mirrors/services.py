@@ -27,6 +27,7 @@ class Target(Record, frozen=True):
     service: MirrorService
     is_detour: bool = False  # only ztunnels call it
     has_waypoint: bool = False  # only Envoys call its endpoints
+    is_cluster_local: bool = False  # Envoys stay in this cluster
 
 
 class Targets:
@@ -35,6 +36,7 @@ class Targets:
     def __init__(self, engine: Engine, given: GivenNames, detours: Collection[str, DetourGateway]) -> None:
         self._hostnames = given.hostnames.table
         self._objects = given.inputs.services
+        self._mesh = given.mesh
         self._scope = IstiodScope(given)
         names = given.global_services.names
         self.table = engine.union(
@@ -62,7 +64,13 @@ class Targets:
             ports=ports,
             export_to=ISTIO_EXPORT_TO.text(own.metadata),
         )
-        return Target(name.namespace, name.name, service, has_waypoint=info.service.has_waypoint)
+        return Target(
+            name.namespace,
+            name.name,
+            service,
+            has_waypoint=info.service.has_waypoint,
+            is_cluster_local=self._mesh.of(ctx).config.is_cluster_local(name.host),
+        )
 
     def _of_detour(self, ctx: Context, _key: str, detour: DetourGateway) -> Target:
         """`~` hides the Service from Envoys. ztunnels ignore it."""

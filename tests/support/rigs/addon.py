@@ -33,8 +33,12 @@ def of_users(cluster):
 
 
 def mirrors(cluster):
+    return remote_clusters(cluster.mirrored)
+
+
+def remote_clusters(mirrored):
     trees = {}
-    for key, record in cluster.mirrored.items():
+    for key, record in mirrored.items():
         trees.setdefault(key[0], []).append(manifest(key, record))
     return [RemoteCluster(name, trees[name]) for name in sorted(trees)]
 

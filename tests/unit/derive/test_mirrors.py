@@ -1,6 +1,7 @@
 """Mirrors give each Service the right endpoints of peers, and need no write for it."""
 
 import pytest
+import yaml
 from msgspec.structs import replace
 
 from peerd.limits import MIRROR_PODS, MIRROR_WEIGHT
@@ -284,3 +285,24 @@ def test_a_removed_link_leaves_nothing(flat):
     assert [mirror.name for mirror in mirrors(mesh.east)] == ["north"]
     entries = (entry for entry in mesh.east.generated.values() if isinstance(entry, GeneratedWorkloadEntry))
     assert {entry.cluster for entry in entries} == {"north"}
+
+
+@everywhere
+def test_cluster_local_keeps_envoys_here_also_with_weights(flat):
+    mesh = mesh_of(ours(annotations=notes(weights="west=90,north=10")), flat=flat)
+    rules = "serviceSettings:\n- {settings: {clusterLocal: true}, hosts: ['*.svc.cluster.local']}\n"
+    mesh.east.apply([config_map(rules)])
+    assert (mesh.of_envoys(), mesh.percent()) == ({}, {"west": 90, "north": 10})
+    mesh.east.apply([config_map(rules + "- {hosts: ['*.shop.svc.cluster.local']}")])
+    assert mesh.of_envoys()["west"] == 9 * mesh.of_envoys()["north"] > 0
+
+
+def test_peers_on_our_network_are_in_it_also_if_istiod_knows_it_by_no_name():
+    mesh = mesh_of(ours(), namespace("istio-system"), flat=True, network="flat")
+    assert {mirror.network for mirror in mirrors(mesh.east)} == {""}
+
+
+def test_a_mirror_has_our_trust_domain():
+    mesh = mesh_of(config_map("trustDomain: corp.example"))
+    (config,) = mirrors(mesh.east)[0].all("ConfigMap")
+    assert yaml.safe_load(config["data"]["mesh"]) == {"trustDomain": "corp.example"}

@@ -1,8 +1,12 @@
-"""The endpoints of remote clusters and of WorkloadEntries that istiod's Envoys use."""
+"""The endpoints that istiod's Envoys use. Priorities and subsets are left out."""
 
-from collections import Counter
+from collections import Counter, defaultdict
+from fnmatch import fnmatchcase
 from fractions import Fraction
+from typing import Any, NamedTuple
 
+from peerd.model.address import Workload, WorkloadStatus, ip_text
+from peerd.model.kube.core import Pod, Service
 from peerd.model.kube.istio import ServiceEntry, WorkloadEntry
 from tests.support.oracles.istiod_model.objects import Held
 from tests.support.oracles.istiod_model.remote_clusters import NETWORK, host_of
@@ -10,39 +14,96 @@ from tests.support.oracles.istiod_model.remote_clusters import NETWORK, host_of
 _TLS_MODE = "security.istio.io/tlsMode"
 
 
+class _Endpoint(NamedTuple):
+    address: str
+    network: str
+    locality: str
+    labels: dict[str, str]
+    weight: int
+    clusters: list[Any]  # whose gateways it may use
+
+
 def remote_endpoints(objects, remotes, host, port=80, *, sidecar=False):
     """Return the weight of each `address:port`. Our own Pods would each have the weight 1."""
-    held = Held(tuple(objects), "istio-system")
-    endpoints = [*_of_entries(held, remotes, host, port), *_of_clusters(remotes, host, port)]
-    weights, direct = Counter(), {}
-    for address, network, labels, weight, clusters in endpoints:
-        if network in {"", held.network}:
-            direct.setdefault(address, weight)  # Envoy keeps the first of two equal addresses
-        elif not sidecar or labels.get(_TLS_MODE) == "istio":
-            ways = [way for cluster in clusters for way in cluster.ways_of_envoys(network, sidecar=sidecar)]
-            weights.update({way: Fraction(weight, len(ways)) for way in ways})
-    return direct | weights
+    return Envoys(objects, remotes).remote(host, port, sidecar=sidecar)
 
 
-def _of_entries(held, remotes, host, number):
+class Envoys:
+    def __init__(self, objects, remotes):
+        self._held = held = Held(tuple(objects), "istio-system")
+        self._services = {f"{s.key.name}.{s.key.namespace}.svc.cluster.local": s for s in held.all(Service)}
+        self._pods = {(pod.key.namespace, pod.key.name) for pod in held.all(Pod)}
+        self._endpoints = defaultdict(list)
+        for host, port, endpoint in (*_of_entries(held, remotes), *_of_clusters(held, remotes)):
+            self._endpoints[host, port].append(endpoint)
+
+    def endpoints(self, records, host, port, caller):
+        """Like `remote`, with our own Pods. *records* are what ztunnels get."""
+        own = self._services.get(host)
+        service = own and records[f"{own.key.namespace}/{host}"]
+        if service and caller == "sidecar" and not service.addresses:
+            return {}  # it keeps the address that the app has chosen
+        wants_waypoint = own and own.metadata.labels.get("istio.io/ingress-use-waypoint") == "true"
+        # Istiod 1.30 forgets that label when it adds the identities of another network.
+        if caller == "ingress" and wants_waypoint and service.waypoint and not service.subject_alt_names:
+            host, port = service.waypoint.destination.hostname, service.waypoint.hbone_mtls_port
+        ours = {
+            f"{ip_text(pod.addresses[0])}:{to.target_port}": 1
+            for pod in records.values()
+            if isinstance(pod, Workload) and (pod.namespace, pod.name) in self._pods
+            if pod.status is WorkloadStatus.HEALTHY or (service and service.publishes_unready)
+            for entry in pod.services
+            for to in entry.ports
+            if entry.service.endswith(f"/{host}") and to.service_port == port
+        }
+        return ours | self.remote(host, port, sidecar=caller == "sidecar")
+
+    def remote(self, host, port, *, sidecar):
+        """Istiod sends each locality apart, in sort order. Envoy keeps the first of two equal addresses."""
+        endpoints, kept = self._endpoints[host, port], {}
+        for locality in sorted({endpoint.locality for endpoint in endpoints}):
+            gateways = Counter()
+            for to in (endpoint for endpoint in endpoints if endpoint.locality == locality):
+                if to.network in {"", self._held.network}:
+                    kept.setdefault(to.address, to.weight)
+                elif not sidecar or to.labels.get(_TLS_MODE) == "istio":
+                    ways = [way for c in to.clusters for way in c.ways_of_envoys(to.network, sidecar=sidecar)]
+                    gateways.update({way: Fraction(to.weight, len(ways)) for way in ways})
+            kept = dict(gateways) | kept
+        return kept
+
+
+def _of_entries(held, remotes):
+    entries = held.all(WorkloadEntry)
     for owner in held.all(ServiceEntry):
-        port = next((port for port in owner.spec.ports if port.number == number), None)
-        if host not in owner.spec.hosts or port is None or owner.spec.workload_selector is None:
-            continue
-        for entry in held.all(WorkloadEntry):
-            meta, spec = entry.metadata, entry.spec
-            is_selected = owner.spec.workload_selector.labels.items() <= meta.labels.items()
-            if is_selected and meta.namespace == owner.metadata.namespace:
-                target = spec.ports.get(port.name, port.target_port or number)
-                yield f"{spec.address}:{target}", spec.network, meta.labels, spec.weight, remotes
+        for entry in entries if owner.spec.workload_selector else ():
+            labels, spec = entry.metadata.labels, entry.spec
+            is_selected = owner.spec.workload_selector.labels.items() <= labels.items()
+            for port in (
+                owner.spec.ports if is_selected and entry.key.namespace == owner.key.namespace else ()
+            ):
+                address = f"{spec.address}:{spec.ports.get(port.name, port.target_port or port.number)}"
+                endpoint = _Endpoint(address, spec.network, spec.locality, labels, spec.weight or 1, remotes)
+                yield from ((host, port.number, endpoint) for host in owner.spec.hosts)
 
 
-def _of_clusters(remotes, host, number):
+def _of_clusters(held, remotes):
     for cluster in remotes:
         for service, part, endpoint, pod in cluster.endpoints():
-            names = [port["name"] for port in service["spec"]["ports"] if port["port"] == number]
-            labels = pod["metadata"]["labels"]
+            host, labels = host_of(service), pod["metadata"]["labels"]
+            numbers = {port["name"]: port["port"] for port in service["spec"]["ports"]}
+            place = labels.get(NETWORK, cluster.network), labels.get("topology.istio.io/locality", "")
             for port in part["ports"]:
-                if host_of(service) == host and port["name"] in names:
+                if port["name"] in numbers and not _is_cluster_local(held, host):
                     address = f"{endpoint['addresses'][0]}:{port['port']}"
-                    yield address, labels.get(NETWORK, cluster.network), labels, 1, [cluster]
+                    yield host, numbers[port["name"]], _Endpoint(address, *place, labels, 1, [cluster])
+
+
+def _is_cluster_local(held, host):
+    rules = {
+        pattern: rule.get("settings", {}).get("clusterLocal")
+        for rule in held.mesh.get("serviceSettings", ())
+        for pattern in rule["hosts"]
+        if fnmatchcase(host, pattern)
+    }
+    return rules.get(host, rules.get(max(rules, key=len, default="")))

@@ -30,7 +30,7 @@ def merged_by_network(records, held, networks, domain, remotes):
         if not members:
             continue
         identities = {
-            f"spiffe://cluster.local/ns/{each.namespace}/sa/{each.service_account}" for each in members
+            f"spiffe://{held.trust_domain}/ns/{each.namespace}/sa/{each.service_account}" for each in members
         }
         merged[key] = replace(merged[key], subject_alt_names=tuple(sorted(identities)))
         weights = Counter()

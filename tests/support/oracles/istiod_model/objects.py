@@ -2,8 +2,10 @@
 
 from typing import TypeVar
 
+import yaml
+
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, NetworkAddress, parse_ip
-from peerd.model.kube.core import Namespace, Node
+from peerd.model.kube.core import ConfigMap, Namespace, Node
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import KubeObject
 
@@ -18,6 +20,9 @@ class Held:
         self.namespaces = {each.metadata.name: each for each in self.all(Namespace)}
         self.nodes = {node.metadata.name: node for node in self.all(Node)}
         self.gateways = {str(each.key): each for each in self.all(Gateway)}
+        maps = {str(config.key): config.data.get("mesh", "") for config in self.all(ConfigMap)}
+        self.mesh = yaml.safe_load(maps.get(f"{system}/istio", "")) or {}
+        self.trust_domain = self.mesh.get("trustDomain", "cluster.local")
         own = self.namespaces.get(system)
         self.network = "" if own is None else own.metadata.labels.get("topology.istio.io/network", "")
 
