@@ -161,6 +161,7 @@ class Components:
             permit=permit,
             clock=self.parts.clock,
             of_link=self.federation.knowledge,
+            emit=self.pipeline.submit,
         )
 
     def _build_gateways(self, state: Path) -> Gateways:

@@ -26,6 +26,7 @@ LABELS = {"istio/multiCluster": "true", MIRRORS_LABEL: "true"}
 # The annotations in which replicas leave notes for each other.
 REPORT = "mirrors.peerd.io/replica-"
 LINKS = "mirrors.peerd.io/links"
+TAKEN = "mirrors.peerd.io/taken"
 RETRIED = "mirrors.peerd.io/retried"
 
 
@@ -64,6 +65,8 @@ class MirrorSecret(Handler):
         self.reports: dict[str, Report] = {}
         self.links: dict[str, str] = {}
         """The cluster behind each link, for a replica to which the peer has not said its name."""
+        self.taken: dict[str, bool] = {}
+        """The clusters whose mirror an istiod has read, and whether all istiods follow it."""
 
     @property
     def exists(self) -> bool:
@@ -120,11 +123,13 @@ class MirrorSecret(Handler):
     def _take(self, secret: _Secret) -> None:
         self.metadata = secret.metadata
         self.entries = {key: read_entry(key, text or b"") for key, text in secret.data.items()}
-        self.reports, self.links = {}, {}
+        self.reports, self.links, self.taken = {}, {}, {}
         for key, text in secret.metadata.annotations.items():
             with suppress(msgspec.DecodeError):  # its writer will miss it, and write it again
                 if key.startswith(REPORT):
                     self.reports[key] = msgspec.json.decode(text, type=Report)
+                elif key == TAKEN:
+                    self.taken = msgspec.json.decode(text, type=dict[str, bool])
                 elif key == LINKS:
                     self.links = msgspec.json.decode(text, type=dict[str, str])
         self._changed()

@@ -1,7 +1,7 @@
 """The mirrors of one replica: connects the store, the API and the Secret."""
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 import structlog
@@ -15,8 +15,9 @@ from peerd.mirror.keeper import Keeper
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.kubeconfigs import mirror_name
 from peerd.mirror.readers import Readers
-from peerd.mirror.secret import LINKS, RETRIED, MirrorSecret, Report
+from peerd.mirror.secret import LINKS, RETRIED, TAKEN, MirrorSecret, Report
 from peerd.mirror.store import MirrorStore
+from peerd.model.changes import Change, UptakeChange
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
@@ -48,11 +49,14 @@ class Mirrors:
         permit: Permit,
         clock: Clock,
         of_link: Callable[[ObjectKey], Knowledge],
+        emit: Callable[[Sequence[Change]], None] = lambda _changes: None,
     ) -> None:
         self._config = config
         self._permit = permit
         self._clock = clock
         self._of_link = of_link
+        self._emit = emit
+        self._told: dict[str, bool] | None = None
         self._store = MirrorStore()
         self.readers = Readers(replica, config.system_namespace)
         self._keeper = Keeper(self.readers, clock)
@@ -62,7 +66,7 @@ class Mirrors:
         self._clusters: dict[str, str] = {}  # by link
         self._links: dict[str, list[str]] = {}  # by the mirror's name
         self._untaken_since: dict[str, float] = {}
-        self._retried_at = clock.monotonic()
+        self._retried_at = self._no_istiod_at = clock.monotonic()
         self._is_leaving = False
 
     async def committed(self, commit: Commit) -> None:
@@ -84,6 +88,7 @@ class Mirrors:
         return bound
 
     async def run(self) -> None:
+        self._tell_derivation()
         async with asyncio.TaskGroup() as tasks:
             if self._config.mirror_addr:
                 tasks.create_task(self._keep_secret())
@@ -148,7 +153,26 @@ class Mirrors:
             return "the peer has not answered since peerd started, so istiod may keep what it had before"
         return f"no istiod runs, or one does not reach {self._keeper.url}"
 
+    def _uptake(self) -> dict[str, bool]:
+        """Return what the Secret should record as taken. Only a gap that lasts changes an earlier verdict."""
+        taken, now = {}, self._clock.monotonic()
+        for name, links in self._links.items():
+            cluster = self._clusters[links[0]]
+            is_read = any(map(self.readers.count, filter(None, self._keeper.entries_of(name).values())))
+            if now - max(self._untaken_since.get(name, now), self._no_istiod_at) > _UNREAD:
+                if is_read:
+                    taken[cluster] = False
+            elif is_read or cluster in self.secret.taken:
+                taken[cluster] = self._keeper.is_taken(name) or self.secret.taken.get(cluster, True)
+        return taken
+
+    def _tell_derivation(self) -> None:
+        if self._told != self.secret.taken:
+            self._told = self.secret.taken
+            self._emit([UptakeChange(self._told)])
+
     def _secret_changed(self) -> None:
+        self._tell_derivation()
         self._keeper.update(self.secret.entries, self.secret.metadata.annotations)
         self.readers.stored(self.secret.reports)
         self._api.accept(entry.credentials for entry in self.secret.entries.values() if entry)
@@ -187,6 +211,8 @@ class Mirrors:
         }
         unheard = tuple(name for name, peer in peers.items() if not peer.is_heard)
         self.readers.update(Report(readers, unheard), now)
+        if not self.readers.istiods:
+            self._no_istiod_at = now
         self._keeper.follow_readers(peers)
         self._api.send_elsewhere({name for name, peer in peers.items() if peer.is_heard_elsewhere})
         self._untaken_since = {
@@ -205,6 +231,8 @@ class Mirrors:
         annotations, data = self.readers.annotations(), self._keeper.wake()
         if self._permit.remaining() > 0:
             data = self._keeper.changes(self._peers()) | data
+            if (taken := self._uptake()) != self.secret.taken:
+                annotations[TAKEN] = msgspec.json.encode(taken).decode()
             if self._clusters != self.secret.links:
                 annotations[LINKS] = msgspec.json.encode(self._clusters).decode()
             now = self._clock.monotonic()

@@ -8,13 +8,15 @@ import pytest
 from peerd.derive.commit import Commit
 from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.watched_server import WatchedServer
+from peerd.mirror.api import MirrorApi
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.service import Mirrors
 from peerd.model.config import ServeConfig
 from peerd.model.mirror import Mirror
 from tests.simulation.loop import SimClock
-from tests.support.builders.kube_objects import SYSTEM
+from tests.support.builders.kube_objects import SYSTEM, pod
 from tests.support.fakes.fake_apiserver import kinds
+from tests.support.rigs.clusters import put
 from tests.support.rigs.virtual import virtual
 from tests.support.waiting import background
 
@@ -47,3 +49,40 @@ async def test_a_mirror_that_stays_unread_is_a_problem_of_its_link(address, forb
     assert cause in problem.message
     assert mirrors.untaken_links() == {"links/west", "links/new"}
     assert api.objects("Secret") == stored, "nothing is written at rest"
+
+
+@virtual
+async def test_only_a_lasting_gap_changes_whether_a_mirror_counts_as_taken(monkeypatch):
+    api, told = kinds.cluster(), []
+
+    async def run_new_peerd(istiods, readers, seconds):
+        mirrors = Mirrors(
+            ServeConfig(source="kube", state_dir="unused", mirror_addr=":1"),
+            WatchedServer(api.transport(), SYSTEM, Random(1)),
+            replica="a",
+            permit=AlwaysAllowed(),
+            clock=SimClock(asyncio.get_running_loop()),
+            of_link=lambda _key: Knowledge(),
+            emit=lambda changes: told.extend(change.taken for change in changes),
+        )
+        monkeypatch.setattr(
+            MirrorApi, "readers", lambda _: {e: [readers] for e in mirrors.secret.entries.values()}
+        )
+        mirrors.readers.apply(
+            put("Pod", pod(f"i{n}", "istiod", "10.0.0.1", namespace=SYSTEM)) for n in range(istiods)
+        )
+        await mirrors.committed(Commit(1, mirrors=(("links/west", Mirror("west")),)))
+        told.clear()
+        async with background(mirrors.secret.run()):
+            await mirrors.secret.tried.wait()
+            async with background(mirrors.run()):
+                await asyncio.sleep(seconds)
+        return [taken.get("west") for taken in told]
+
+    assert await run_new_peerd(istiods=1, readers=0, seconds=5) == [None]
+    assert await run_new_peerd(istiods=1, readers=1, seconds=3) == [None, True]
+    assert await run_new_peerd(istiods=2, readers=0, seconds=80) == [True], "a rollout"
+    assert await run_new_peerd(istiods=0, readers=0, seconds=100) == [True], "proxies keep what they have"
+    assert await run_new_peerd(istiods=2, readers=1, seconds=100) == [True, False]
+    assert await run_new_peerd(istiods=2, readers=2, seconds=10) == [False, True]
+    assert await run_new_peerd(istiods=2, readers=0, seconds=100) == [True, None]
