@@ -91,14 +91,12 @@ class Team:
         trees = at_once(lambda cluster: cluster.get("deployment", "peerd", SYSTEM), self.clusters)
         return {tree and tree["spec"]["template"]["spec"]["containers"][0]["image"] for tree in trees}
 
-    def set_global_names(self, value):
+    def configure(self, global_names="on", replicas=2):
         def change(cluster):
-            release = "peerd", f"--namespace={SYSTEM}"
-            values = json.loads(helm(cluster, "get", "values", *release, "--output=json"))
-            if values["settings"].get("global-names", "on") != value:
-                chart, setting = ROOT / "manifests/charts/peerd", f"settings.global-names={value}"
-                helm(cluster, "upgrade", *release, chart, "--reuse-values", "--set-string", setting)
-                cluster.settle(cluster.peerd())
+            values = f"--set-string=settings.global-names={global_names}", f"--set=replicas={replicas}"
+            chart = ROOT / "manifests/charts/peerd"
+            helm(cluster, "upgrade", "peerd", chart, f"--namespace={SYSTEM}", "--reuse-values", *values)
+            cluster.settle(cluster.peerd())
 
         at_once(change, self.clusters)
 

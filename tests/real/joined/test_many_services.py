@@ -25,16 +25,14 @@ def many(team, request):
     """Create the Services while an older one is called, and wait until each name has answered."""
     east, west, north = team.clusters
     names = list(NAMES)[: 2 if request.param == "on" else 1]
-    team.set_global_names(request.param)
+    team.configure(request.param, replicas=1)  # the probes of six replicas would fill a small machine
     for cluster in (west, north):
         cluster.kubectl("label", "pod", "one", "two", *(f"{name}=yes" for name in SERVICES))
     east.apply(shop.ingress(*(NAMES[name](one) for name in names for one in AT_THE_DOOR), name="many"))
-    trees = [shop.service(name, shop.EVERYWHERE | {"many": "yes"}) for name in SERVICES]
-    text = "\n".join(map(json.dumps, trees))
     try:
         with streaming(in_all_ways(east, [REMOTE], [west], names, rate=2)) as older:
             before, began = at_once(generated, team.clusters), time.monotonic()
-            at_once(lambda one: one.kubectl("create", "--filename=-", text=text), team.clusters)
+            create(team)
             print(f"\nthe API servers had the Services after {time.monotonic() - began:.0f} s")
             for name in names:
                 _until_all_answer(east, list(map(NAMES[name], SERVICES)))
@@ -45,12 +43,25 @@ def many(team, request):
         remove(team)
 
 
+def create(team):
+    """Only east imports them. The clusters may share one machine, and east's work is what we measure."""
+    trees = [shop.service(name, shop.EVERYWHERE | {"many": "yes"}) for name in SERVICES]
+    for tree in trees:
+        tree["metadata"]["annotations"] = {"peering.peerd.io/export-to": team.east.id}
+    parts = ["\n".join(map(json.dumps, trees[first::5])) for first in range(5)]
+
+    def send(cluster):
+        at_once(lambda text: cluster.kubectl("create", "--validate=false", "--filename=-", text=text), parts)
+
+    at_once(send, team.clusters)
+
+
 def remove(team):
     path = f"/api/v1/namespaces/{NAMESPACE}/services?labelSelector=many"
     at_once(lambda cluster: cluster.kubectl("delete", f"--raw={path}"), team.clusters)
     team.east.kubectl("delete", "httproute", "many")
-    team.set_global_names("on")
     until(lambda: all(len(generated(one)) < 100 for one in team.clusters), "peerd has tidied up", 600, 10)
+    team.configure()
 
 
 def _until_all_answer(cluster, hosts):
@@ -66,6 +77,13 @@ def _until_all_answer(cluster, hosts):
         return True
 
     until(is_done, "all Services answer", 600, pause=2)
+
+
+def _until_status_is_written(cluster):
+    """So each fault meets a cluster at rest."""
+    pod = cluster.pods(cluster.peerd())[0]["metadata"]["name"]
+    path = f"--raw=/api/v1/namespaces/{SYSTEM}/pods/{pod}:15014/proxy/metrics"
+    until(lambda: "\npeerd_writes_pending 0" in cluster.kubectl("get", path), "no write waits", 600, pause=3)
 
 
 def _failed_probes(cluster, since):
@@ -108,6 +126,8 @@ def test_calls_leave_a_peer_that_is_cut_off(team, many, has_api):
     with streaming(plans) as streams, nullcontext() if has_api else faults.api_server_away(east, readers):
         for lost, other in ((first, second), (second, first), (first, second)):
             streams.at_rest()
+            if has_api:
+                _until_status_is_written(east)
             with faults.cut_off(lost, faults.VANISH, [east, other]) as fault:
                 time.sleep(18)  # a call needs 5 s to fail
                 seen = streams.calls(fault.began)

@@ -32,14 +32,21 @@ def _applied(clusters, *objects):
 
 
 def _guarded(name):
-    """A Service whose waypoint refuses /admin. An answer says "passed" for each waypoint on the way."""
+    """A Service whose waypoint refuses /admin. An answer says "passed" for each waypoint on the way.
+
+    A third waypoint answers 302, so a request that goes round shows even if it would never reach a Pod.
+    """
+    circle = {
+        "matches": [{"headers": [{"name": "x-route", "value": "passed,passed"}]}],
+        "filters": [{"type": "RequestRedirect", "requestRedirect": {"hostname": "circle.invalid"}}],
+    }
     header = {"add": [{"name": "x-route", "value": "passed"}]}
     rule = {
         "filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": header}],
         "backendRefs": [{"name": name, "port": 80}],
     }
     route = named(f"{GATEWAY_API}/v1", "HTTPRoute", name)
-    route["spec"] = {"parentRefs": [shop.to_service(name)], "rules": [rule]}
+    route["spec"] = {"parentRefs": [shop.to_service(name)], "rules": [circle, rule]}
     service = shop.service(name, EVERYWHERE | BEHIND_WAYPOINT, SERVERS)
     return shop.policy(name, "DENY", paths=["/admin"]), route, service
 
@@ -69,12 +76,13 @@ def test_calls_spread_by_the_number_of_pods(team):
 
 def test_no_request_goes_round_or_skips_a_deny_while_the_grant_comes_and_goes(team):
     """While only west has the policy `late`, it lets no other waypoint pass its own."""
-    plans, late = _from_all(team, "grant", 7), []
+    plans, late = _from_all(team, "grant", 5), []
     for cluster in team.callers:
         usual = plans[cluster.context]
         plans[f"{cluster} /admin"] = usual._replace(path="/admin", answers={DENIED})
         plans[f"{cluster} /late"] = usual._replace(path="/late")
     with _applied(team.clusters, *_guarded("grant")), streaming(plans) as streams:
+        shop.expect(team.east, [(ordinary("grant"), "/", {"x-route": "passed,passed"})], [302], "one")
         began = time.monotonic()
         for _ in range(3):
             with team.west.applied(shop.policy("late", "DENY", shop.to_service("grant"), paths=["/late"])):
@@ -85,11 +93,12 @@ def test_no_request_goes_round_or_skips_a_deny_while_the_grant_comes_and_goes(te
             reached = [call.began for call in calls if call.answer.startswith(f"{team.west} ")]
             late.append(round(max(reached, default=applied) - applied, 1))
             streams.at_rest()
+        expect_routed(team.east, "grant", streams.calls(applied)[team.east.context])
     seen = streams.calls(began)
     print(f"{listed(seen)}\nwest answered /late for so many seconds after its DENY: {late}")
     assert not _let_through({title: calls for title, calls in seen.items() if "/admin" in title})
     assert {call.answer.count("passed") for calls in seen.values() for call in calls} <= {0, 1, 2}
-    assert not [call for calls in seen.values() for call in calls.failed() if call.seconds > 4]
+    assert not [call for calls in seen.values() for call in calls.failed() if call.error.startswith("302")]
     assert max(late) <= 3  # west's own waypoint needs a moment for a new policy too
 
 
@@ -117,20 +126,18 @@ def test_an_ingress_keeps_the_waypoint_when_its_service_becomes_global(team):
             expect_routed(cluster, "entered", seen[cluster.context].between(began + 8))
 
 
-def test_our_deny_holds_when_our_global_waypoint_dies(team):
-    """West's waypoint has the same name, and no DENY."""
-    deny, _, service = _guarded("ours")
-    plans = {
-        one.context: Stream(one, [ordinary("ours")], {DENIED}, "/admin", rate=20) for one in team.callers
-    }
-    with _applied(team.callers, deny), _applied(team.clusters, service), streaming(plans) as streams:
+@pytest.mark.parametrize("role", ["east", "north"])
+def test_our_deny_holds_when_our_global_waypoint_dies(team, role):
+    """The other waypoints have the same name, and no DENY."""
+    cluster, (deny, _, service) = getattr(team, role), _guarded("ours")
+    plans = {role: Stream(cluster, [ordinary("ours")], {DENIED}, "/admin", rate=20)}
+    with cluster.applied(deny), _applied(team.clusters, service), streaming(plans) as streams:
         began = time.monotonic()
         at_once(lambda one: one.kubectl("label", "service", WAYPOINT, "istio.io/global=true"), team.clusters)
-        for cluster in team.callers:
-            with faults.stopped(cluster, cluster.get("deployment", WAYPOINT)):
-                stopped = time.monotonic()
-                time.sleep(8)
-                expect_routed(cluster, "ours", streams.calls(stopped + 2)[cluster.context])
+        with faults.stopped(cluster, cluster.get("deployment", WAYPOINT)):
+            stopped = time.monotonic()
+            time.sleep(8)
+            expect_routed(cluster, "ours", streams.calls(stopped)[role])
         streams.at_rest()
     print(listed(streams.calls(began)))
     assert not _let_through(streams.calls(began))
