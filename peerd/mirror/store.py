@@ -23,6 +23,10 @@ PLURALS = ("namespaces", "nodes", "gateways", "services", "pods", "endpointslice
 """Each kind refers only to earlier ones."""
 _ORDER = ("configmaps", *PLURALS)  # not every istiod watches ConfigMaps
 
+# Gateways and Pods carry the calls. And istiod computes a Pod again when its slice goes, which costs a search
+# of all Services in the namespace.
+_DELETIONS = ("gateways", "pods", "endpointslices", "services", "nodes", "namespaces", "configmaps")
+
 Event = tuple[bytes, bytes]
 """The type and the object."""
 
@@ -91,13 +95,13 @@ class MirrorStore:
         self._collections: defaultdict[tuple[str, str], Collection] = defaultdict(Collection)
 
     async def apply(self, changes: Iterable[tuple[MirrorKey, Mirrored | None]]) -> None:
-        """Add each object before those that refer to it, and delete it after them."""
+        """Add each object before those that refer to it. Then delete the others, the most urgent first."""
         work = Slice()
         steps: defaultdict[tuple[int, str, str], list[tuple[MirrorKey, Mirrored | None]]] = defaultdict(list)
         for change in changes:
             (cluster, plural, _, _), record = change
-            rank = _ORDER.index(plural)
-            steps[2 * len(_ORDER) - rank if record is None else rank, cluster, plural].append(change)
+            rank = len(_ORDER) + _DELETIONS.index(plural) if record is None else _ORDER.index(plural)
+            steps[rank, cluster, plural].append(change)
             await work.pause()
         for (_, cluster, plural), step in sorted(steps.items()):
             place = mirror_name(cluster), plural

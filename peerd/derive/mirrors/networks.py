@@ -115,7 +115,8 @@ class MirrorNetworks:
     def _objects(self, ctx: Context, cluster: str, peer: _Peer) -> dict[MirrorKey, MirrorGateway]:
         """Istiod tells the gateways of all clusters apart by name and address."""
         ways = [(peer.network, ENVOYS), (private_network(cluster), ENVOYS)]
-        if not ctx.same(self.switched_off):
+        # A gateway that comes or goes makes istiod send each Envoy its whole configuration.
+        if self._mesh.settings.global_names and not ctx.same(self.switched_off):
             ways.append((switched_network(cluster), ENVOYS))
         if peer.network_of_ztunnels != peer.network:
             ways.append((private_network(cluster), ZTUNNELS))

@@ -152,7 +152,7 @@ async def test_a_watch_ends_without_an_error_so_that_istiod_does_not_wait(replic
         assert answer.connection.is_sent_away
 
 
-async def test_an_object_comes_before_those_that_need_it_and_goes_after_them():
+async def test_an_object_comes_before_those_that_need_it_and_pods_go_before_their_slice():
     mirrors, watch = store.MirrorStore(), store.Watch()
     await mirrors.apply(pods("old"))
     with (
@@ -163,12 +163,9 @@ async def test_an_object_comes_before_those_that_need_it_and_goes_after_them():
         endpoints = ("west", "endpointslices", "shop", "slice"), MirrorSlice("web", (), ())
         namespace = ("west", "namespaces", "", "shop"), MirrorNamespace(())
         await mirrors.apply([*pods("old", record=None), endpoints, *pods("new"), namespace])
-    assert [json.loads(text)["metadata"]["name"] for _, text in watch.events] == [
-        "shop",
-        "new",
-        "slice",
-        "old",
-    ]
+        await mirrors.apply([(namespace[0], None), (endpoints[0], None), *pods("new", record=None)])
+    names = [json.loads(text)["metadata"]["name"] for _, text in watch.events]
+    assert names == ["shop", "new", "slice", "old", "new", "slice", "shop"]
 
 
 async def test_50000_pods_leave_time_for_other_work(replica):
