@@ -32,7 +32,6 @@ from tests.support.rigs.bare_istiod.objects import create, endpoint_slice
 PODS_OF_A_SERVICE = 5
 _PODS_OF_A_NODE = 49  # the Pods of a Service land in several zones
 _SERVICES_OF_A_POD = 10
-_ISTIO = "networking.istio.io"
 _FLAGS = installed_flags(RunMode.ADDON)
 
 Kinds = Sequence[Sequence[Tree]]
@@ -48,10 +47,8 @@ class Site:
     server: ApiServer
     api: aiohttp.ClientSession
     ca: istiod_stand_in.Istiod
-    links: int = 0
 
     def link(self, peers: int) -> None:
-        self.links = peers
         for n in range(peers):
             link = yaml.safe_load(GATEWAY % (n, n, n, address(n), PORT))
             create(self.server, link | {"status": {"addresses": link["spec"]["addresses"]}})
@@ -80,15 +77,10 @@ class Site:
             return len((await answer.json()).get("data", ()))
 
     async def generated(self) -> int:
-        kinds = (
-            (_ISTIO, "serviceentries"),
-            (_ISTIO, "workloadentries"),
-            ("gateway.networking.k8s.io", "gateways"),
-        )
-        return sum([await self._count(*kind) for kind in kinds]) - self.links
+        return await self._count("serviceentries") + await self._count("workloadentries")
 
-    async def _count(self, group: str, plural: str) -> int:
-        async with self.api.get(f"/apis/{group}/v1/{plural}?limit=1") as answer:
+    async def _count(self, plural: str) -> int:
+        async with self.api.get(f"/apis/networking.istio.io/v1/{plural}?limit=1") as answer:
             page: dict[str, Any] = await answer.json()
         return len(page["items"]) + int(page["metadata"].get("remainingItemCount", 0))
 
@@ -133,6 +125,10 @@ def ordinary(pods: int, *, only_global: bool = False) -> Kinds:
     """Return a cluster with EndpointSlices. With *only_global*, leave out other Services and their Pods."""
     kinds = cluster.manifests(pods // _PODS_OF_A_NODE + 1, pods // PODS_OF_A_SERVICE, pods)
     namespaces, nodes, services, all_pods = map(list, kinds)
+    for owner in services:
+        owner["metadata"]["labels"].pop(
+            "solo.io/service-scope", None
+        )  # it would keep the ordinary name local
     if only_global:
         services = services[:: cluster.GLOBAL_SHARE]
     members = by_service(all_pods)

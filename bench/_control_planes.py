@@ -76,13 +76,14 @@ def run_peerd(
 ) -> Running:
     """Start a peerd with an empty state directory, like a new Pod. It serves its peers on the port *peer*."""
     xds, any_port, web, plain = free_ports(4)
-    command = [
-        str(PEERD), "serve", "--source", f"kube:{kubeconfig}", "--cluster-id", cluster,
-        "--ca-dir", str(root / "certs" / cluster), "--state-dir", tempfile.mkdtemp(dir=root),
-        "--xds-addr", f"127.0.0.1:{xds}", "--peer-addr", f"127.0.0.1:{peer or any_port}",
-        "--http-addr", f"127.0.0.1:{web}", "--insecure-plaintext-addr", f"127.0.0.1:{plain}",
-        "--log-level", "warning", *flags,
+    usual = [
+        f"--source=kube:{kubeconfig}", f"--cluster-id={cluster}", f"--ca-dir={root / 'certs' / cluster}",
+        f"--state-dir={tempfile.mkdtemp(dir=root)}", f"--xds-addr=127.0.0.1:{xds}",
+        f"--peer-addr=127.0.0.1:{peer or any_port}", f"--http-addr=127.0.0.1:{web}",
+        f"--insecure-plaintext-addr=127.0.0.1:{plain}", "--log-level=warning",
     ]  # fmt: skip
+    by_name = {flag.partition("=")[0]: flag for flag in (*usual, *flags)}
+    command = [str(PEERD), "serve", *by_name.values()]
     return Running(command, web, plain, xds)
 
 

@@ -110,11 +110,11 @@ class Trial:
             await _at_least(self._ours.mirror_ids, self._peers)
             if way == NAMES:
                 async with self._ours.istiod():  # it gives the ServiceEntries their addresses
-                    await _at_least(self._ours.generated, self._services * (2 + self._peers))
+                    await _at_least(self._ours.generated, self._services * (1 + self._peers))
                     await asyncio.sleep(SETTLE_SECONDS)
             await self._istiods(way)
             self._note(way, "peerd-memory", peerd.mib("VmRSS"), "MiB")
-            self._note(way, "written-objects", await self._ours.generated(), "objects")
+            self._note(way, "written-entries", await self._ours.generated(), "objects")
 
     def added(self, way: str, row: str) -> float:
         return statistics.median(self._samples[way, row]) - statistics.median(self._samples[ALONE, row])
@@ -184,7 +184,7 @@ async def real_peers(root: Path, pods: int) -> AsyncIterator[tuple[list[Site], f
             await asyncio.sleep(SETTLE_SECONDS)
             fixed = peerd.mib("VmRSS")
         for number, peer in enumerate(peers):
-            await enter(peer.peerd(f"--peer-addr={address(number)}:{PORT}"))
+            await enter(peer.peerd(f"--peer-addr={address(number)}:{PORT}", "--log-level=error"))
         with helper("bench._gateways", root, peers=PEERS):
             yield peers, fixed
 
