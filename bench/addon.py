@@ -37,7 +37,7 @@ from tests.support.waiting import until
 PODS, PEERS, REPLICAS = 10_000, 2, 2
 BAR = 0.2
 FAKE = ((2, 5_000, 0), (100, 20, 0), (10, 20, 1), (30, 20, 1))  # peers, Services, global names
-STARTS, CHANGES = 3, 3
+CHANGES = 3
 SETTLE_SECONDS, PATIENCE = 5.0, 600.0
 ALONE, SECRETS, MIRRORS, NAMES = "alone", "remote-secrets", "mirrors", "global-names"
 _HOST = re.compile(r"[^/]+/(app-|s)(\d+)\.[^.]+\.svc\.cluster\.local")
@@ -83,23 +83,23 @@ Changes = Callable[[Weights], AsyncIterator[tuple[str, float]]]
 class Trial:
     """The samples of our cluster, for each way to give istiod the same peers."""
 
-    def __init__(self, ours: Site, peers: int, services: int, changes: Changes, starts: int) -> None:
+    def __init__(self, ours: Site, peers: int, services: int, changes: Changes) -> None:
         self._ours, self._peers, self._services = ours, peers, services
-        self._changes, self._starts = changes, starts
+        self._changes = changes
         self._weight = peers * services * PODS_OF_A_SERVICE
         self._samples: dict[tuple[str, str], list[float]] = defaultdict(list)
         self._units: dict[str, str] = {}
 
     async def alone(self) -> None:
         async with self._ours.addon(global_names=False) as peerd:
-            await self._istiods(ALONE)
+            await self._istiod(ALONE)
             self._note(ALONE, "peerd-memory", peerd.mib("VmRSS"), "MiB")
         self._ours.link(self._peers)
 
     async def remote_secrets(self, peers: Sequence[Site]) -> None:
         secrets = [remote_secret(peer.name, peer.server) for peer in peers]
         create(self._ours.server, *secrets)
-        await self._istiods(SECRETS)
+        await self._istiod(SECRETS)
         for secret in secrets:
             self._ours.server.admin.delete(secret)
 
@@ -112,7 +112,7 @@ class Trial:
                 async with self._ours.istiod():  # it gives the ServiceEntries their addresses
                     await _at_least(self._ours.generated, self._services * (1 + self._peers))
                     await asyncio.sleep(SETTLE_SECONDS)
-            await self._istiods(way)
+            await self._istiod(way)
             self._note(way, "peerd-memory", peerd.mib("VmRSS"), "MiB")
             self._note(way, "written-entries", await self._ours.generated(), "objects")
 
@@ -123,23 +123,22 @@ class Trial:
         for (way, row), samples in self._samples.items():
             figures.quantile(f"{prefix}{way}-{row}", samples, 0.5, self._units[row])
 
-    async def _istiods(self, way: str) -> None:
+    async def _istiod(self, way: str) -> None:
         note = partial(self._note, way)
-        for start in range(self._starts):
-            async with self._ours.istiod() as istiod:
-                with following(ztunnel := Weights(istiod.plain)):
-                    note("istiod-ready", istiod.ready_seconds, "s")
-                    if way != ALONE:
-                        note("all-at-ztunnel", await ztunnel.until(self._weight) - istiod.started, "s")
-                    await asyncio.sleep(SETTLE_SECONDS)
-                    note("load", os.getloadavg()[0], "tasks")
-                    note("istiod-start-cpu", cpu_seconds(istiod.process.pid), "s")
-                    note("istiod-memory", istiod.mib("VmRSS"), "MiB")
-                    note("istiod-live-heap", await istiod.live_heap(), "MiB")
-                    if way != ALONE and start == 0:
-                        async for row, seconds in self._changes(ztunnel):
-                            note(row, seconds * 1000, "ms")
-                        await ztunnel.until(self._weight)
+        async with self._ours.istiod() as istiod:
+            with following(ztunnel := Weights(istiod.plain)):
+                note("istiod-ready", istiod.ready_seconds, "s")
+                if way != ALONE:
+                    note("all-at-ztunnel", await ztunnel.until(self._weight) - istiod.started, "s")
+                await asyncio.sleep(SETTLE_SECONDS)
+                note("load", os.getloadavg()[0], "tasks")
+                note("istiod-start-cpu", cpu_seconds(istiod.process.pid), "s")
+                note("istiod-memory", istiod.mib("VmRSS"), "MiB")
+                note("istiod-live-heap", await istiod.live_heap(), "MiB")
+                if way != ALONE:
+                    async for row, seconds in self._changes(ztunnel):
+                        note(row, seconds * 1000, "ms")
+                    await ztunnel.until(self._weight)
 
     def _note(self, way: str, row: str, value: float, unit: str) -> None:
         print(f"{way}: {row} {value:.4g} {unit}", flush=True)
@@ -193,7 +192,7 @@ async def compare(figures: Figures, peers: Sequence[Site], pods: int, fixed: flo
     """The bar is for what the peers add. peerd's *fixed* memory does not grow with them."""
     services = pods // PODS_OF_A_SERVICE // cluster.GLOBAL_SHARE
     async with site(peers[0].root, "bench", "ours", ordinary(pods, only_global=True)) as ours:
-        trial = Trial(ours, len(peers), services, partial(delete_pods, peers[0], pods), STARTS)
+        trial = Trial(ours, len(peers), services, partial(delete_pods, peers[0], pods))
         await trial.alone()
         await trial.remote_secrets(peers)
         await trial.mirrors(MIRRORS)
@@ -213,7 +212,7 @@ async def with_fake_peers(figures: Figures, root: Path, peers: int, services: in
         "bench._peers", root, peers=peers, names=services, distinct=False, healthy=PODS_OF_A_SERVICE
     ) as fake:
         async with site(root, "bench", "ours", like_fake_peers(services)) as ours:
-            trial = Trial(ours, peers, services, partial(empty_services, fake), 1)
+            trial = Trial(ours, peers, services, partial(empty_services, fake))
             await trial.alone()
             await trial.mirrors(MIRRORS)
             if names:
