@@ -11,7 +11,7 @@ from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.names.global_names import PREFER_REGION, global_load_balancing
+from peerd.derive.names.global_names import PREFER_REGION, GlobalName, global_load_balancing
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -53,6 +53,7 @@ class AddonLimits:
             engine.derive_many("limits of mode addon", self._names.scoped, self._check),
             engine.derive_many("waypoints that an ingress may skip", labelled, self._check_ingress),
             engine.derive_many("dead addresses in use", given.gateways.remote, self._check_addresses),
+            engine.derive_many("ports of only some clusters", self._names.names, self._check_ports),
         )
 
     def _check_ingress(self, ctx: Context, _key: str, service: Service) -> dict[str, Diagnostic]:
@@ -82,6 +83,16 @@ class AddonLimits:
             [AddonProblem.DeadAddressStillUsed(where, "spec.addresses", some_of(dead))] if dead else []
         )
 
+    def _check_ports(self, _ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
+        """Report the ports that a name of peers loses. A Service of our own would report the conflict."""
+        lost = {str(port.number) for port in name.ports if port.number not in name.common_ports}
+        if not lost or name.own or is_narrow(name.name) or not self._has_global_names:
+            return {}
+        where = f"Namespace/{name.namespace}"
+        return keyed(
+            [AddonProblem.PortNotInAllPeers(where, "(imports)", name.host, some_of(lost))], name.host
+        )
+
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         if is_narrow(key):
             return {}
@@ -98,10 +109,12 @@ class AddonLimits:
             )
         problems = keyed(self._of_labels(ctx, scoped))
         if scoped.reach.takeover:
-            return problems | keyed(self._of_local_name(ctx, scoped.info))
+            problems |= keyed(self._of_local_name(ctx, scoped.info))
+            if self._scope.is_global(ctx, scoped.info):
+                return problems
         if name is None or not self._has_global_names:
             return problems
-        is_spread = name.distribution.lower() == "any"
+        is_spread = name.distribution.lower() == "any" or any(self._are_near(ctx, scoped.info, name.key))
         field = self._takes_our_calls(ctx, name.key) or (DISTRIBUTION.field if is_spread else "")
         return problems | keyed(
             [AddonProblem.GlobalNameStaysHere(scoped.info.where, field, name.host)] if field else []
@@ -124,7 +137,7 @@ class AddonLimits:
         distribution = DISTRIBUTION.read(*self._metadata(ctx, info))
         if mode is Mode.UNSPECIFIED and self._is_ignored(ctx, info, distribution):
             yield AddonProblem.DistributionIgnored(info.where, DISTRIBUTION.field, host, distribution)
-        if not info.service.addresses and self._has_far_peers(ctx, info):
+        if not info.service.addresses and not all(self._are_near(ctx, info, info.key)):
             yield NameProblem.TakeoverHeadless(info.where, TAKEOVER.field, host, "network")
         own = self._names.traffic.of(ctx, info, host)
         for route in dict.fromkeys((*own, *ctx.find(self._names.traffic.to_subsets, host))):
@@ -169,9 +182,10 @@ class AddonLimits:
         name = ctx.get(self._names.names, info.key)
         return name is not None and name.peers
 
-    def _has_far_peers(self, ctx: Context, info: ServiceInfo) -> bool:
-        links = (found.peer for found in ctx.find(self._names.definitions, info.key) if found.peer)
-        return any(ctx.get(self._names.flat_imports, (link, str(info.object))) is None for link in links)
+    def _are_near(self, ctx: Context, info: ServiceInfo, key: str) -> list[bool]:
+        """Return, for each peer that has the name *key*, whether we call its Pods directly."""
+        links = (found.peer for found in ctx.find(self._names.definitions, key) if found.peer)
+        return [ctx.get(self._names.flat_imports, (link, str(info.object))) is not None for link in links]
 
     def _metadata(self, ctx: Context, info: ServiceInfo) -> tuple[Metadata | None, Metadata | None]:
         """Return that of a Service and of its Namespace."""

@@ -96,14 +96,17 @@ class Nearness:
         return _outdone(far, wish.scopes, ctx.find(self._callers, ONLY)) or None
 
     def _check(self, ctx: Context, key: str, wish: _Preference) -> dict[str, Diagnostic]:
-        """Report the peers that share all calls, although some callers are nearer to one of them."""
+        """Report the peers that share all calls, although some callers would choose otherwise."""
         callers = ctx.find(self._callers, ONLY)
         if len(callers) <= 1 or Scope.REGION not in wish.scopes:
             return {}
         peers = [to for to in self._imports(ctx, key, wish) if not (wish.by_istiod and to.is_direct)]
         outdone = _outdone(peers, wish.scopes, callers)
+        is_common = all(_outdone(peers, wish.scopes, [place]).keys() == outdone.keys() for place in callers)
         peers = [to for to in peers if to.origin.peer not in outdone and _is_usable(to)]
-        if all(len({_closeness(to, wish.scopes, [place]) for to in peers}) <= 1 for place in callers):
+        if is_common and all(
+            len({_closeness(to, wish.scopes, [place]) for to in peers}) <= 1 for place in callers
+        ):
             return {}
         where, field = f"Service/{wish.service}", "spec.trafficDistribution"
         clusters = some_of({to.origin.cluster for to in peers})

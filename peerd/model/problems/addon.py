@@ -65,6 +65,10 @@ class AddonProblem(Area):
         "label the Service istio.io/global=true in place of solo.io/service-scope, and call its"
         " cluster-local name",
     )
+    PortNotInAllPeers = Warn[str, str](
+        "calls to {host} may fail on port {ports}, which only some peers have",
+        "give the Service the same ports in all clusters",
+    )
     ScopeOverridesGlobalLabel = Warn[str](
         "{host} does not reach other clusters: solo.io/service-scope wins over istio.io/global, and gives"
         " only a global name",

@@ -13,7 +13,7 @@ clusters:
     - Pods shop/reviews: 2
   east: []
 links:
-  - east -> north
+  - east -> north: {addresses: [198.51.100.30]}
   - east -> west as first: {created: 2026-01-01T00:00:00Z, addresses: [198.51.100.20]}
   - east -> west as second: {created: 2026-02-01T00:00:00Z, addresses: [198.51.100.21]}
 ask: {east calls reviews.shop.mesh.internal: "north 1/2, west 1/2"}

@@ -46,7 +46,7 @@ from tests.support.rigs.clusters import Cluster, Exports, exports_to, gone, impo
 
 SYSTEM = "istio-system"
 _LINK = re.compile(r"(\S+) -> (\S+)(?: as (\S+))?")
-_QUESTION = re.compile(
+QUESTION = re.compile(
     r"(?P<cluster>\S+)(?: at (?P<region>[^/ ]+)/(?P<zone>\S+))?(?: on (?P<node>\S+))?(?: in (?P<ns>\S+))?"
     r" calls (?P<host>[^:\s]+)(?::(?P<port>\d+))?"
 )
@@ -188,13 +188,13 @@ class Scenario:
         """Return the questions with a wrong answer. The answers are computed from *clusters*."""
         mismatches = []
         for question, expected in ask.items():
-            answer = self._answer(question, clusters)
+            answer = self.answer(question, clusters)
             if answer != expected:
                 mismatches.append(f"{question}: {answer}, not {expected}")
         return mismatches
 
-    def _answer(self, question, clusters):
-        parsed = _QUESTION.fullmatch(question)
+    def answer(self, question, clusters):
+        parsed = QUESTION.fullmatch(question)
         if parsed is None:
             raise ValueError(f"{question!r} is not a question; write `east calls a.b.mesh.internal:80`")
         name = parsed["cluster"]

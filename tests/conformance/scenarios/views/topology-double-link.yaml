@@ -53,10 +53,10 @@ start:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         endpoints:
-        - 2 in north, through 198.51.100.20:15008
+        - 2 in north, through 198.51.100.30:15008
         - 2 in west, through 198.51.100.20:15008
     ways:
-    - NetworkGateway/north/198.51.100.20/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
+    - NetworkGateway/north/198.51.100.30/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
     - NetworkGateway/west/198.51.100.20/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
     - NetworkGateway/west/198.51.100.21/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
     told:
@@ -73,10 +73,10 @@ the older one is stale, the newer one counts:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         endpoints:
-        - 2 in north, through 198.51.100.20:15008
+        - 2 in north, through 198.51.100.30:15008
         - 2 in west, through 198.51.100.21:15008
     ways:
-    - NetworkGateway/north/198.51.100.20/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
+    - NetworkGateway/north/198.51.100.30/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
     - NetworkGateway/west/198.51.100.20/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
     - NetworkGateway/west/198.51.100.21/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
     told:
@@ -93,8 +93,8 @@ only one is left:
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
         endpoints:
-        - 2 in north, through 198.51.100.20:15008
+        - 2 in north, through 198.51.100.30:15008
         - 2 in west, through 198.51.100.20:15008
     ways:
-    - NetworkGateway/north/198.51.100.20/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
+    - NetworkGateway/north/198.51.100.30/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest
     - NetworkGateway/west/198.51.100.20/15008 is spiffe://cluster.local/ns/istio-system/sa/eastwest

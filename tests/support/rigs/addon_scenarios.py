@@ -1,0 +1,61 @@
+"""Plays a YAML scenario with all clusters in mode addon, and asks the model of istiod."""
+
+from msgspec.structs import replace
+
+from peerd.model.address import Workload, ip_text
+from peerd.model.changes import IstiodChange, ObjectChange
+from peerd.model.mode import RunMode
+from tests.support.oracles.beside import SAFE, Seen, sent_by_istiod
+from tests.support.rigs.addon import FLAGS, IN_MESH, mirrors
+from tests.support.rigs.clusters import gone, node
+from tests.support.rigs.scenarios import QUESTION, Scenario
+
+
+class AddonScenario(Scenario):
+    """Every Namespace is in the mesh, as the Pods of scenarios are."""
+
+    def __init__(self, path):
+        super().__init__(path, mode=RunMode.ADDON)
+        for cluster in self.clusters.values():
+            cluster.apply([IstiodChange(SAFE)])
+
+    def ask(self, question):
+        """Return the answer, and the codes of the problems in the caller's cluster. The caller has a Node."""
+        name, region, zone = QUESTION.fullmatch(question).group("cluster", "region", "zone")
+        cluster = self.clusters[name]
+        cluster.apply([node("caller", region, zone) if region else gone("Node", "", "caller")])
+        return self._answer_in(name, question), {problem.code for problem in cluster.diagnostics.values()}
+
+    def _answer_in(self, name, question):
+        """The caller has istiod's view. The gateways of other clusters have that of their peerd."""
+        cluster, domain = self.clusters[name], self._settings[name].get("domain", "cluster.local")
+        served = sent_by_istiod(
+            self.objects(name), cluster.generated, name, FLAGS, domain, remotes=mirrors(cluster)
+        )
+        seen = Seen(cluster, {key: self._with_cluster(name, record) for key, record in served.items()})
+        return self.answer(question, self.clusters | {name: seen})
+
+    def _with_cluster(self, home, record):
+        """Istiod names only the gateway of a remote endpoint. Add the cluster that answers there."""
+        if not isinstance(record, Workload) or record.addresses or record.network_gateway is None:
+            return record
+        destination = record.network_gateway.destination
+        address = getattr(destination, "hostname", "") or ip_text(destination.address)
+        (peer,) = {
+            link.to
+            for link in self.links.values()
+            if link.home == home
+            for listed in self._objects[home]["Gateway", link.key].object.spec.addresses
+            if listed.value == address
+        }
+        return replace(record, cluster_id=peer)
+
+    def _apply(self, name, changes):
+        super()._apply(name, [*map(_in_mesh, (*self._new_namespaces(name, changes), *changes))])
+
+
+def _in_mesh(change):
+    if not isinstance(change, ObjectChange) or change.kind != "Namespace" or change.object is None:
+        return change
+    metadata = replace(change.object.metadata, labels=IN_MESH | change.object.metadata.labels)
+    return replace(change, object=replace(change.object, metadata=metadata))
