@@ -35,6 +35,9 @@ KINDS = {
 """The API version and kind of each plural."""
 
 _CREATED = "2200-01-01T00:00:00Z"  # where the oldest object wins, a mirror's must lose
+# Slices alone would give the same endpoints. But istiod computes a Pod that no selector matches again at each
+# change of any Service of its namespace, so 500 new Services would take it minutes.
+_MEMBER = "mirrored-for"
 _APP_PROTOCOLS = {
     AppProtocol.HTTP11: "http",
     AppProtocol.HTTP2: "http2",
@@ -50,14 +53,14 @@ def manifest(key: MirrorKey, record: Mirrored) -> _Tree:
     """Return the object without a `resourceVersion`."""
     _, plural, namespace, name = key
     version, kind = KINDS[plural]
-    body = _body(record)
+    body = _body(name, record)
     metadata = {"name": name, "uid": f"{namespace}/{name}", "creationTimestamp": _CREATED}
     if namespace:
         metadata["namespace"] = namespace
     return {"apiVersion": version, "kind": kind, **body, "metadata": metadata | body["metadata"]}
 
 
-def _body(record: Mirrored) -> _Tree:  # noqa: PLR0911 (one for each kind)
+def _body(name: str, record: Mirrored) -> _Tree:  # noqa: PLR0911 (one for each kind)
     match record:
         case MirrorConfig(trust_domain):
             return {"metadata": {}, "data": {"mesh": json.dumps({"trustDomain": trust_domain})}}
@@ -67,7 +70,7 @@ def _body(record: Mirrored) -> _Tree:  # noqa: PLR0911 (one for each kind)
             parts = {keys.REGION: place.region, keys.ZONE: place.zone, keys.SUBZONE: place.subzone}
             return {"metadata": {"labels": {label: value for label, value in parts.items() if value}}}
         case MirrorService():
-            return _service(record)
+            return _service(name, record)
         case MirrorPod():
             return _pod(record)
         case MirrorSlice():
@@ -76,7 +79,7 @@ def _body(record: Mirrored) -> _Tree:  # noqa: PLR0911 (one for each kind)
             return _gateway(record)
 
 
-def _service(service: MirrorService) -> _Tree:
+def _service(name: str, service: MirrorService) -> _Tree:
     addresses = list(service.addresses) or ["None"]
     ports = [
         {"name": port.name, "protocol": "TCP", "port": port.number, "targetPort": port.target}
@@ -86,7 +89,13 @@ def _service(service: MirrorService) -> _Tree:
     annotations = {keys.ISTIO_EXPORT_TO.name: service.export_to} if service.export_to else {}
     return {
         "metadata": {"labels": dict(service.labels), "annotations": annotations},
-        "spec": {"type": "ClusterIP", "clusterIP": addresses[0], "clusterIPs": addresses, "ports": ports},
+        "spec": {
+            "type": "ClusterIP",
+            "clusterIP": addresses[0],
+            "clusterIPs": addresses,
+            "ports": ports,
+            "selector": {_MEMBER: name},
+        },
     }
 
 
@@ -96,6 +105,7 @@ def _pod(pod: MirrorPod) -> _Tree:
     # For Envoys, istiod looks up a Pod's Node only once, and may not have it yet.
     place = "/".join(astuple(pod.locality))
     labels = dict(pod.labels) | ({"topology.istio.io/locality": place} if place.strip("/") else {})
+    labels |= {_MEMBER: pod.service} if pod.service else {}
     return {
         "metadata": {"labels": labels, "annotations": annotations},
         "spec": {

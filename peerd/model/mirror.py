@@ -56,7 +56,7 @@ class MirrorPort(Record, frozen=True):
 
 
 class MirrorService(Record, frozen=True):
-    """A Service without a selector. Only its slices give it endpoints, so no other Service can take them."""
+    """A Service. It selects only the Pods that name it, so no other Service can take them."""
 
     labels: _Pairs
     addresses: tuple[str, ...]  # empty: headless
@@ -73,6 +73,7 @@ class MirrorPod(Record, frozen=True):
     labels: _Pairs = ()
     ports: tuple[tuple[str, int], ...] = ()
     ambient: bool = True
+    service: str = ""  # the Service of its namespace that gives it to ztunnels
 
 
 class MirrorEndpoint(Record, frozen=True):

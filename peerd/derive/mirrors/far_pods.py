@@ -32,6 +32,9 @@ class FarPods:
         self._target = portion.target
         self._numbers: Counter[str] = Counter()
         self.objects: dict[MirrorKey, Mirrored] = {}
+        # Behind our waypoint, ztunnels need no endpoint. With one, istiod 1.30 would forget the label
+        # istio.io/ingress-use-waypoint, and ingress gateways would skip the waypoint's policies.
+        self._for_ztunnels = bool(portion.weight) and not self._target.has_waypoint
         envoy_weight = portion.envoy_weight if portion.for_envoys else 0
         if portion.weight or envoy_weight or portion.sidecar_weight:
             self._add_ambient(envoy_weight)
@@ -45,15 +48,12 @@ class FarPods:
         places = places or [Locality()] * min(1, envoy_weight)
         pods = [self._pod(who, place, labels) for who, place in zip(cycle(portion.identities), places)]
         others = [self._pod(who, Locality(), labels) for who in portion.identities[len(pods) :]]
-        # Behind our waypoint, ztunnels need no endpoint. With one, istiod 1.30 would forget the label
-        # istio.io/ingress-use-waypoint, and ingress gateways would skip the waypoint's policies.
-        for_ztunnels = bool(portion.weight) and not self._target.has_waypoint
         ports = self._ports() if envoy_weight else NO_PORT
         # istiod lists the gateway once for each locality, and Envoy keeps only the first. So that one needs
         # the whole weight.
         dropped = sum(place != places[0] for place in places)
-        self._slice("pods", ports, _fill(pods, envoy_weight + dropped), for_ztunnels=for_ztunnels)
-        self._slice("accounts", NO_PORT, others, for_ztunnels=for_ztunnels)
+        self._slice("pods", ports, _fill(pods, envoy_weight + dropped), for_ztunnels=self._for_ztunnels)
+        self._slice("accounts", NO_PORT, others, for_ztunnels=self._for_ztunnels)
 
     def _places(self) -> Iterator[Locality]:
         for workload, pods in spread(self._portion.weight, self._portion.workloads, exact=True):
@@ -100,6 +100,8 @@ class FarPods:
         name = mirrored_name(self._target.name, f"{kind} {self._numbers[kind]}")
         who, address = parse_spiffe_id(identity), address or _unused_address(name)
         pod = MirrorPod((address,), shared(who.service_account), shared(place), labels, ambient=ambient)
+        if ambient and self._for_ztunnels and who.namespace == self._target.namespace:
+            pod = replace(pod, service=self._target.name)
         self.objects[self._portion.cluster, "pods", who.namespace, name] = pod
         return MirrorEndpoint(address, who.namespace, name)
 
