@@ -81,7 +81,10 @@ class NearPods:
             "service.istio.io/canonical-revision": workload.canonical_revision,
         }
         if any(info.source == SERVICE_ENTRY for info in self._selecting.find(ctx, workload.namespace, named)):
-            return ()
+            named = {}
+        if workload.native_tunnel:
+            # One sidecar without this label makes ours call a headless Service in plain text.
+            named[keys.TLS_MODE] = "istio"
         return shared(labels.freeze({label: value for label, value in named.items() if value}))
 
 
@@ -95,7 +98,7 @@ def _members(_ctx: Context, key: tuple[str, str], portion: Portion) -> dict[tupl
 
 def _if_heavy(_ctx: Context, key: tuple[str, str], member: _Member) -> dict[str, Workload]:
     """Istiod takes an entry for a Pod of our own cluster, so `clusterLocal` would not keep Envoys from it."""
-    if member.weight == 1 or not member.for_envoys or member.target.is_cluster_local:
+    if member.weight == 1 or not member.for_envoys:
         return {}
     uid = f"{member.workload.uid}.{member.target.name}"
     services = tuple(entry for entry in member.workload.services if entry.service == key[0])

@@ -176,7 +176,8 @@ def _portion(target: Target, imported: Import, members: Sequence[Workload]) -> P
         identities=service.identities,
         bridged=bridged,
         for_envoys=is_usable
-        and not (target.is_detour or imported.refusal_of_envoys or bridged is Way.TO_SIDECARS),
+        and not (target.is_detour or target.is_cluster_local)
+        and not (imported.refusal_of_envoys or bridged is Way.TO_SIDECARS),
         workloads=tuple(w for w in members if not w.sidecar and bool(w.addresses) == imported.is_direct),
         sidecars=tuple(w for w in members if w.sidecar and not target.is_detour),
     )

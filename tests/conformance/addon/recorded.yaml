@@ -1,452 +1,299 @@
-# Objects of a real cluster with peerd in mode addon, without the fields that do not matter here.
-# The answers are those of istiod 1.32 (development version), from its pages ambientz and endpointShardz:
-# the weight of each network for ztunnels, and the weight of all other networks for Envoys.
-answers:
-  peerd-test/shared.peerd-test.mesh.internal:
-    envoys: 0
-    identities: ['spiffe://cluster.local/ns/peerd-test/sa/default', 'spiffe://cluster.local/ns/peerd-test/sa/server']
-    waypoint: null
-    ztunnels: {ma-net: 1}
-  peerd-test/shared.peerd-test.svc.cluster.local:
-    envoys: 2
-    identities: ['spiffe://cluster.local/ns/peerd-test/sa/default', 'spiffe://cluster.local/ns/peerd-test/sa/server']
-    waypoint: null
-    ztunnels: {ma-net: 1, mb-net: 2}
-  peerd-test/twin.peerd-test.svc.cluster.local:
-    envoys: 0
-    identities: []
-    waypoint: null
-    ztunnels: {ma-net: 1}
-  peerd-test/unnamed.peerd-test.mesh.internal:
-    envoys: 2
-    identities: ['spiffe://cluster.local/ns/peerd-test/sa/default', 'spiffe://cluster.local/ns/peerd-test/sa/server']
-    waypoint: null
-    ztunnels: {ma-net: 1}
-  peerd-test/unnamed.peerd-test.svc.cluster.local:
-    envoys: 2
-    identities: ['spiffe://cluster.local/ns/peerd-test/sa/default', 'spiffe://cluster.local/ns/peerd-test/sa/server']
-    waypoint: null
-    ztunnels: {ma-net: 1, mb-net: 2}
-  table/autogen-of-class-421250e142c2722a.table.svc.cluster.local:
-    envoys: 0
-    identities: ['spiffe://cluster.local/ns/table/sa/default', 'spiffe://cluster.local/ns/table/sa/waypoint']
-    waypoint: null
-    ztunnels: {mb-net: 1}
-  table/of-class.table.mesh.internal:
-    envoys: 1
-    identities: ['spiffe://cluster.local/ns/table/sa/default', 'spiffe://cluster.local/ns/table/sa/waypoint']
-    waypoint: autogen-of-class-421250e142c2722a.table.svc.cluster.local
-    ztunnels: {}
-  table/of-class.table.svc.cluster.local:
-    envoys: 1
-    identities: ['spiffe://cluster.local/ns/table/sa/default', 'spiffe://cluster.local/ns/table/sa/waypoint']
-    waypoint: null
-    ztunnels: {mb-net: 1}
-objects:
-- apiVersion: v1
-  kind: Namespace
-  metadata:
-    labels: {kubernetes.io/metadata.name: istio-system, topology.istio.io/network: ma-net}
-    name: istio-system
-  spec:
-    finalizers: [kubernetes]
-  status: {}
-- apiVersion: v1
-  kind: Pod
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled}
-    labels: {pod: here, shared: 'yes', unnamed: 'yes'}
-    name: here
-    namespace: peerd-test
-  spec:
-    containers:
-    - name: program
-      ports:
-      - {containerPort: 8080, name: web, protocol: TCP}
-  status:
-    conditions:
-    - {status: 'True', type: Ready}
-    phase: Running
-    podIP: 10.244.0.13
-    podIPs:
-    - {ip: 10.244.0.13}
-- apiVersion: v1
-  kind: Service
-  metadata:
-    labels: {istio.io/global: 'true'}
-    name: shared
-    namespace: peerd-test
-  spec:
-    clusterIP: 10.96.87.90
-    clusterIPs: [10.96.87.90]
-    internalTrafficPolicy: Cluster
-    ipFamilies: [IPv4]
-    ipFamilyPolicy: SingleStack
-    ports:
-    - {name: http, port: 80, protocol: TCP, targetPort: web}
-    selector: {shared: 'yes'}
-    sessionAffinity: None
-    type: ClusterIP
-  status: {}
-- apiVersion: v1
-  kind: Service
-  metadata: {name: twin, namespace: peerd-test}
-  spec:
-    clusterIP: 10.96.181.60
-    clusterIPs: [10.96.181.60]
-    internalTrafficPolicy: Cluster
-    ipFamilies: [IPv4]
-    ipFamilyPolicy: SingleStack
-    ports:
-    - {name: http, port: 80, protocol: TCP, targetPort: 8080}
-    selector: {shared: 'yes'}
-    sessionAffinity: None
-    type: ClusterIP
-  status: {}
-- apiVersion: v1
-  kind: Service
-  metadata:
-    labels: {istio.io/global: 'true'}
-    name: unnamed
-    namespace: peerd-test
-  spec:
-    clusterIP: 10.96.120.119
-    clusterIPs: [10.96.120.119]
-    internalTrafficPolicy: Cluster
-    ipFamilies: [IPv4]
-    ipFamilyPolicy: SingleStack
-    ports:
-    - {port: 80, protocol: TCP, targetPort: web}
-    selector: {unnamed: 'yes'}
-    sessionAffinity: None
-    type: ClusterIP
-  status: {}
-- apiVersion: v1
-  kind: Service
-  metadata:
-    annotations: {networking.istio.io/exportTo: '~'}
-    labels: {istio.io/global: 'true', istio.io/use-waypoint: none, peerd.io/generated: 'true'}
-    name: autogen-of-class-421250e142c2722a
-    namespace: table
-  spec:
-    clusterIP: None
-    clusterIPs: [None]
-    internalTrafficPolicy: Cluster
-    ipFamilies: [IPv4]
-    ipFamilyPolicy: SingleStack
-    ports:
-    - {name: tcp-hbone, port: 15008, protocol: TCP, targetPort: 15008}
-    selector: {peering.peerd.io/entry: autogen-of-class-421250e142c2722a}
-    sessionAffinity: None
-    type: ClusterIP
-  status: {}
-- apiVersion: v1
-  kind: Service
-  metadata:
-    labels: {istio.io/global: 'true'}
-    name: of-class
-    namespace: table
-  spec:
-    clusterIP: 10.96.150.242
-    clusterIPs: [10.96.150.242]
-    internalTrafficPolicy: Cluster
-    ipFamilies: [IPv4]
-    ipFamilyPolicy: SingleStack
-    ports:
-    - {name: http, port: 80, protocol: TCP, targetPort: 8080}
-    selector: {of-class: 'yes'}
-    sessionAffinity: None
-    type: ClusterIP
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: ServiceEntry
-  metadata:
-    annotations: {networking.istio.io/traffic-distribution: PreferClose, peering.peerd.io/service: peerd-test/shared, peering.peerd.io/takeover: rule}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true'}
-    name: autogen.peerd-test.shared
-    namespace: peerd-test
-  spec:
-    hosts: [shared.peerd-test.mesh.internal]
-    location: MESH_INTERNAL
-    ports:
-    - {name: web, number: 80, protocol: HTTP}
-    resolution: STATIC
-    subjectAltNames: ['spiffe://cluster.local/ns/peerd-test/sa/default', 'spiffe://cluster.local/ns/peerd-test/sa/server']
-    workloadSelector:
-      labels: {shared: 'yes'}
-  status:
-    addresses:
-    - {host: shared.peerd-test.mesh.internal, value: 240.240.0.12}
-    - {host: shared.peerd-test.mesh.internal, value: '2001:2::c'}
-- apiVersion: networking.istio.io/v1
-  kind: ServiceEntry
-  metadata:
-    annotations: {networking.istio.io/traffic-distribution: PreferClose, peering.peerd.io/service: peerd-test/unnamed, peering.peerd.io/takeover: rule}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true'}
-    name: autogen.peerd-test.unnamed
-    namespace: peerd-test
-  spec:
-    hosts: [unnamed.peerd-test.mesh.internal]
-    location: MESH_INTERNAL
-    ports:
-    - {name: web, number: 80}
-    resolution: STATIC
-    subjectAltNames: ['spiffe://cluster.local/ns/peerd-test/sa/default', 'spiffe://cluster.local/ns/peerd-test/sa/server']
-    workloadSelector:
-      labels: {unnamed: 'yes'}
-  status:
-    addresses:
-    - {host: unnamed.peerd-test.mesh.internal, value: 240.240.0.13}
-    - {host: unnamed.peerd-test.mesh.internal, value: '2001:2::d'}
-- apiVersion: networking.istio.io/v1
-  kind: ServiceEntry
-  metadata:
-    annotations: {peering.peerd.io/clusters: mb, peering.peerd.io/service: peerd-test/shared, peering.peerd.io/takeover: rule}
-    labels: {istio.io/use-waypoint: none, networking.istio.io/enable-autoallocate-ip: 'false', peerd.io/generated: 'true'}
-    name: autogen.svc.peerd-test.shared
-    namespace: peerd-test
-  spec:
-    hosts: [shared.peerd-test.svc.cluster.local]
-    location: MESH_INTERNAL
-    ports:
-    - {name: http, number: 80, protocol: HTTP}
-    resolution: STATIC
-    subjectAltNames: ['spiffe://cluster.local/ns/peerd-test/sa/default', 'spiffe://cluster.local/ns/peerd-test/sa/server']
-    workloadSelector:
-      labels: {peering.peerd.io/entry-0a7c22a37df66412: shared.peerd-test.svc.cluster.local}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: ServiceEntry
-  metadata:
-    annotations: {peering.peerd.io/clusters: mb, peering.peerd.io/service: table/of-class, peering.peerd.io/takeover: rule}
-    labels: {istio.io/use-waypoint: none, networking.istio.io/enable-autoallocate-ip: 'false', peerd.io/generated: 'true'}
-    name: autogen.svc.table.of-class
-    namespace: table
-  spec:
-    hosts: [of-class.table.svc.cluster.local]
-    location: MESH_INTERNAL
-    ports:
-    - {name: http, number: 80, protocol: HTTP}
-    resolution: STATIC
-    subjectAltNames: ['spiffe://cluster.local/ns/table/sa/default', 'spiffe://cluster.local/ns/table/sa/waypoint']
-    workloadSelector:
-      labels: {peering.peerd.io/entry-269897b5d3a015f0: of-class.table.svc.cluster.local}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: ServiceEntry
-  metadata:
-    annotations: {networking.istio.io/traffic-distribution: PreferClose, peering.peerd.io/service: table/of-class, peering.peerd.io/takeover: rule}
-    labels: {istio.io/ingress-use-waypoint: 'false', istio.io/use-waypoint: autogen-of-class-421250e142c2722a, peerd.io/generated: 'true'}
-    name: autogen.table.of-class
-    namespace: table
-  spec:
-    hosts: [of-class.table.mesh.internal]
-    location: MESH_INTERNAL
-    ports:
-    - {name: global-service-port-80, number: 80, protocol: HTTP, targetPort: 8080}
-    resolution: STATIC
-    subjectAltNames: ['spiffe://cluster.local/ns/table/sa/default', 'spiffe://cluster.local/ns/table/sa/waypoint']
-    workloadSelector:
-      labels: {peering.peerd.io/entry-421250e142c2722a: of-class.table.mesh.internal}
-  status:
-    addresses:
-    - {host: of-class.table.mesh.internal, value: 240.240.0.7}
-    - {host: of-class.table.mesh.internal, value: '2001:2::7'}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', peering.peerd.io/entry-0a7c22a37df66412: shared.peerd-test.svc.cluster.local, peering.peerd.io/entry-206041fed186ce81: shared.peerd-test.mesh.internal,
-      security.istio.io/tlsMode: disabled}
-    name: autogen.mb.peerd-test.shared.d086a5b7
-    namespace: peerd-test
-  spec: {locality: mb/mb-a, network: mb-net, weight: 2}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', peering.peerd.io/entry-64e401db89615bd5: unnamed.peerd-test.mesh.internal, security.istio.io/tlsMode: disabled}
-    name: autogen.mb.peerd-test.unnamed.d086a5b7
-    namespace: peerd-test
-  spec: {locality: mb/mb-a, network: mb-net, weight: 2}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, argocd.argoproj.io/compare-options: IgnoreExtraneous, argocd.argoproj.io/sync-options: 'Prune=false,Delete=false',
-      peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', security.istio.io/tlsMode: disabled, shared: 'yes'}
-    name: autogensvc.mb.peerd-test.shared.9637aa141c69b7ae
-    namespace: peerd-test
-  spec: {address: peer.invalid, network: mb-net, serviceAccount: default, weight: 2}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, argocd.argoproj.io/compare-options: IgnoreExtraneous, argocd.argoproj.io/sync-options: 'Prune=false,Delete=false',
-      peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', security.istio.io/tlsMode: disabled, shared: 'yes'}
-    name: autogensvc.mb.peerd-test.shared.99791a7f3aebcc14
-    namespace: peerd-test
-  spec: {address: peer.invalid, network: peerd-accounts, serviceAccount: server, weight: 1}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, argocd.argoproj.io/compare-options: IgnoreExtraneous, argocd.argoproj.io/sync-options: 'Prune=false,Delete=false',
-      peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', security.istio.io/tlsMode: disabled, shared: 'yes'}
-    name: autogensvc.mb.peerd-test.shared.deeb4ce28e6a9a50
-    namespace: peerd-test
-  spec: {address: peer.invalid, network: peerd-accounts, serviceAccount: default, weight: 1}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, argocd.argoproj.io/compare-options: IgnoreExtraneous, argocd.argoproj.io/sync-options: 'Prune=false,Delete=false',
-      peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', security.istio.io/tlsMode: disabled, unnamed: 'yes'}
-    name: autogensvc.mb.peerd-test.unnamed.1c5d17fb0e5ab7a5
-    namespace: peerd-test
-  spec: {address: peer.invalid, network: peerd-accounts, serviceAccount: server, weight: 1}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, argocd.argoproj.io/compare-options: IgnoreExtraneous, argocd.argoproj.io/sync-options: 'Prune=false,Delete=false',
-      peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', security.istio.io/tlsMode: disabled, unnamed: 'yes'}
-    name: autogensvc.mb.peerd-test.unnamed.20eeb2fb51ca747e
-    namespace: peerd-test
-  spec: {address: peer.invalid, network: peerd-accounts, serviceAccount: default, weight: 1}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, argocd.argoproj.io/compare-options: IgnoreExtraneous, argocd.argoproj.io/sync-options: 'Prune=false,Delete=false',
-      peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', security.istio.io/tlsMode: disabled, unnamed: 'yes'}
-    name: autogensvc.mb.peerd-test.unnamed.aeef6ff1679b4738
-    namespace: peerd-test
-  spec:
-    network: mb-net
-    ports: {web: 80}
-    serviceAccount: default
-    weight: 2
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', peering.peerd.io/entry-269897b5d3a015f0: of-class.table.svc.cluster.local, peering.peerd.io/entry-421250e142c2722a: of-class.table.mesh.internal,
-      security.istio.io/tlsMode: disabled}
-    name: autogen.mb.table.of-class.d086a5b7
-    namespace: table
-  spec:
-    locality: mb/mb-a
-    network: mb-net
-    ports: {http: 8080}
-    weight: 1
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', peering.peerd.io/entry: autogen-of-class-421250e142c2722a, security.istio.io/tlsMode: disabled}
-    name: autogensvc.mb.table.of-class.077bf2ff6a8c2b56
-    namespace: table
-  spec: {address: peer.invalid, network: peerd-accounts, serviceAccount: waypoint, weight: 1}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', peering.peerd.io/entry: autogen-of-class-421250e142c2722a, security.istio.io/tlsMode: disabled}
-    name: autogensvc.mb.table.of-class.2275b7abed3ee246
-    namespace: table
-  spec: {address: peer.invalid, network: peerd-accounts, serviceAccount: default, weight: 1}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, argocd.argoproj.io/compare-options: IgnoreExtraneous, argocd.argoproj.io/sync-options: 'Prune=false,Delete=false',
-      peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, of-class: 'yes', peerd.io/generated: 'true', security.istio.io/tlsMode: disabled}
-    name: autogensvc.mb.table.of-class.44d3495b0a6c0c27
-    namespace: table
-  spec: {address: peer.invalid, network: peerd-accounts, serviceAccount: default, weight: 1}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, argocd.argoproj.io/compare-options: IgnoreExtraneous, argocd.argoproj.io/sync-options: 'Prune=false,Delete=false',
-      peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, of-class: 'yes', peerd.io/generated: 'true', security.istio.io/tlsMode: disabled}
-    name: autogensvc.mb.table.of-class.74ed0bd1a07fb5ef
-    namespace: table
-  spec: {address: peer.invalid, network: peerd-accounts, serviceAccount: waypoint, weight: 1}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, peerd.io/generated: 'true', peering.peerd.io/entry: autogen-of-class-421250e142c2722a, security.istio.io/tlsMode: disabled}
-    name: autogensvc.mb.table.of-class.a796d0af954a46e9
-    namespace: table
-  spec: {address: peer.invalid, network: mb-net, serviceAccount: default, weight: 1}
-  status: {}
-- apiVersion: networking.istio.io/v1
-  kind: WorkloadEntry
-  metadata:
-    annotations: {ambient.istio.io/redirection: enabled, argocd.argoproj.io/compare-options: IgnoreExtraneous, argocd.argoproj.io/sync-options: 'Prune=false,Delete=false',
-      peering.peerd.io/cluster: mb, peering.peerd.io/gateway: istio-system/istio-remote-peer-mb}
-    labels: {istio.io/use-waypoint: none, of-class: 'yes', peerd.io/generated: 'true', security.istio.io/tlsMode: disabled}
-    name: autogensvc.mb.table.of-class.ecebfa463d8c4e00
-    namespace: table
-  spec: {address: peer.invalid, network: mb-net, serviceAccount: default, weight: 1}
-  status: {}
-- apiVersion: gateway.networking.k8s.io/v1
-  kind: Gateway
-  metadata:
-    annotations: {gateway.istio.io/service-account: istio-eastwest, peering.peerd.io/issuer-sha256: da888a30dbf8094c7a51f8bb56b1817007dde167bd7739086b091033c8f81b98}
-    labels: {topology.istio.io/cluster: mb, topology.istio.io/network: mb-net}
-    name: istio-remote-peer-mb
-    namespace: istio-system
-  spec:
-    addresses:
-    - {type: IPAddress, value: 172.31.2.2}
-    gatewayClassName: istio-remote
-    listeners:
-    - allowedRoutes:
-        namespaces: {from: Same}
-      name: cross-network
-      port: 15008
-      protocol: HBONE
-      tls: {mode: Passthrough}
-    - allowedRoutes:
-        namespaces: {from: Same}
-      name: xds-tls
-      port: 15012
-      protocol: TLS
-      tls: {mode: Passthrough}
-  status:
-    addresses:
-    - {type: IPAddress, value: 172.31.2.2}
-- apiVersion: gateway.networking.k8s.io/v1
-  kind: Gateway
-  metadata:
-    labels: {peerd.io/generated: 'true'}
-    name: autogen-of-class-421250e142c2722a
-    namespace: table
-  spec:
-    gatewayClassName: peerd-detour
-    listeners:
-    - allowedRoutes:
-        namespaces: {from: Same}
-      name: mesh
-      port: 15008
-      protocol: HBONE
-  status:
-    addresses:
-    - {type: Hostname, value: autogen-of-class-421250e142c2722a.table.svc.cluster.local}
+# What a real istiod answered; conftest.py says how to record it. Later steps list only the changes.
+# A line has a name, a port and callers. Then, for each gateway or Pod: its share, the protocol, the accepted
+# accounts unless all are, and what metrics say of a peer's Pod. Envoy's priorities are left out.
+at first:
+  app.accounts.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.accounts.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,north,second,unready
+  app.accounts 80 ingress: east.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.accounts 80 sidecar: east.1:8080 1 hbone
+  app.accounts 80 ztunnel: east.1:8080 1/4 hbone east,north,second,unready + north:15008 3/4 double-hbone north,second,unready
+  app.bridge-from-sidecars.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.bridge-from-sidecars.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,north,istio-system/eastwest
+  app.bridge-from-sidecars 80 ingress: east.1:8080 1/4 hbone + north:15008 3/4 double-hbone
+  app.bridge-from-sidecars 80 sidecar: east.1:8080 1/4 hbone + north:15008 3/4 mtls east,north,istio-system/eastwest
+  app.bridge-from-sidecars 80 ztunnel: east.1:8080 1/4 hbone east,north,istio-system/eastwest + north:15008 3/4 double-hbone north,istio-system/eastwest
+  app.bridge-to-sidecars.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.bridge-to-sidecars.mesh.internal 80 ztunnel: east.1:8080 1 hbone app,east,istio-system/eastwest
+  app.bridge-to-sidecars 80 ingress: east.1:8080 1/2 hbone + north:15443 1/2 mtls app,east,istio-system/eastwest
+  app.bridge-to-sidecars 80 sidecar: east.1:8080 1/4 hbone + north:15443 3/4 mtls app,east,istio-system/eastwest
+  app.bridge-to-sidecars 80 ztunnel: east.1:8080 1/4 hbone app,east,istio-system/eastwest + north:15008 3/4 double-hbone app,istio-system/eastwest
+  app.cluster-local.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.cluster-local.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next,north
+  app.cluster-local 80 ingress sidecar: east.1:8080 1 hbone
+  app.cluster-local 80 ztunnel: east.1:8080 1/10 hbone east,north + next.1:8080 3/5 hbone next,north + north:15008 3/10 double-hbone north
+  excepted.cluster-local.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  excepted.cluster-local.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,north
+  excepted.cluster-local 80 ingress: east.1:8080 1/2 hbone + north:15008 1/2 double-hbone
+  excepted.cluster-local 80 sidecar: east.1:8080 1 hbone
+  excepted.cluster-local 80 ztunnel: east.1:8080 1/2 hbone east,north + north:15008 1/2 double-hbone north
+  waypoint.common 15008 ingress sidecar: east.1:15008 1 hbone
+  waypoint.common 15008 ztunnel: east.1:15008 1 tcp
+  app.equal-waypoints.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.equal-waypoints.mesh.internal 80 waypoint: east.1:8080 1 hbone common/*
+  app.equal-waypoints.mesh.internal 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.equal-waypoints 80 ingress: east.1:8080 1/5 hbone + west:15008 2/5 double-hbone + north:15008 2/5 double-hbone
+  app.equal-waypoints 80 sidecar: east.1:8080 1 hbone
+  app.equal-waypoints 80 waypoint: east.1:8080 1/5 hbone common/* + west:15008 2/5 double-hbone + north:15008 2/5 double-hbone
+  app.equal-waypoints 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.flat.mesh.internal 80 ingress sidecar: near.1:8080 1/3 hbone + near.2:8080 1/3 hbone + next.1:8080 1/3 hbone
+  app.flat.mesh.internal 80 ztunnel: near.1:8080 1/2 hbone near,next + near.2:8080 1/2 hbone near,next
+  app.flat 80 ingress sidecar: near.1:8080 1/3 hbone + near.2:8080 1/3 hbone + next.1:8080 1/3 hbone
+  app.flat 80 ztunnel: near.1:8080 1/3 hbone near + near.2:8080 1/3 hbone near + next.1:8080 1/3 hbone next
+  app.gateways.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.gateways.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,north,west
+  app.gateways 80 ingress: east.1:8080 1/6 hbone + west:15008 1/3 double-hbone + north:15008 1/2 double-hbone
+  app.gateways 80 sidecar: east.1:8080 1 hbone
+  app.gateways 80 ztunnel: east.1:8080 1/6 hbone east,north,west + west:15008 1/3 double-hbone north,west + north:15008 1/2 double-hbone north,west
+  app.headless.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.headless.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next,north
+  app.headless 80 ingress: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone
+  app.headless 80 sidecar: nowhere
+  app.headless 80 ztunnel: east.1:80 1/2 hbone east + next.1:80 1/2 hbone next
+  app.heavy.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.heavy.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next,north
+  app.heavy 80 ingress: east.1:8080 1/10 hbone + next.1:8080 3/5 hbone + north:15008 3/10 double-hbone
+  app.heavy 80 sidecar: east.1:8080 1/7 hbone + next.1:8080 6/7 hbone
+  app.heavy 80 ztunnel: east.1:8080 1/10 hbone east,north + next.1:8080 3/5 hbone next,north + north:15008 3/10 double-hbone north
+  app.heavy-alone.mesh.internal 80 ingress sidecar: near.1:8080 1/4 hbone + next.1:8080 3/4 hbone
+  app.heavy-alone.mesh.internal 80 ztunnel: near.1:8080 1/4 hbone near,next + next.1:8080 3/4 hbone near,next
+  app.heavy-alone 80 ingress sidecar: near.1:8080 1/4 hbone + next.1:8080 3/4 hbone
+  app.heavy-alone 80 ztunnel: near.1:8080 1/4 hbone near + next.1:8080 3/4 hbone next
+  app.heavy-waypoint.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.heavy-waypoint.mesh.internal 80 waypoint: east.1:8080 1 hbone common/*
+  app.heavy-waypoint.mesh.internal 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.heavy-waypoint 80 ingress sidecar: east.1:8080 1/4 hbone + next.1:8080 3/4 hbone
+  app.heavy-waypoint 80 waypoint: east.1:8080 1/4 hbone common/* + next.1:8080 3/4 hbone common/*
+  app.heavy-waypoint 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.ingress-use-waypoint.mesh.internal 80 ingress: east.2:15008 1 hbone
+  app.ingress-use-waypoint.mesh.internal 80 sidecar: east.1:8080 1 hbone
+  app.ingress-use-waypoint.mesh.internal 80 waypoint: east.1:8080 1 hbone *
+  app.ingress-use-waypoint.mesh.internal 80 ztunnel: east.2:15008 1 hbone waypoint
+  app.ingress-use-waypoint 80 ingress: east.2:15008 1 hbone
+  app.ingress-use-waypoint 80 sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone
+  app.ingress-use-waypoint 80 waypoint: east.1:8080 1/4 hbone * + next.1:8080 1/4 hbone * + north:15008 1/2 double-hbone
+  app.ingress-use-waypoint 80 ztunnel: east.2:15008 1 hbone waypoint
+  waypoint.ingress-use-waypoint 15008 ingress sidecar: east.2:15008 1 hbone
+  waypoint.ingress-use-waypoint 15008 ztunnel: east.2:15008 1 tcp
+  app.label-comes.mesh.internal 80 ingress: next.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.label-comes.mesh.internal 80 sidecar: next.1:8080 1 hbone
+  app.label-comes.mesh.internal 80 ztunnel: next.1:8080 1 hbone next,north
+  app.label-comes 80 ingress sidecar: east.1:8080 1 hbone
+  app.label-comes 80 ztunnel: east.1:8080 1 hbone east
+  app.label-goes.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.label-goes.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next,north
+  app.label-goes 80 ingress: east.1:8080 1/4 hbone + next.1:8080 1/4 hbone + north:15008 1/2 double-hbone
+  app.label-goes 80 sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone
+  app.label-goes 80 ztunnel: east.1:8080 1/4 hbone east,north + next.1:8080 1/4 hbone next,north + north:15008 1/2 double-hbone north
+  app.last-path.mesh.internal 80 ingress: west:15008 1 double-hbone
+  app.last-path.mesh.internal 80 sidecar: nowhere
+  app.last-path.mesh.internal 80 ztunnel: west:15008 1 double-hbone west
+  app.last-path 80 ingress: west:15008 1 double-hbone
+  app.last-path 80 sidecar: nowhere
+  app.last-path 80 ztunnel: west:15008 1 double-hbone west
+  app.metrics.mesh.internal 80 ingress sidecar: next.1:8080 1 hbone eu/c autogenflat.next.metrics.app-1.7dd5e6347fd5;metrics;autogenflat.next.metrics.app-1.7dd5e6347fd5;;east
+  app.metrics.mesh.internal 80 ztunnel: next.1:8080 1 hbone app eu c autogenflat.next.metrics.app-1.7dd5e6347fd5 autogenflat.next.metrics.app-1.7dd5e6347fd5 latest east
+  app.metrics 80 ingress sidecar: next.1:8080 1 hbone eu/c app-v2;metrics;app;v2;next
+  app.metrics 80 ztunnel: next.1:8080 1 hbone app eu c app-v2 app v2 next
+  app.new-port.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.new-port.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next
+  app.new-port 80 ingress sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone
+  app.new-port 80 ztunnel: east.1:8080 1/2 hbone east + next.1:8080 1/2 hbone next
+  app.new-port-name.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.new-port-name.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,north
+  app.new-port-name 80 ingress: east.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.new-port-name 80 sidecar: east.1:8080 1 hbone
+  app.new-port-name 80 ztunnel: east.1:8080 1/3 hbone east,north + north:15008 2/3 double-hbone north
+  app.new-version.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.new-version.mesh.internal 80 ztunnel: east.1:8080 1 hbone app,east
+  app.new-version 80 ingress sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone eu/a app-1;new-version;app;v1;next
+  app.new-version 80 ztunnel: east.1:8080 1/2 hbone east + next.1:8080 1/2 hbone app eu a app-1 app v1 next
+  app.no-namespace.mesh.internal 80 ingress: west:15008 2/3 double-hbone + north:15008 1/3 double-hbone
+  app.no-namespace.mesh.internal 80 sidecar: nowhere
+  app.no-namespace.mesh.internal 80 ztunnel: west:15008 2/3 double-hbone north,west + north:15008 1/3 double-hbone north,west
+  app.no-namespace-flat.mesh.internal 80 ingress sidecar: next.1:8080 1 hbone
+  app.no-namespace-flat.mesh.internal 80 ztunnel: next.1:8080 1 hbone istio-system/default,next
+  app.no-selector.mesh.internal 80 ingress: next.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.no-selector.mesh.internal 80 sidecar: next.1:8080 1 hbone
+  app.no-selector.mesh.internal 80 ztunnel: next.1:8080 1 hbone next,north
+  app.no-selector 80 ingress: next.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.no-selector 80 sidecar: next.1:8080 1 hbone
+  app.no-selector 80 ztunnel: next.1:8080 1/3 hbone next,north + north:15008 2/3 double-hbone north
+  app.no-service.mesh.internal 80 ingress: west:15008 2/3 double-hbone + north:15008 1/3 double-hbone
+  app.no-service.mesh.internal 80 sidecar: nowhere
+  app.no-service.mesh.internal 80 ztunnel: west:15008 2/3 double-hbone north,west + north:15008 1/3 double-hbone north,west
+  app.no-service 80 ingress: west:15008 2/3 double-hbone + north:15008 1/3 double-hbone
+  app.no-service 80 sidecar: nowhere
+  app.no-service 80 ztunnel: west:15008 2/3 double-hbone north,west + north:15008 1/3 double-hbone north,west
+  app.node-port.mesh.internal 80 ingress: north:15008 1/3 double-hbone + nodeport:30008 2/3 double-hbone
+  app.node-port.mesh.internal 80 sidecar: nowhere
+  app.node-port.mesh.internal 80 ztunnel: north:15008 1/3 double-hbone nodeport,north + nodeport:30008 2/3 double-hbone nodeport,north
+  app.node-port 80 ingress: north:15008 1/3 double-hbone + nodeport:30008 2/3 double-hbone
+  app.node-port 80 sidecar: nowhere
+  app.node-port 80 ztunnel: north:15008 1/3 double-hbone nodeport,north + nodeport:30008 2/3 double-hbone nodeport,north
+  app.one-network.mesh.internal 80 ingress: west:15008 2/3 double-hbone + neighbour:15008 1/3 double-hbone
+  app.one-network.mesh.internal 80 sidecar: nowhere
+  app.one-network.mesh.internal 80 ztunnel: west:15008 2/3 double-hbone neighbour,west + neighbour:15008 1/3 double-hbone neighbour,west
+  app.one-network 80 ingress: west:15008 2/3 double-hbone + neighbour:15008 1/3 double-hbone
+  app.one-network 80 sidecar: nowhere
+  app.one-network 80 ztunnel: west:15008 2/3 double-hbone neighbour,west + neighbour:15008 1/3 double-hbone neighbour,west
+  app.only-global-name.mesh.internal 80 ingress: north:15008 1 double-hbone
+  app.only-global-name.mesh.internal 80 sidecar: nowhere
+  app.only-global-name.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.only-global-name 80 ingress sidecar ztunnel: nowhere
+  app.our-pods-go.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.our-pods-go.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,north
+  app.our-pods-go 80 ingress: east.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.our-pods-go 80 sidecar: east.1:8080 1 hbone
+  app.our-pods-go 80 ztunnel: east.1:8080 1/3 hbone east,north + north:15008 2/3 double-hbone north
+  app.our-waypoint.mesh.internal 80 ingress: next.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.our-waypoint.mesh.internal 80 sidecar: next.1:8080 1 hbone
+  app.our-waypoint.mesh.internal 80 waypoint: next.1:8080 1/3 hbone common/* + north:15008 2/3 double-hbone
+  app.our-waypoint.mesh.internal 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.our-waypoint 80 ingress: next.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.our-waypoint 80 sidecar: next.1:8080 1 hbone
+  app.our-waypoint 80 waypoint: next.1:8080 1/3 hbone common/* + north:15008 2/3 double-hbone
+  app.our-waypoint 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.ports.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.ports.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next,north
+  app.ports 80 ingress: east.1:8080 1/4 hbone + next.1:3000 1/4 hbone + north:15008 1/2 double-hbone
+  app.ports 80 sidecar: east.1:8080 1/2 hbone + next.1:3000 1/2 hbone
+  app.ports 80 ztunnel: east.1:8080 1/4 hbone east,north + next.1:3000 1/4 hbone next,north + north:15008 1/2 double-hbone north
+  app.reserve.mesh.internal 80 ingress: west:15008 1000000/1000001 double-hbone + north:15008 1/1000001 double-hbone
+  app.reserve.mesh.internal 80 sidecar: nowhere
+  app.reserve.mesh.internal 80 ztunnel: west:15008 1 double-hbone west
+  app.reserve 80 ingress: west:15008 1000/1001 double-hbone + north:15008 1/1001 double-hbone
+  app.reserve 80 sidecar: nowhere
+  app.reserve 80 ztunnel: west:15008 1 double-hbone west
+  app.rollout.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.rollout.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,old
+  app.rollout 80 ingress: east.1:8080 1/3 hbone + next.1:8080 1/3 hbone + north:15008 1/3 double-hbone
+  app.rollout 80 sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone
+  app.rollout 80 ztunnel: east.1:8080 1/3 hbone east,old + next.1:8080 1/3 hbone old + north:15008 1/3 double-hbone old
+  app.sidecars.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.sidecars.mesh.internal 80 ztunnel: east.1:8080 1 hbone app,east,north
+  app.sidecars 80 ingress: east.1:8080 1/4 hbone + west:15443 1/4 mtls app,east,north + north:15008 1/2 double-hbone
+  app.sidecars 80 sidecar: east.1:8080 1/4 hbone + west:15443 3/4 mtls app,east,north
+  app.sidecars 80 ztunnel: east.1:8080 1/3 hbone east,north + north:15008 2/3 double-hbone north
+  app.sidecars-alone.mesh.internal 80 ingress sidecar: north:15443 1 mtls app
+  app.sidecars-alone.mesh.internal 80 ztunnel: nowhere
+  app.sidecars-alone 80 ingress sidecar: north:15443 1 mtls app
+  app.sidecars-alone 80 ztunnel: nowhere
+  app.sidecars-flat.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.sidecars-flat.mesh.internal 80 ztunnel: east.1:8080 1 hbone app,east
+  app.sidecars-flat 80 ingress sidecar: east.1:8080 1/3 hbone + next.1:8080 1/3 mtls app,east + next.2:8080 1/3 mtls app,east
+  app.sidecars-flat 80 ztunnel: east.1:8080 1/3 hbone east + next.1:8080 1/3 hbone app + next.2:8080 1/3 hbone app
+  app.switched.mesh.internal 80 ingress: west:15008 2/5 double-hbone + north:15008 3/5 double-hbone
+  app.switched.mesh.internal 80 sidecar: nowhere
+  app.switched.mesh.internal 80 ztunnel: west:15008 2/5 double-hbone north,west + north:15008 3/5 double-hbone north,west
+  app.switched 80 ingress: west:15008 2/5 double-hbone + north:15008 3/5 double-hbone
+  app.switched 80 sidecar: nowhere
+  app.switched 80 ztunnel: west:15008 2/5 double-hbone north,west + north:15008 3/5 double-hbone north,west
+  app.their-waypoint.mesh.internal 80 ingress: north:15008 1 double-hbone
+  app.their-waypoint.mesh.internal 80 sidecar: nowhere
+  app.their-waypoint.mesh.internal 80 ztunnel: north:15008 1 double-hbone common/waypoint,north
+  app.their-waypoint 80 ingress: north:15008 1 double-hbone
+  app.their-waypoint 80 sidecar: nowhere
+  app.their-waypoint 80 ztunnel: north:15008 1 double-hbone common/waypoint,north
+  app.twins.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.twins.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next,north
+  app.twins 80 ingress: east.1:8080 1/3 hbone + next.1:8080 1/3 hbone + north:15008 1/3 double-hbone
+  app.twins 80 sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone
+  app.twins 80 ztunnel: east.1:8080 1/3 hbone east,north + next.1:8080 1/3 hbone next,north + north:15008 1/3 double-hbone north
+  local.twins 80 ingress sidecar: east.1:8080 1 hbone
+  local.twins 80 ztunnel: east.1:8080 1 hbone east
+  unready.twins.mesh.internal 80 ingress sidecar: east.1:4444 1 hbone
+  unready.twins.mesh.internal 80 ztunnel: east.1:4444 1 hbone east,next,north
+  unready.twins 80 ingress: east.1:4444 1/6 hbone + east.2:4444 1/6 hbone + next.1:4444 1/6 hbone + next.2:4444 1/6 hbone + north:15008 1/3 double-hbone
+  unready.twins 80 sidecar: east.1:4444 1/4 hbone + east.2:4444 1/4 hbone + next.1:4444 1/4 hbone + next.2:4444 1/4 hbone
+  unready.twins 80 ztunnel: east.1:4444 1/6 hbone east,north + east.2:4444 1/6 hbone east,north + next.1:4444 1/6 hbone next,north + next.2:4444 1/6 hbone next,north + north:15008 1/3 double-hbone north
+  app.waypoint-comes.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.waypoint-comes.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next,north
+  app.waypoint-comes 80 ingress: east.1:8080 1/4 hbone + next.1:8080 1/4 hbone + north:15008 1/2 double-hbone
+  app.waypoint-comes 80 sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone
+  app.waypoint-comes 80 ztunnel: east.1:8080 1/4 hbone east,north + next.1:8080 1/4 hbone next,north + north:15008 1/2 double-hbone north
+  app.waypoint-goes.mesh.internal 80 ingress: east.1:15008 1 hbone
+  app.waypoint-goes.mesh.internal 80 sidecar: east.1:8080 1 hbone
+  app.waypoint-goes.mesh.internal 80 waypoint: east.1:8080 1 hbone common/*
+  app.waypoint-goes.mesh.internal 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.waypoint-goes 80 ingress: east.1:15008 1 hbone
+  app.waypoint-goes 80 sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone
+  app.waypoint-goes 80 waypoint: east.1:8080 1/4 hbone common/* + next.1:8080 1/4 hbone common/* + north:15008 1/2 double-hbone
+  app.waypoint-goes 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.weights.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.weights.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,north,west
+  app.weights 80 ingress: east.1:8080 1/10 hbone + west:15008 3/5 double-hbone + north:15008 3/10 double-hbone
+  app.weights 80 sidecar: east.1:8080 1 hbone
+  app.weights 80 ztunnel: east.1:8080 1/10 hbone east,north,west + west:15008 3/5 double-hbone north,west + north:15008 3/10 double-hbone north,west
+  app.zones.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.zones.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,north
+  app.zones 80 ingress: east.1:8080 1/4 hbone + north:15008 3/4 double-hbone
+  app.zones 80 sidecar: east.1:8080 1 hbone
+  app.zones 80 ztunnel: east.1:8080 1/4 hbone east,north + north:15008 3/4 double-hbone north
+west and near fail, and nothing is written:
+  app.equal-waypoints 80 ingress: east.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.equal-waypoints 80 waypoint: east.1:8080 1/3 hbone common/* + north:15008 2/3 double-hbone
+  app.flat 80 ingress sidecar: next.1:8080 1 hbone
+  app.flat 80 ztunnel: next.1:8080 1 hbone next
+  app.gateways 80 ingress: east.1:8080 1/4 hbone + north:15008 3/4 double-hbone
+  app.gateways 80 ztunnel: east.1:8080 1/4 hbone east,north + north:15008 3/4 double-hbone north
+  app.heavy-alone 80 ingress sidecar: next.1:8080 1 hbone
+  app.heavy-alone 80 ztunnel: next.1:8080 1 hbone next
+  app.no-namespace.mesh.internal 80 ingress: north:15008 1 double-hbone
+  app.no-namespace.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.no-service.mesh.internal 80 ingress: north:15008 1 double-hbone
+  app.no-service.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.no-service 80 ingress: north:15008 1 double-hbone
+  app.no-service 80 ztunnel: north:15008 1 double-hbone north
+  app.one-network.mesh.internal 80 ingress: neighbour:15008 1 double-hbone
+  app.one-network.mesh.internal 80 ztunnel: neighbour:15008 1 double-hbone neighbour
+  app.one-network 80 ingress: neighbour:15008 1 double-hbone
+  app.one-network 80 ztunnel: neighbour:15008 1 double-hbone neighbour
+  app.reserve.mesh.internal 80 ingress: north:15008 1 double-hbone
+  app.reserve.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.reserve 80 ingress: north:15008 1 double-hbone
+  app.reserve 80 ztunnel: north:15008 1 double-hbone north
+  app.sidecars 80 ingress: east.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.sidecars 80 sidecar: east.1:8080 1 hbone
+  app.switched.mesh.internal 80 ingress: north:15008 1 double-hbone
+  app.switched.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.switched 80 ingress: north:15008 1 double-hbone
+  app.switched 80 ztunnel: north:15008 1 double-hbone north
+  app.weights 80 ingress: east.1:8080 1/4 hbone + north:15008 3/4 double-hbone
+  app.weights 80 ztunnel: east.1:8080 1/4 hbone east,north + north:15008 3/4 double-hbone north
+they return, and objects change:
+  app.label-comes.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
+  app.label-comes.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next,north
+  app.label-comes 80 ingress: east.1:8080 1/4 hbone + next.1:8080 1/4 hbone + north:15008 1/2 double-hbone
+  app.label-comes 80 sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone
+  app.label-comes 80 ztunnel: east.1:8080 1/4 hbone east,north + next.1:8080 1/4 hbone next,north + north:15008 1/2 double-hbone north
+  app.label-goes.mesh.internal 80 ingress: next.1:8080 1/3 hbone + north:15008 2/3 double-hbone
+  app.label-goes.mesh.internal 80 sidecar: next.1:8080 1 hbone
+  app.label-goes.mesh.internal 80 ztunnel: next.1:8080 1 hbone next,north
+  app.label-goes 80 ingress sidecar: east.1:8080 1 hbone
+  app.label-goes 80 ztunnel: east.1:8080 1 hbone east
+  app.new-port 80 ingress sidecar: east.1:8080 1/2 hbone + next.1:8081 1/2 hbone
+  app.new-port 80 ztunnel: east.1:8080 1/2 hbone east + next.1:8081 1/2 hbone next
+  app.new-version 80 ingress sidecar: east.1:8080 1/2 hbone + next.1:8080 1/2 hbone eu/a app-1;new-version;app;v2;next
+  app.new-version 80 ztunnel: east.1:8080 1/2 hbone east + next.1:8080 1/2 hbone app eu a app-1 app v2 next
+  app.our-pods-go.mesh.internal 80 ingress: north:15008 1 double-hbone
+  app.our-pods-go.mesh.internal 80 sidecar: nowhere
+  app.our-pods-go.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.our-pods-go 80 ingress: north:15008 1 double-hbone
+  app.our-pods-go 80 sidecar: nowhere
+  app.our-pods-go 80 ztunnel: north:15008 1 double-hbone north
+  app.rollout.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,new
+  app.rollout 80 ingress: east.1:8080 1/5 hbone + next.1:8080 1/5 hbone + next.2:8080 1/5 hbone + north:15008 2/5 double-hbone
+  app.rollout 80 sidecar: east.1:8080 1/3 hbone + next.1:8080 1/3 hbone + next.2:8080 1/3 hbone
+  app.rollout 80 ztunnel: east.1:8080 1/5 hbone east,new + next.1:8080 1/5 hbone new + next.2:8080 1/5 hbone new + north:15008 2/5 double-hbone new
+  app.waypoint-comes.mesh.internal 80 ingress: east.1:15008 1 hbone
+  app.waypoint-comes.mesh.internal 80 waypoint: east.1:8080 1 hbone common/*
+  app.waypoint-comes.mesh.internal 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.waypoint-comes 80 ingress: east.1:15008 1 hbone
+  app.waypoint-comes 80 waypoint: east.1:8080 1/4 hbone common/* + next.1:8080 1/4 hbone common/* + north:15008 1/2 double-hbone
+  app.waypoint-comes 80 ztunnel: east.1:15008 1 hbone common/waypoint
+  app.waypoint-goes.mesh.internal 80 ingress: east.1:8080 1 hbone
+  app.waypoint-goes.mesh.internal 80 waypoint: null
+  app.waypoint-goes.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,next,north
+  app.waypoint-goes 80 ingress: east.1:8080 1/4 hbone + next.1:8080 1/4 hbone + north:15008 1/2 double-hbone
+  app.waypoint-goes 80 waypoint: null
+  app.waypoint-goes 80 ztunnel: east.1:8080 1/4 hbone east,north + next.1:8080 1/4 hbone next,north + north:15008 1/2 double-hbone north

@@ -32,6 +32,7 @@ class Envoys:
     def __init__(self, objects, remotes):
         self._held = held = Held(tuple(objects), "istio-system")
         self._services = {f"{s.key.name}.{s.key.namespace}.svc.cluster.local": s for s in held.all(Service)}
+        self._entries = {host: entry for entry in held.all(ServiceEntry) for host in entry.spec.hosts}
         self._pods = {(pod.key.namespace, pod.key.name) for pod in held.all(Pod)}
         self._endpoints = defaultdict(list)
         for host, port, endpoint in (*_of_entries(held, remotes), *_of_clusters(held, remotes)):
@@ -39,19 +40,20 @@ class Envoys:
 
     def endpoints(self, records, host, port, caller):
         """Like `remote`, with our own Pods. *records* are what ztunnels get."""
-        own = self._services.get(host)
-        service = own and records[f"{own.key.namespace}/{host}"]
-        if service and caller == "sidecar" and not service.addresses:
+        own = self._services.get(host) or self._entries[host]
+        service = records[f"{own.key.namespace}/{host}"]
+        if caller == "sidecar" and not service.addresses:
             return {}  # it keeps the address that the app has chosen
-        wants_waypoint = own and own.metadata.labels.get("istio.io/ingress-use-waypoint") == "true"
+        wants_waypoint = own.metadata.labels.get("istio.io/ingress-use-waypoint") == "true"
         # Istiod 1.30 forgets that label when it adds the identities of another network.
-        if caller == "ingress" and wants_waypoint and service.waypoint and not service.subject_alt_names:
+        is_forgotten = host in self._services and service.subject_alt_names
+        if caller == "ingress" and wants_waypoint and service.waypoint and not is_forgotten:
             host, port = service.waypoint.destination.hostname, service.waypoint.hbone_mtls_port
         ours = {
             f"{ip_text(pod.addresses[0])}:{to.target_port}": 1
             for pod in records.values()
             if isinstance(pod, Workload) and (pod.namespace, pod.name) in self._pods
-            if pod.status is WorkloadStatus.HEALTHY or (service and service.publishes_unready)
+            if pod.status is WorkloadStatus.HEALTHY or service.publishes_unready
             for entry in pod.services
             for to in entry.ports
             if entry.service.endswith(f"/{host}") and to.service_port == port

@@ -1,0 +1,77 @@
+"""A real istiod gets the same clusters by remote secrets and by peerd. Only listed differences may show.
+
+`PEERD_TEST_SEEDS=200-400` tries other random meshes, at most 240 at once.
+"""
+
+import os
+import re
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from peerd.model.mirror import MirrorPod, MirrorSlice
+from tests.conformance.addon import meshes
+from tests.conformance.addon.intended import DIFFERENCES, compare
+from tests.conformance.addon.meshes import PEERS
+from tests.support.builders.drafts import EAST
+from tests.support.rigs.bare_istiod import ServedMirrors, needs_istiod, remote_secret
+from tests.support.rigs.bare_istiod.callers import INGRESS, SIDECAR, WAYPOINT, ZTUNNEL, AskedIstiod
+from tests.support.rigs.drafted import Drafted, Stored
+
+PAGE = Path(__file__).parents[3] / "docs/reference/remote-secrets.md"
+SEEDS = range(*map(int, os.environ.get("PEERD_TEST_SEEDS", "0-200").split("-")))
+NO_STATUS = {"AMBIENT_ENABLE_STATUS": "false", "PILOT_ENABLE_GATEWAY_API_STATUS": "false"}
+
+
+def test_the_manual_lists_exactly_the_differences_that_may_show():
+    assert re.findall(r"^\| \*\*(.+?)\*\*", PAGE.read_text(), re.MULTILINE) == list(DIFFERENCES)
+
+
+@needs_istiod
+@pytest.mark.timeout(3600)
+def test_callers_get_what_remote_secrets_would_give_them(new_api_server, tmp_path):
+    drafts, clusters = meshes.drafts(SEEDS), Drafted(PEERS)
+    clusters.show(drafts)
+    servers, stored = {}, {}
+    for site, trees in clusters.trees.items():
+        servers[site] = new_api_server()
+        stored[site] = Stored(servers[site])
+        stored[site].show(trees.values())
+    secrets = [remote_secret(site.name, servers[site]) for site in PEERS]
+    stored[EAST].show([*clusters.trees[EAST].values(), *secrets])
+    istiod = AskedIstiod(servers[EAST], tmp_path, flags=NO_STATUS)
+    with istiod:
+        by_secrets = istiod.settled(drafts)
+    for site in PEERS:
+        servers[site].stop()
+
+    with ServedMirrors(clusters.east.mirrored) as mirrors:
+        stored[EAST].show([*clusters.of_east(), mirrors.secret()])
+        with istiod:
+            by_peerd = istiod.settled(drafts)
+            mirrors.show(dict(spoiled(*item) for item in clusters.east.mirrored.items()))
+            by_mistake = istiod.settled(drafts)
+
+    unlisted, counts = compare(drafts, by_secrets, by_peerd)
+    print(counts)
+    assert not unlisted, "\n".join(f"{question}\n{text}" for question, text in unlisted.items())
+    noticed, _ = compare(drafts, by_secrets, by_mistake)
+    assert {(question.host.split(".")[1], question.caller) for question in noticed} == {
+        *(("hydra", caller) for caller in (ZTUNNEL, INGRESS, SIDECAR)),
+        ("dns", ZTUNNEL),
+        *(("argo-rollouts", caller) for caller in (ZTUNNEL, INGRESS)),
+        *(("flagger", caller) for caller in (WAYPOINT, INGRESS)),
+    }
+
+
+def spoiled(key, record):
+    """Give one mesh a wrong port, one a wrong account, and two a wrong weight."""
+    match key[0], key[2], record:
+        case "near", "hydra", MirrorPod() | MirrorSlice():
+            record = replace(record, ports=tuple((name, port + 1) for name, port in record.ports))
+        case "west", "dns", MirrorPod():
+            record = replace(record, account="wrong")
+        case "west", "argo-rollouts" | "flagger", MirrorSlice():
+            record = replace(record, endpoints=record.endpoints[:1])
+    return key, record
