@@ -13,7 +13,7 @@ from peerd.mirror import api, store
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.kubeconfigs import Entry, kubeconfig, new_credentials
 from peerd.model.address import Locality
-from peerd.model.mirror import ZTUNNELS, MirrorGateway, MirrorNamespace, MirrorPod, MirrorSlice
+from peerd.model.mirror import ZTUNNELS, MirrorConfig, MirrorGateway, MirrorNamespace, MirrorPod, MirrorSlice
 from tests.support.fakes.mirror_reader import WATCH, MirrorReader, ask, read
 from tests.support.waiting import background, until
 
@@ -204,3 +204,11 @@ async def test_requests_over_the_limit_are_told_to_come_back(replica, monkeypatc
     one = await replica()
     async with ask(one.config, "pods", **STREAM), ask(one.config, "nodes") as second:
         assert second.status == 429
+
+
+@pytest.mark.parametrize("name", ["istio", "istio-1-31"])
+async def test_each_revision_finds_the_mesh_configuration_under_its_own_name(replica, name):
+    one, path = await replica(), "/api/v1/namespaces/istio-system/configmaps"
+    await one.store.apply([(("west", "configmaps", "istio-system", "istio"), MirrorConfig("corp.example"))])
+    found = await read(one.config, path, fieldSelector=f"metadata.name={name}")
+    assert "corp.example" in found[f"istio-system/{name}"]["data"]["mesh"]
