@@ -74,4 +74,6 @@ def spoiled(key, record):
             record = replace(record, account="wrong")
         case "west", "argo-rollouts" | "flagger", MirrorSlice():
             record = replace(record, endpoints=record.endpoints[:1])
+        case "west", "argo-rollouts", MirrorPod():
+            record = replace(record, service="")  # so only the shortened slice counts
     return key, record
