@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.real import faults
-from tests.real.clusters import NAMESPACE, SYSTEM, at_once, until
+from tests.real.clusters import GATEWAYS, NAMESPACE, SYSTEM, at_once, until
 from tests.real.joined.streams import NAMES, in_all_ways, listed, streaming
 from tests.real.joined.team import REMOTE, generated, istiod
 from tests.real.with_istiod import shop
@@ -26,6 +26,7 @@ def many(team, request):
     east, west, north = team.clusters
     names = list(NAMES)[: 2 if request.param == "on" else 1]
     team.configure(request.param, replicas=1)  # the probes of six replicas would fill a small machine
+    _limit_imports(team, "=default")
     for cluster in (west, north):
         cluster.kubectl("label", "pod", "one", "two", *(f"{name}=yes" for name in SERVICES))
     east.apply(shop.ingress(*(NAMES[name](one) for name in names for one in AT_THE_DOOR), name="many"))
@@ -43,11 +44,19 @@ def many(team, request):
         remove(team)
 
 
+def _limit_imports(team, change):
+    """Only east imports the Services. The clusters may share one machine, and we measure east's work."""
+    for cluster in (team.west, team.north):
+        links = [
+            cluster.link_to(other)["metadata"]["name"] for other in team.clusters if other is not cluster
+        ]
+        cluster.kubectl(
+            "annotate", GATEWAYS, *links, f"peering.peerd.io/import-namespaces{change}", namespace=SYSTEM
+        )
+
+
 def create(team):
-    """Only east imports them. The clusters may share one machine, and east's work is what we measure."""
     trees = [shop.service(name, shop.EVERYWHERE | {"many": "yes"}) for name in SERVICES]
-    for tree in trees:
-        tree["metadata"]["annotations"] = {"peering.peerd.io/export-to": team.east.id}
     parts = ["\n".join(map(json.dumps, trees[first::5])) for first in range(5)]
 
     def send(cluster):
@@ -61,6 +70,7 @@ def remove(team):
     at_once(lambda cluster: cluster.kubectl("delete", f"--raw={path}"), team.clusters)
     team.east.kubectl("delete", "httproute", "many")
     until(lambda: all(len(generated(one)) < 100 for one in team.clusters), "peerd has tidied up", 600, 10)
+    _limit_imports(team, "-")
     team.configure()
 
 
@@ -129,13 +139,13 @@ def test_calls_leave_a_peer_that_is_cut_off(team, many, has_api):
             if has_api:
                 _until_status_is_written(east)
             with faults.cut_off(lost, faults.VANISH, [east, other]) as fault:
-                time.sleep(18)  # a call needs 5 s to fail
+                time.sleep(20)  # a call needs 5 s to fail
                 seen = streams.calls(fault.began)
                 if has_api and not last:
                     streams.expect_routed(fault.complete + 1)
             for title, calls in seen.items():
                 assert not calls.between(fault.complete + 1).answered_by(lost), "the fault did not work"
-                assert calls.between(fault.began + 10).answered_by(other), f"{title}: {calls}"
+                assert calls.between(fault.complete).answered_by(other), f"{title}: {calls}"
                 last[title].append(
                     round(max((one.began - fault.began for one in calls.failed()), default=0), 1)
                 )
