@@ -73,7 +73,7 @@ class Routing:
         self._hostnames = given.hostnames
         self._answering = given.gateways.answering
         self._is_usable = is_usable
-        self.ranks = Ranks(engine, given.global_services, lambda service: service.capacity)
+        self.ranks = Ranks(engine, given.global_services, lambda service: service.capacity, needs_pods=True)
         self._need_callers = engine.aggregate(
             "peers that must see the caller", (given.global_services.guarded_imports,), _needs_caller
         )

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.model.federation import Capacity, FederatedService, count_healthy
 from peerd.model.routing import WHOLE, Health, Reason
 
@@ -48,7 +48,10 @@ def is_detour(key: str) -> bool:
 
 
 class Ranks:
-    """The capacity of all imports, by the resource name of a name and by rank."""
+    """The capacity of all imports, by the resource name of a name and by rank.
+
+    With *needs_pods*, a peer on our network outranks nobody until its Pods arrive. An old peerd sends none.
+    """
 
     def __init__(
         self,
@@ -57,6 +60,8 @@ class Ranks:
         offered: Offered,
         callers: str = "callers",
         refusal: Callable[[Import], Reason | None] = lambda imported: imported.refusal,
+        *,
+        needs_pods: bool = False,
     ) -> None:
         self.refusal = refusal
         self.offered = offered
@@ -72,10 +77,29 @@ class Ranks:
         self._present = engine.view(f"ranks for {callers}", self.capacity, lambda _old, _new: True)
         self.reduced = engine.aggregate(f"partly drained capacity for {callers}", drained, self._reduced)
         self.taken = engine.aggregate(f"capacity that draining takes from {callers}", drained, self._taken)
+        self._pods = names.flat_endpoints
+        podless = [
+            engine.derive(
+                f"{what} without Pods, for {callers}", table, self._if_podless, joined=(self._pods,)
+            )
+            for what, table in (("imports", names.flat_imports), ("takeovers", taken_over))
+            if needs_pods
+        ]
+        missing = engine.aggregate(f"capacity without Pods, for {callers}", podless, self._capacity)
+        self._empty = engine.derive(f"ranks without Pods, for {callers}", missing, self._is_all)
 
     def has(self, ctx: Context, key: str, ranks: Iterable[int] = _RANKS) -> bool:
         """Return whether a peer of one of the *ranks* has endpoints for a name."""
-        return any(ctx.get(self._present, (key, rank)) is not None for rank in ranks)
+        return any(
+            ctx.get(self._present, (key, rank)) is not None and not ctx.get(self._empty, (key, rank))
+            for rank in ranks
+        )
+
+    def _if_podless(self, ctx: Context, _key: tuple[str, str], imported: Import) -> Import | None:
+        return imported if imported.is_direct and ctx.same(self._pods) is None else None
+
+    def _is_all(self, ctx: Context, place: tuple[str, int], missing: Total) -> bool | None:
+        return ctx.get(self.capacity, place) == missing or None
 
     def _capacity(self, _key: tuple[str, str], imported: Import) -> _Sums:
         capacity = self._ready(imported)

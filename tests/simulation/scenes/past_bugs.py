@@ -235,6 +235,18 @@ async def old_neighbour(world):
         assert has(world, "zt-a", "autogenflat.b.shop.web") is not old, "only a new peerd exports its Pods"
 
 
+@scenario("peer without Pods", "an older peer on our network took all calls, but sent no Pod", a=1, b=1, c=1)
+async def old_neighbour_outranks(world):
+    chaos = Chaos(world)
+    _share_network(world, "a", "b")
+    await change_version(chaos, world.clusters["b"], 0.5)
+    await chaos.heal()
+    world.scale("a", "web", 0)
+    await world.quiesce()
+    world.drain("a", "c", "100")
+    await world.pass_time(5)
+
+
 @scenario(
     "peer leaves the network", "a peer that left the network got older revisions of the same epoch", a=1, b=1
 )
