@@ -19,6 +19,8 @@ class SimCluster:
     has no TLS. *prepare* is called with each new Peerd before it starts.
     """
 
+    new_replica = Replica
+
     def __init__(self, name, address, *, network, fabric, root, ca, seed, replicas=1, prepare=None):
         self.name = name
         self.address = address
@@ -35,7 +37,7 @@ class SimCluster:
         self._issuers = 0
         self._ca_name = name  # stays the same when the cluster is renamed
         self.replicas = [
-            Replica(
+            self.new_replica(
                 name if number == 1 else f"{name}-{number}",
                 self,
                 fabric=fabric,

@@ -17,14 +17,14 @@ class NotNow(Exception):  # noqa: N818 (no error)
 
 def fault(weight, name=""):
     """Add a function to FAULTS. *weight* determines how often a run draws this fault."""
-    return partial(_add, FAULTS, weight, name)
+    return partial(add_event, FAULTS, weight, name)
 
 
 def user_action(weight):
-    return partial(_add, USERS, weight, "")
+    return partial(add_event, USERS, weight, "")
 
 
-def _add(events, weight, name, act):
+def add_event(events, weight, name, act):
     events[name or act.__name__.replace("_", " ")] = weight, act
     return act
 

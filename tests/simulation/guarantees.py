@@ -17,9 +17,13 @@ DEAD_PATHS = "Calls leave"
 LAST_PATH = "Last path"
 HEALTHY_PATHS = "Calls return"
 SHARES = "Shares"
+NO_WRITE_NEEDED = "Calls leave without a write"
+NOT_ERASED = "istiod keeps what it knows"
+RIGHT_SERVICE = "Right Service"
 CHECKED = (
     ORIGIN, COMPLETE, NO_PHANTOM_DELETE, MONOTONIC, BOUNDED_STALENESS, ISOLATION, RESTART, POLICIES_FIRST,
     STATUS, NOTHING_TWICE, REFUSAL, NO_WORK, MEMBERSHIP, DEAD_PATHS, LAST_PATH, HEALTHY_PATHS, SHARES,
+    NO_WRITE_NEEDED, NOT_ERASED, RIGHT_SERVICE,
 )  # fmt: skip
 """The simulation's seeds must check each of these guarantees."""
 

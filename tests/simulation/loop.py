@@ -120,6 +120,8 @@ class VirtualLoop(asyncio.BaseEventLoop):
         self._ready.append(handle)
         return handle
 
+    call_soon_threadsafe = call_soon  # asyncio closes abandoned generators with it
+
     def call_later(self, delay, callback, *args, context=None):
         timer = _Handle((copy_context() if context is None else context, callback, args))
         self._timers += 1  # timers for the same moment run in the order of their creation

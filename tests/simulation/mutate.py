@@ -71,7 +71,7 @@ def _run(which, seeds):
 def _one(which, seeds):
     if which != _WHOLE:
         mutants.install(next(each for each in mutants.population() if each.id == which))
-    from tests.simulation.seeds import run_seed  # only after the mutant is installed
+    from tests.simulation.seeds import run_standalone  # only after the mutant is installed
     from tests.simulation.simulate import scratch
 
     def result(error):
@@ -88,7 +88,7 @@ def _one(which, seeds):
     with scratch() as (root, ca):
         for seed in range(seeds + 1):  # seed 0 means the scenarios
             signal.setitimer(signal.ITIMER_PROF, _SECONDS_A_SEED)
-            failure = run_seed(seed, root, ca).failure if seed else _scenarios(root, ca)
+            failure = run_standalone(seed, root, ca).failure if seed else _scenarios(root, ca)
             signal.setitimer(signal.ITIMER_PROF, 0)
             if failure is not None:
                 return result(failure)

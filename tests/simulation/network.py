@@ -232,8 +232,16 @@ class SimChannel:
         """The host at the other end of the connection, or "" if there is no connection."""
         return "" if self._connection is None else self._connection.server
 
+    @property
+    def is_open(self):
+        return self._connection is not None and self._connection.usable
+
+    @property
+    def has_streams(self):
+        return self.is_open and bool(self._connection.streams)
+
     async def open(self, method, metadata=None):
-        if self._connection is None or not self._connection.usable:
+        if not self.is_open:
             await self._connect()
         connection, server, here = self._connection, self._server, self._at
         metadata = {k.lower(): v for k, v in (metadata or {}).items() if not k.lower().endswith("-bin")}

@@ -7,13 +7,13 @@ from tests.simulation.faults import NotNow, fault, some
 async def partition(chaos, random):
     one, other = chaos.two_clusters(random)
     ways = _ways(chaos, one, other)
-    _cut(chaos, random, [*ways, *((b, a) for a, b in ways)], f"partition {one} | {other}")
+    cut_for_a_while(chaos, random, [*ways, *((b, a) for a, b in ways)], f"partition {one} | {other}")
 
 
 @fault(3)
 async def one_way(chaos, random):
     one, other = chaos.two_clusters(random)
-    _cut(chaos, random, _ways(chaos, one, other), f"nothing passes from {one} to {other}")
+    cut_for_a_while(chaos, random, _ways(chaos, one, other), f"nothing passes from {one} to {other}")
 
 
 def _ways(chaos, one, other):
@@ -21,7 +21,7 @@ def _ways(chaos, one, other):
     return [(a.name, b.name) for a in clusters[one].replicas for b in clusters[other].replicas]
 
 
-def _cut(chaos, random, ways, what):
+def cut_for_a_while(chaos, random, ways, what):
     links = [chaos.world.fabric.link(*way) for way in ways]
     if any(link.cut for link in links):
         raise NotNow

@@ -73,7 +73,7 @@ async def upgrade(chaos, random):
     await replica.stop()
     chaos.world.validators.ended(replica)
     tampered.update((way, Newer()) for way in ways)
-    _start_later(chaos, replica, random.choice((0.5, 5.0)))
+    start_later(chaos, replica, random.choice((0.5, 5.0)))
 
     def roll_back():
         for way in ways:
@@ -111,7 +111,7 @@ async def change_version(chaos, cluster, seconds):
         if cluster.name in world.truth.links[viewer]:
             world.truth.rerouted(viewer, cluster.name, world.loop.time())
     for replica in cluster.replicas:
-        _start_later(chaos, replica, seconds)
+        start_later(chaos, replica, seconds)
 
 
 @fault(2)
@@ -140,10 +140,10 @@ async def _restart(chaos, random, how):
     chaos.world.validators.ended(replica)
     if how == "disk loss":
         replica.lose_disk()
-    _start_later(chaos, replica, seconds)
+    start_later(chaos, replica, seconds)
 
 
-def _start_later(chaos, replica, seconds):
+def start_later(chaos, replica, seconds):
     async def start():
         await replica.start()
         chaos.note(replica.name, "is back")
@@ -196,7 +196,7 @@ async def recreate(chaos, random):
         chaos.world.validators.ended(replica)
     cluster.new_lineage()
     for replica in cluster.replicas:
-        _start_later(chaos, replica, seconds)
+        start_later(chaos, replica, seconds)
 
 
 @fault(1)

@@ -122,16 +122,22 @@ class Replica:
         self.started = self.disturbed_at = self.loop.time()
         self.process = Process(f"{self.name}-{self._runs}")
         random = Random(f"{self._seed}/{self.name}/{self._runs}")
-        self.source = DictSource(self.cluster.objects, random)
         self.host = Host(self._fabric, self.name, self.process, self.cluster.certificate())
-        parts = Parts(self.source, self.clock, random, self.host, _resolve, disk=self.disk)
-        await self.loop.spawn(self.process, self._boot(parts))
+        await self.loop.spawn(self.process, self._run(random))
         self.ready_at = self.disturbed_at = self.loop.time()
 
-    async def _boot(self, parts):
-        with mock.patch.object(ca_watch, "load_bundle", lambda directory, *_, **__: _load_ca(directory)):
+    async def _run(self, random):
+        self.source = DictSource(self.cluster.objects, random)
+        await self._boot(Parts(self.source, self.clock, random, self.host, resolve, disk=self.disk))
+
+    def _build(self, parts):
+        with mock.patch.object(ca_watch, "load_bundle", lambda directory, *_, **__: load_ca(directory)):
             peerd = Peerd(self.config(), parts)
         peerd.identity.ca.watch = _unchanged  # saves a tenth of a seed's time
+        return peerd
+
+    async def _boot(self, parts):
+        peerd = self._build(parts)
         if self._prepare is not None:
             self._prepare(self, peerd)
         await peerd.start()
@@ -209,7 +215,7 @@ class Replica:
 
 
 @cache
-def _load_ca(directory):
+def load_ca(directory):
     return load_bundle(directory, EPOCH)
 
 
@@ -218,5 +224,5 @@ async def _unchanged(*_args, **_options):
     await asyncio.Event().wait()
 
 
-async def _resolve(host):
+async def resolve(host):
     return [host]

@@ -1,14 +1,15 @@
 """Plans and runs the steps of one seed. All randomness comes from the seed.
 
-Use `run_seed`. Each step has its own Random, so a step stays the same when shrink.py leaves out other steps.
+Each step has its own Random, so a step stays the same when shrink.py leaves out other steps.
 """
 
 import shutil
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from random import Random
 
 from peerd.identity import ca_create
 from tests.simulation import coverage
+from tests.simulation.addon.world import AddonWorld
 from tests.simulation.faults import FAULTS, USERS, Chaos, NotNow, draw
 from tests.simulation.history import History
 from tests.simulation.logs import watched_logs
@@ -19,14 +20,19 @@ from tests.simulation.world import World
 
 # These imports fill FAULTS. The order of the imports affects the result of each seed.
 from tests.simulation import network_faults, process_faults, deceit_faults  # noqa: F401  # isort: skip
+from tests.simulation.addon import events as addon_events  # isort: skip
 
 CLUSTERS = ("east", "west", "north", "south", "delta", "echo", "golf", "hotel", "india", "juliett")
+ALL_FAULTS = FAULTS | addon_events.FAULTS
+EVENTS = ALL_FAULTS | USERS | addon_events.USERS
 
 _PHASES = 2
 _PHASE_SECONDS = 150.0
 _BETWEEN = 7.0  # seconds between two events, on average
 _SIZES = (2,) * 8 + (3,) * 9 + (4,) * 3
 _LARGE = 0.015  # the share of seeds with 6 to 10 clusters
+_ADDON = 3  # one in so many seeds has clusters in mode addon
+_ADDON_PHASE_SECONDS = 55.0  # these clusters need more processor time
 _STEERING = 4  # one in so many seeds has annotations that steer calls
 
 
@@ -50,6 +56,7 @@ class Plan:
     gateways: tuple[str, ...]
     networks: dict[str, str]
     steps: tuple[Step, ...]
+    addons: dict[str, int] = field(default_factory=dict)  # the number of istiods of each such cluster
 
 
 @dataclass
@@ -71,6 +78,20 @@ def make_ca(root):
 
 
 def plan_of(seed):
+    return standalone_plan(seed) if seed % _ADDON else addon_plan(seed)
+
+
+def addon_plan(seed):
+    random = Random(f"{seed}/plan")
+    names = CLUSTERS[: random.choice((2, 3, 3))]
+    addons = {name: random.choice((1, 1, 1, 2)) for name in names[: 2 if random.random() < 0.1 else 1]}
+    clusters = {name: 2 if name in addons else 1 for name in names}
+    networks = dict.fromkeys(random.sample(names, 2) if random.random() < 0.3 else (), SHARED_NETWORK)
+    steps = _steps(random, _ADDON_PHASE_SECONDS, addon_events.FAULTS, addon_events.USERS)
+    return Plan(seed, clusters, (), (), networks, steps, addons)
+
+
+def standalone_plan(seed):
     random = Random(f"{seed}/plan")
     count = random.randint(6, 10) if random.random() < _LARGE else random.choice(_SIZES)
     names = CLUSTERS[:count]
@@ -79,21 +100,26 @@ def plan_of(seed):
     gateways = tuple(name for name in names if random.random() < 0.25)
     # A fifth of the seeds starts with clusters that share a network.
     flat = random.sample(names, random.randint(2, count)) if random.random() < 0.2 else ()
+    steps = _steps(random, _PHASE_SECONDS, FAULTS, USERS)
+    return Plan(seed, clusters, on_demand, gateways, dict.fromkeys(flat, SHARED_NETWORK), steps)
+
+
+def _steps(random, seconds, faults, users):
     steps = []
     for phase in range(_PHASES):
         # The first phase often has faults but no user actions. In that case, no ztunnel may receive a change.
         quiet = phase == 0 and random.random() < 0.5
         passed = 0.0
-        while passed < _PHASE_SECONDS:
+        while passed < seconds:
             wait = random.expovariate(1 / _BETWEEN)
             passed += wait
-            events = FAULTS if quiet or random.random() < 0.6 else USERS
+            events = faults if quiet or random.random() < 0.6 else users
             steps.append(Step(len(steps), phase, wait, draw(random, events)))
-    return Plan(seed, clusters, on_demand, gateways, dict.fromkeys(flat, SHARED_NETWORK), tuple(steps))
+    return tuple(steps)
 
 
-def run_seed(seed, root, ca):
-    return run_plan(plan_of(seed), root, ca)
+def run_standalone(seed, root, ca):
+    return run_plan(standalone_plan(seed), root, ca)
 
 
 def run_plan(plan, root, ca, without=()):
@@ -102,8 +128,11 @@ def run_plan(plan, root, ca, without=()):
     worlds = []
 
     async def main():
-        options = {"gateways": plan.gateways, "networks": plan.networks}
-        world = World(str(plan.seed), home, ca, plan.clusters, plan.on_demand, **options)
+        common = str(plan.seed), home, ca, plan.clusters
+        if plan.addons:
+            world = AddonWorld(*common, plan.addons, networks=plan.networks)
+        else:
+            world = World(*common, plan.on_demand, gateways=plan.gateways, networks=plan.networks)
         worlds.append(world)
         coverage.count(world.history.transitions)
         with watched_logs(world.fail, world.expects_error):
@@ -125,10 +154,8 @@ def run_plan(plan, root, ca, without=()):
     return Result(plan, world.history, world.failure or failure, world.loop.time())
 
 
-async def _play(world, plan, without):
-    random, chaos = Random(f"{plan.seed}/setup"), Chaos(world)
-    await world.start()
-    linked = 0.8 if len(plan.clusters) <= 4 else 0.3
+def _populate(world, random):
+    linked = 0.8 if len(world.clusters) <= 4 else 0.3
     for name in world.clusters:
         for service in random.sample(NAMES, 2):
             world.put_service(name, service, random.choice((LOCAL, GLOBAL, GLOBAL, TAKEOVER)))
@@ -136,7 +163,13 @@ async def _play(world, plan, without):
         for peer in world.clusters:
             if peer != name and random.random() < linked:
                 world.link(name, peer, random.choice((60, 90, 86_400)))
-    steers = plan.seed % _STEERING == 1
+
+
+async def _play(world, plan, without):
+    chaos = Chaos(world)
+    await world.start()
+    (addon_events.populate if plan.addons else _populate)(world, Random(f"{plan.seed}/setup"))
+    steers = plan.seed % _STEERING == 1 and not plan.addons
     if steers:
         steer(world, Random(f"{plan.seed}/steering"))
     await world.quiesce()
@@ -153,7 +186,7 @@ async def _play(world, plan, without):
 
 
 async def _step(chaos, step, random):
-    _, act = (FAULTS | USERS)[step.name]
+    _, act = EVENTS[step.name]
     try:
         await act(chaos, random)
     except NotNow:

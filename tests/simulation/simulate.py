@@ -13,11 +13,10 @@ from pathlib import Path
 from random import Random
 
 from tests.simulation import coverage, guarantees, linked
-from tests.simulation.faults import FAULTS, USERS
-from tests.simulation.seeds import make_ca, run_seed
+from tests.simulation.seeds import ALL_FAULTS, EVENTS, make_ca, plan_of, run_plan
 
 _MANY = 500  # a run of this many seeds must cover every event
-_LINKED = 10  # every tenth seed also runs a mesh with automatic links (linked.py)
+_LINKED = 10  # every tenth standalone seed also runs a mesh with automatic links (linked.py)
 _DELIVERIES, _FAULTS = 500, 5  # the median seed must have at least this many deliveries and faults
 
 
@@ -75,8 +74,9 @@ def _results(seeds, root, ca, workers):
 
 
 def _run(job):
-    result = run_seed(*job)
-    if result.failure is None and job[0] % _LINKED == 0:
+    seed, root, ca = job
+    result = run_plan(plan_of(seed), root, ca)
+    if result.failure is None and seed % _LINKED == 0 and not result.plan.addons:
         history, result.failure = linked.run_mesh(*job)
         result.history.events += history.events
         result.history.checks += history.checks
@@ -90,7 +90,7 @@ def _run(job):
 
 class Total:
     def __init__(self):
-        self.seeds = self.failed = 0
+        self.seeds = self._addons = self.failed = 0
         self._virtual = 0.0
         self._deliveries, self._faults = [], []
         self._events, self._checks, self._transitions = Counter(), Counter(), Counter()
@@ -98,17 +98,18 @@ class Total:
     def add(self, result):
         history = result.history
         self.seeds += 1
+        self._addons += bool(result.plan.addons)
         self.failed += result.failure is not None
         self._virtual += result.virtual
         self._deliveries.append(history.deliveries)
-        self._faults.append(sum(count for name, count in history.events.items() if name in FAULTS))
+        self._faults.append(sum(count for name, count in history.events.items() if name in ALL_FAULTS))
         self._events += history.events
         self._checks += history.checks
         self._transitions += history.transitions
 
     def missing(self):
         """List the events and checks that never happened, although a run of this size must cover them."""
-        gaps = [f"no {name}" for name in (*FAULTS, *USERS, *linked.EVENTS) if name not in self._events]
+        gaps = [f"no {name}" for name in (*EVENTS, *linked.EVENTS) if name not in self._events]
         expected = coverage.expected(rare=self.seeds >= _MANY)
         gaps += [f"never {' + '.join(pair)}" for pair in expected if pair not in self._transitions]
         gaps += [f"no check of {name}" for name in guarantees.CHECKED if name not in self._checks]
@@ -128,7 +129,7 @@ class Total:
         unseen = [" ".join(each) for each in coverage.expected() if each not in self._transitions]
         return "\n".join(
             (
-                f"{self.seeds} seeds, {self.failed} failed, {seconds:.1f} s",
+                f"{self.seeds} seeds ({self._addons} with mode addon), {self.failed} failed, {seconds:.1f} s",
                 f"median seed: {deliveries:.0f} deliveries, {faults:.0f} faults",
                 f"virtual time: {self._virtual / 3600:.0f} hours",
                 f"events: {_counts(self._events)}",

@@ -116,6 +116,7 @@ class SimStream:
         self.most = MAX_MESSAGE  # the largest message that the other side accepts
         self.remote = ""
         self.answering = False
+        self.when_ended = None  # called when the stream ends
         self._fabric = fabric
         self._connection = connection
         self._inbox = deque()
@@ -205,6 +206,8 @@ class SimStream:
             self._closed = closed
             if self in self._connection.streams:
                 self._connection.streams.remove(self)
+            if self.when_ended is not None:
+                self.when_ended()
             self._notify()
 
     def was_read(self, size):

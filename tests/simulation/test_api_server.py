@@ -4,12 +4,9 @@ The clusters, ztunnels and validators are the same as in ordinary seeds. Only th
 requests to the API server fail, watches are cut, and watch events are garbled or repeated.
 """
 
-import msgspec
-
-from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.sources.kubernetes import KubernetesSource
 from tests.simulation import replica
-from tests.simulation.seeds import make_ca, run_seed
+from tests.simulation.seeds import make_ca, run_standalone
 from tests.simulation.world import World
 from tests.support.fakes.fake_apiserver import Chaos, kinds
 
@@ -60,15 +57,7 @@ class ApiSource:
             if change.object is None:
                 self._server.delete(change.kind, change.key.namespace, change.key.name)
             else:
-                self._server.put(manifest(change.kind, change.object))
-
-
-def manifest(kind_name, value):
-    kind = KINDS_BY_NAME[kind_name]
-    version = f"{kind.group}/{kind.versions[0]}" if kind.group else kind.versions[0]
-    tree = msgspec.to_builtins(value)
-    tree.get("spec", {}).pop("doubtful", None)  # peerd's own marker, not a field of the API
-    return {"apiVersion": version, "kind": kind_name, **tree}
+                self._server.put(kinds.manifest(change.kind, change.object))
 
 
 def test_every_guarantee_holds_over_an_api_server_that_keeps_failing(tmp_path, monkeypatch):
@@ -83,7 +72,7 @@ def test_every_guarantee_holds_over_an_api_server_that_keeps_failing(tmp_path, m
     monkeypatch.setattr(ApiSource, "all_chaos", [])
     ca = make_ca(tmp_path)
     for seed in _SEEDS:
-        result = run_seed(seed, tmp_path, ca)
+        result = run_standalone(seed, tmp_path, ca)
         lines = "\n".join(result.history.lines[-60:])
         assert result.failure is None, f"seed {seed}: {result.failure}\n{lines}"
     done = {fault for each in ApiSource.all_chaos for fault in each.done}

@@ -8,11 +8,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.simulation import shrink
 from tests.simulation.breaking import drops_imports_with_the_stream
 from tests.simulation.faults import FAULTS, USERS
 from tests.simulation.history import History
-from tests.simulation.seeds import Result, make_ca, plan_of, run_plan, run_seed
+from tests.simulation.seeds import Result, make_ca, plan_of, run_plan, run_standalone
 from tests.simulation.simulate import Total
 
 
@@ -27,18 +29,19 @@ def test_missing_events_are_reported():
     } <= set(total.missing())
 
 
-def test_a_seed_gives_the_same_history_with_any_hash_seed(tmp_path):
+@pytest.mark.parametrize("plan", ["standalone_plan(3)", "addon_plan(4)"])
+def test_a_seed_gives_the_same_history_with_any_hash_seed(plan, tmp_path):
     code = (
-        "from pathlib import Path; from tests.simulation.seeds import make_ca, run_seed;"
-        "root = Path({!r}); result = run_seed(3, root, make_ca(root));"
-        "print(result.history.digest(), result.history.deliveries, result.failure)"
+        "from pathlib import Path; from tests.simulation.seeds import *;"
+        "root = Path({!r}); result = run_plan({}, root, make_ca(root));"
+        "print(result.history.digest(), result.history.deliveries, result.virtual, result.failure)"
     )
     outputs = []
     for number in ("1", "2"):
         home = tmp_path / number
         home.mkdir()
         done = subprocess.run(
-            [sys.executable, "-c", code.format(str(home))],
+            [sys.executable, "-c", code.format(str(home), plan)],
             env={**os.environ, "PYTHONHASHSEED": number},
             cwd=Path(__file__).parents[2],
             capture_output=True,
@@ -54,7 +57,7 @@ def test_a_failing_seed_replays_and_becomes_shorter(tmp_path, monkeypatch):
     """The shortened seed must break the same guarantee as the full seed."""
     ca = make_ca(tmp_path)
     drops_imports_with_the_stream(monkeypatch)
-    failing = (run_seed(seed, tmp_path, ca) for seed in range(1, 20))
+    failing = (run_standalone(seed, tmp_path, ca) for seed in range(1, 20))
     first = next(result for result in failing if result.failure)
     again = run_plan(first.plan, tmp_path, ca)
     assert first.history.digest() == again.history.digest()

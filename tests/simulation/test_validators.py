@@ -51,7 +51,7 @@ from tests.simulation.guarantees import (
 from tests.simulation.history import Violation
 from tests.simulation.scenarios import SCENARIOS, play
 from tests.simulation.scenes import calls, disks, past_bugs, peers
-from tests.simulation.seeds import make_ca, run_seed
+from tests.simulation.seeds import make_ca, run_standalone
 
 _SEEDS = 25
 
@@ -305,7 +305,7 @@ def test_each_broken_peerd_breaks_the_expected_guarantee(change, guarantees, sce
 def _failures(scene, root, ca):
     if scene is None:
         for seed in range(1, _SEEDS + 1):
-            yield run_seed(seed, root, ca).failure
+            yield run_standalone(seed, root, ca).failure
         return
     (scenario,) = (each for each in SCENARIOS if each.act is scene)
     try:

@@ -12,15 +12,15 @@ _LABELS = {
 
 
 class Users:
-    """The actions of all users with write access to a cluster. World (world.py) inherits from this class."""
+    """The actions of all users with write access to a cluster. Each world inherits from this class."""
 
-    def __init__(self, truth, validators):
+    def __init__(self, truth):
         self.truth = truth
-        self.validators = validators
         self._addresses = self._pods = 0
         self.mirrors = {}  # for each cluster that has a link to itself: the peer that the link should lead to
         self.inherited = set()  # clusters whose old address now belongs to another cluster
         self.inherited_at = -1.0  # when the last link to such an old address was corrected
+        self.moved_at = {}  # by cluster: when its gateway last got another address
         self._dead = {}  # by viewer and peer: addresses at which nobody answers
         self.policies = {name: set() for name in truth.clusters}
 
@@ -36,7 +36,7 @@ class Users:
         service = self.truth.services[cluster][name]
         service.generation = self.truth.generations[name] = self.truth.generations.get(name, 0) + 1
         self.note(cluster, f"write Service {name}: {service.scope}, generation {service.generation}")
-        ports = (80, 8000 + service.generation)
+        ports = self._ports(service)
         labels, steering = _LABELS.get(service.scope, {}), self.truth.steering.get((cluster, name))
         annotations = steering and {
             "peering.peerd.io/weights": ",".join(f"{each}={n}" for each, n in steering.weights.items()),
@@ -45,6 +45,9 @@ class Users:
         }
         self.clusters[cluster].apply(objects.service(name, labels, ports=ports, annotations=annotations))
         self.truth.touch(cluster, [name], self.loop.time())
+
+    def _ports(self, service):
+        return 80, 8000 + service.generation
 
     def steer(self, cluster, name, steering):
         self.truth.steering[cluster, name] = steering
@@ -78,7 +81,7 @@ class Users:
         self.truth.pods[cluster, ip] = pod
         self.fabric.pods[ip] = cluster, f"spiffe://cluster.local/ns/shop/sa/{name}-{cluster}"
         self.truth.pod_created(cluster, pod, now)
-        self.validators.clients.expect(cluster, pod, present=True, now=now)
+        self.validators.pod_created(cluster, pod, now)
 
     def _delete_pod(self, cluster, name, pod):
         now = self.loop.time()
@@ -87,9 +90,8 @@ class Users:
         self.truth.pod_deleted(cluster, pod, now)
         for (where, address), owner in self.truth.pods.items():
             if (where, owner) == (cluster, pod):
-                self.validators.gateways.pod_deleted(cluster, address, now)
+                self.validators.pod_deleted(cluster, pod, address, now)
                 del self.fabric.pods[address]
-        self.validators.clients.expect(cluster, pod, present=False, now=now)
 
     # -- policies ----------------------------------------------------------------------------------------
 
@@ -198,6 +200,7 @@ class Users:
         return address
 
     def move(self, cluster):
+        self.moved_at[cluster] = self.loop.time()
         self.clusters[cluster].move(self.new_address(cluster))
         self.note(cluster, f"its gateway moves to {self.clusters[cluster].address}")
         for replica in self.clusters[cluster].replicas:

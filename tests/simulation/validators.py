@@ -53,6 +53,13 @@ class Validators:
                 replica.forgot.append(now)  # it may have lost all imports of a peer
         self.peers.ended(replica.name, until)
 
+    def pod_created(self, cluster, pod, now):
+        self.clients.expect(cluster, pod, present=True, now=now)
+
+    def pod_deleted(self, cluster, pod, address, now):
+        self.gateways.pod_deleted(cluster, address, now)
+        self.clients.expect(cluster, pod, present=False, now=now)
+
     def delivered(self, parcel):
         self._history.deliveries += 1
         if parcel.answer and parcel.source in self._replicas and parcel.target in self._replicas:

@@ -4,32 +4,20 @@ Faults and user actions change this world.
 """
 
 import asyncio
-from random import Random
 
-from peerd.peering.core.session import PeerState
 from peerd.transport.base import PeerCertificate
+from tests.simulation.base_world import BaseWorld
 from tests.simulation.clients import EASTWEST, SimGateway, SimZtunnel
 from tests.simulation.cluster import SimCluster
-from tests.simulation.guarantees import LIVENESS, NO_ERRORS
-from tests.simulation.history import History, Violation
+from tests.simulation.history import Violation
 from tests.simulation.loop import EPOCH
-from tests.simulation.network import Fabric, Host, SimChannel
+from tests.simulation.network import Host, SimChannel
 from tests.simulation.oracle import Oracle
 from tests.simulation.replica import GATEWAY_PORT, XDS_PORT
-from tests.simulation.truth import Truth
-from tests.simulation.users import Users
 from tests.simulation.validators import Validators
 from tests.support.rigs import clusters as objects
 
-LIVENESS_SECONDS = 240.0
-"""All clients must be up to date within this many seconds after the last fault.
-
-The value is a margin plus three maximum delays: 60 s before a redial, 45 s to detect a dead stream, and 30 s
-to announce a small change to a summary (decision D20).
-"""
-
 _KEEPALIVE = 40.0  # seconds until a ztunnel detects, by HTTP/2 pings, that peerd's node has lost power
-_LATENCY = (0.0005, 0.08)
 _ON_DEMAND = (
     "shop/web.shop.mesh.internal",
     "shop/cart.shop.mesh.internal",
@@ -37,7 +25,7 @@ _ON_DEMAND = (
 )
 
 
-class World(Users):
+class World(BaseWorld):
     """Everything in one run.
 
     Args:
@@ -49,12 +37,9 @@ class World(Users):
     """
 
     def __init__(self, seed, root, ca, names, on_demand=(), *, gateways=(), networks=None):
-        self.loop = asyncio.get_running_loop()
-        self.history = History(self.loop.time)
-        self.clusters, self.replicas = {}, {}
-        truth = Truth(names)
-        self.fabric = Fabric(Random(f"{seed}/network"), _LATENCY, self._delivered, self._sent)
-        super().__init__(truth, Validators(self.history, truth, self.replicas, self.fabric))
+        super().__init__(seed, names)
+        self.fabric.sent = self._sent
+        self.validators = Validators(self.history, self.truth, self.replicas, self.fabric)
         for name, count in names.items():
             cluster = self.clusters[name] = SimCluster(
                 name,
@@ -87,10 +72,7 @@ class World(Users):
             SimGateway(f"gw-{name}", name, self._connect(f"gw-{name}", name, GATEWAY_PORT), self)
             for name in gateways
         ]
-        self.failure = None
-        self._oracle = Oracle(self.clusters, truth, self.fabric)
-        self._tasks = []
-        self.loop.set_exception_handler(self._loop_failed)
+        self._oracle = Oracle(self.clusters, self.truth, self.fabric)
 
     def _connect(self, client, name, port=XDS_PORT):
         for replica in self.clusters[name].replicas:
@@ -111,16 +93,7 @@ class World(Users):
         self._tasks.append(asyncio.ensure_future(self._look_every_second()))
 
     async def close(self):
-        for replica in self.replicas.values():
-            if replica.process is not None:
-                self.loop.resume(replica.process)  # a paused process would never end
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-        for client in (*self.ztunnels, *self.gateways):
-            await self.loop.kill(client.process)
-        for replica in self.replicas.values():
-            await replica.crash(silently=True)
+        await self._close((*self.ztunnels, *self.gateways))
 
     def _start_client(self, client):
         self.loop.spawn(client.process, client.run()).add_done_callback(self._client_ended)
@@ -135,36 +108,12 @@ class World(Users):
         clients[clients.index(client)] = fresh
         self._start_client(fresh)
 
-    async def pass_time(self, seconds):
-        """Let time pass. If a guarantee is violated in the meantime, raise that violation."""
-        end = self.loop.time() + seconds
-        while self.loop.time() < end:
-            await asyncio.sleep(min(1.0, end - self.loop.time()))
-            if self.failure is not None:
-                raise self.failure
-
-    async def quiesce(self, seconds=LIVENESS_SECONDS):
-        """Wait until all clients are up to date with the sources."""
-        began = self.loop.time()
-        while differences := self._differences():
-            if self.loop.time() - began > seconds:
-                raise Violation(LIVENESS, f"after {seconds:.0f} quiet seconds: {'; '.join(differences)}")
-            await self.pass_time(3.0)
-        now = self.loop.time()
-        self.truth.look(now)
+    def _quiet(self, now):
         self.validators.quiet(now)
         self.validators.shares.look(self.ztunnels)
-        self.note("world", f"quiet: all views equal after {now - began:.0f} s")
 
     def _differences(self):
-        if stopped := [name for name, replica in self.replicas.items() if replica.peerd is None]:
-            return [f"{name} does not run" for name in stopped]
-        wrong = [
-            f"{name} shows {peer} as {state}"
-            for name, replica in self.replicas.items()
-            for peer in sorted(self.truth.links[replica.cluster.name])
-            if (state := replica.peer_state(peer)) is not PeerState.LIVE
-        ]
+        wrong = self._unsettled_replicas()
         clients = (*self.ztunnels, *self.gateways)
         wrong += [f"{client.name} is not connected" for client in clients if client.at not in self.replicas]
         if wrong:
@@ -186,34 +135,7 @@ class World(Users):
                 wrong += _compare(f"{gateway.name} has", wanted, held)
         return wrong
 
-    def background(self, coroutine):
-        """Run *coroutine* in the background. If it raises a Violation, the whole run fails."""
-
-        async def guarded():
-            try:
-                await coroutine
-            except Violation as violation:
-                self.fail(violation)
-
-        self._tasks.append(asyncio.ensure_future(guarded()))
-
     # -- checks ------------------------------------------------------------------------------------------
-
-    def note(self, where, what):
-        self.history.note(where, what)
-
-    def guard(self, check, *arguments):
-        """Run a check, and record its violation instead of raising it."""
-        try:
-            check(*arguments)
-        except Violation as violation:
-            self.fail(violation)
-
-    def fail(self, failure):
-        """Keep only the first violation. `pass_time` will raise it."""
-        if self.failure is None:
-            self.note("violation", str(failure))
-            self.failure = failure
 
     def before(self, client, response):
         checks = self.validators.gateways if isinstance(client, SimGateway) else self.validators
@@ -247,24 +169,6 @@ class World(Users):
     def _prepare(self, replica, peerd):
         self.validators.watch(replica, peerd, self.guard)
         self._tasks.append(self.loop.create_task(self._watch_for_failures(replica, peerd)))
-
-    async def _watch_for_failures(self, replica, peerd):
-        while not peerd._tasks:  # noqa: ASYNC110 (peerd has no event to wait for)
-            await asyncio.sleep(0.01)
-        try:
-            await peerd.finished()
-        except asyncio.CancelledError:
-            if replica.peerd is peerd:
-                raise
-        except Exception as error:  # noqa: BLE001 (any exception here is a bug in peerd)
-            self.fail(Violation(NO_ERRORS, f"a part of {replica.name} failed: {error!r}"))
-
-    def _client_ended(self, task):
-        if not task.cancelled() and task.exception() is not None:
-            self.fail(Violation(NO_ERRORS, f"a client failed: {task.exception()!r}"))
-
-    def _loop_failed(self, _loop, context):
-        self.fail(Violation(NO_ERRORS, f"{context.get('message')}: {context.get('exception')!r}"))
 
 
 def _compare(what, expected, actual):

@@ -39,6 +39,10 @@ def objects(generated):
     ]
 
 
+def allocated(local):
+    return [_allocated(user, 255 - position) for position, user in enumerate(local)]
+
+
 def _allocated(entry, position):
     """Add addresses to a ServiceEntry if istiod would allocate them."""
     if not isinstance(entry, ServiceEntry) or entry.spec.addresses or entry.spec.resolution in {"", "NONE"}:
@@ -51,7 +55,7 @@ def _allocated(entry, position):
 
 def sent_by_istiod(local, generated, cluster, flags=None, domain="cluster.local", *, remotes=()):
     """Return the resources that the model of istiod sends to a ztunnel of *cluster*."""
-    users = (_allocated(user, 255 - position) for position, user in enumerate(local))
+    users = allocated(local)
     return istiod([*users, *objects(generated)], flags, cluster=cluster, domain=domain, remotes=remotes)
 
 

@@ -1,7 +1,9 @@
 """All kinds that peerd uses, and helpers that build common manifests."""
 
+import msgspec
+
 from peerd.model.kube.attached import ATTACHED_KINDS
-from peerd.model.kube.kinds import KINDS
+from peerd.model.kube.kinds import KINDS, KINDS_BY_NAME
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_apiserver.server import FakeApiServer
 from tests.support.fakes.fake_apiserver.storage import Definition
@@ -26,12 +28,20 @@ DEFINED = tuple(
 )
 
 
-def cluster(*, streams_lists=True, definitions=True):
-    server = FakeApiServer(streams_lists=streams_lists)
+def cluster(random=None, *, streams_lists=True, definitions=True):
+    server = FakeApiServer(random, streams_lists=streams_lists)
     for each in (*BUILT_IN, *(DEFINED if definitions else ())):
         server.define(each)
     server.put(namespace("istio-system"))
     return server
+
+
+def manifest(kind_name, value):
+    kind = KINDS_BY_NAME[kind_name]
+    version = f"{kind.group}/{kind.versions[0]}" if kind.group else kind.versions[0]
+    tree = msgspec.json.decode(msgspec.json.encode(value))
+    tree.get("spec", {}).pop("doubtful", None)  # peerd's own marker, not a field of the API
+    return {"apiVersion": version, "kind": kind_name, **tree}
 
 
 def namespace(name):

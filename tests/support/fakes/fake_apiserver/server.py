@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import json
+from collections import defaultdict
 from contextlib import aclosing
 from dataclasses import dataclass
 from random import Random
@@ -65,9 +66,9 @@ class FakeApiServer:
         """One tuple for each request: (method or `WATCH`, path, query as text)."""
         self.refuse_tokens = False
         self._definitions: dict[tuple[str, str, str], Definition] = {}
-        self._changed = asyncio.Event()
+        self._changed = defaultdict(asyncio.Event)  # by resource
         self._epoch = 0  # counts restarts; a restart breaks all earlier streams
-        self._down = False
+        self.is_down = False
         self._pages: dict[str, tuple[int, list[Tree]]] = {}
 
     # -- for tests ---------------------------------------------------------------------------------------
@@ -115,13 +116,13 @@ class FakeApiServer:
         else:
             tree["metadata"].pop("resourceVersion", None)
             written = self.storage.update(definition.name, key, tree)
-        self._wake()
+        self._wake(definition.name)
         return written
 
     def delete(self, kind, namespace, name):
         (resource,) = {each.name for each in self._definitions.values() if each.kind == kind}
         gone = self.storage.delete(resource, (namespace, name))
-        self._wake()
+        self._wake(resource)
         return gone is not None
 
     def objects(self, kind):
@@ -140,13 +141,13 @@ class FakeApiServer:
         self._pages.clear()
 
     def stop(self):
-        self._down = True
+        self.is_down = True
         self._epoch += 1
         self._pages.clear()
         self._wake()
 
     def start(self):
-        self._down = False
+        self.is_down = False
 
     def restart(self):
         self.stop()
@@ -156,7 +157,7 @@ class FakeApiServer:
 
     def answer(self, method, path, query, body, content_type):
         self.requests.append((method, path, json.dumps(dict(query))))
-        if self._down:
+        if self.is_down:
             raise ApiUnreachableError("connection refused")
         if self.refuse_tokens:
             return Response(401, status(401, "Unauthorized", "Unauthorized"))
@@ -183,7 +184,7 @@ class FakeApiServer:
             return Response(409, status(409, "Conflict", str(conflict)))
         finally:
             if self.storage.version != version:
-                self._wake()
+                self._wake(place.definition.name)
 
     def _serve(self, method, place, query, body, content_type):
         resource = place.definition.name
@@ -291,7 +292,7 @@ class FakeApiServer:
 
     async def watch(self, path, query):
         self.requests.append(("WATCH", path, json.dumps(dict(query))))
-        if self._down:
+        if self.is_down:
             raise ApiUnreachableError("connection refused")
         if self.refuse_tokens:
             raise _refused(401, "Unauthorized", "Unauthorized")
@@ -333,7 +334,7 @@ class FakeApiServer:
         bookmark = loop.time() + BOOKMARK_SECONDS
         seen = self._selected_at(place, query, version) if query.get("labelSelector") else {}
         while True:
-            changed = self._changed
+            changed = self._changed[place.definition.name]
             if epoch != self._epoch:
                 raise ApiUnreachableError("connection reset by peer")
             for entry in self.storage.since(version):
@@ -351,7 +352,7 @@ class FakeApiServer:
                 if loop.time() >= ends:
                     return
                 bookmark = loop.time() + BOOKMARK_SECONDS
-                if self.storage.since(version):
+                if changed.is_set() or version < self.storage.compacted:
                     continue  # a bookmark must not come before earlier events
                 if query.get("allowWatchBookmarks") == "true" and self.storage.version >= version:
                     version = max(version, self.storage.version)
@@ -371,9 +372,10 @@ class FakeApiServer:
                 labels[entry.key] = entry.fields
         return {key: _selected(query, key, each) for key, each in labels.items()}
 
-    def _wake(self):
-        self._changed.set()
-        self._changed = asyncio.Event()
+    def _wake(self, resource=None):
+        """Wake the watches of one resource, or of all."""
+        for name in [name for name in self._changed if resource in {None, name}]:
+            self._changed.pop(name).set()
 
     # -- paths -------------------------------------------------------------------------------------------
 

@@ -1,0 +1,193 @@
+"""The guarantees of mode addon, checked every second on what each istiod has read.
+
+A *route* is a cluster, its peer, a Service's name, and whether it is the detour of the global name.
+"""
+
+from typing import NamedTuple
+
+from peerd.derive.names.generated_names import DETOUR_PREFIX
+from peerd.peering.core.session import PeerState
+from tests.simulation.addon.oracle import exported_pods, spans
+from tests.simulation.call_checks import LEFT_WITHIN, PODS_LEFT_WITHIN
+from tests.simulation.checks import Checks
+from tests.simulation.guarantees import DEAD_PATHS, NO_WRITE_NEEDED, NOT_ERASED, RIGHT_SERVICE
+from tests.simulation.user_actions import NAMES
+
+LONG_EXPIRY = 86_400
+_RECONNECTED = 150.0  # seconds: client-go may wait a minute for its watch, and another for a list
+
+
+class Route(NamedTuple):
+    here: str
+    peer: str
+    name: str
+    is_detour: bool
+
+
+class IstiodChecks(Checks):
+    def __init__(self, world):
+        super().__init__(world.history, world.truth, world.replicas)
+        self._world = world
+        self._held = {}  # by istiod: the routes that have endpoints
+        self._paths = {}  # by cluster and peer: the fault for each replica, and since when
+        self._dead_at = {}  # by cluster and peer: when the path last had a fault
+        self._allowed, self._wanted = set(), set()
+        self._exported = set()  # clusters and Services, of all times: a replica may restore old imports
+        # The next three start again at each quiet moment.
+        self._spanning = set()  # clusters and Services
+        self._withdrawn = set()  # routes
+        self._shaken = set()  # pairs of a cluster and a peer that it had a reason to leave
+
+    def quiet(self, now):
+        self.look(now)
+        self.quiet_at, self.armed = now, True
+        self._spanning, self._withdrawn = set(), set()
+        self._shaken = {link for link, at in self._dead_at.items() if now - at < PODS_LEFT_WITHIN}
+        self.follow_users()
+
+    def leftovers(self):
+        """Yield the endpoints that must still go, even if they get no calls."""
+        for istiod in self._world.istiods.values():
+            for route in self._held.get(istiod, ()):
+                if route not in self._allowed:
+                    yield f"{istiod.name} still has {_text(route)}"
+
+    def pod_created(self, _cluster, _pod, _now):
+        """No check has a deadline for this."""
+
+    def ended(self, _replica):
+        """The end of a replica excuses nothing."""
+
+    def pod_deleted(self, cluster, _pod, _address, _now):
+        """On one network, probes may miss the Pod before the peer tells of it."""
+        self._shaken |= {(here, cluster) for here in self.truth.clusters if self._is_flat(here, cluster)}
+
+    def secret_deleted(self, cluster):
+        self._shaken |= {(cluster, peer) for peer in self.truth.clusters}
+
+    def follow_users(self):
+        self._allowed = {
+            Route(here, peer, name, is_detour)
+            for here, peer in self._links()
+            for name in NAMES
+            for is_detour in (False, True)
+            if exported_pods(self.truth, peer, name) and (is_detour or spans(self.truth, here, name))
+        }
+        wanted = set(filter(self._is_wanted, self._allowed))
+        services = [(cluster, name) for cluster in self.truth.clusters for name in NAMES]
+        self._exported |= {service for service in services if exported_pods(self.truth, *service)}
+        self._spanning |= {service for service in services if spans(self.truth, *service)}
+        self._withdrawn |= self._wanted - wanted
+        self._wanted = wanted
+        self._follow_paths(self._world.loop.time())
+
+    def look(self, now):
+        self._follow_paths(now)
+        for istiod in self._world.istiods.values():
+            if istiod.has_news:
+                istiod.has_news = False
+                self._read(istiod)
+            for route in self._held.get(istiod, ()) if self.armed else ():
+                self._check_path(istiod, route, now)
+
+    def _links(self):
+        return [(here.name, peer) for here in self._world.addons for peer in self.truth.links[here.name]]
+
+    def _is_flat(self, here, peer):
+        return self._world.clusters[here].network == self._world.clusters[peer].network
+
+    def _is_wanted(self, route):
+        """A global name prefers our Pods and those on our network."""
+        here, peer, name, is_detour = route
+        near = (other for other in (here, *self.truth.links[here]) if self._is_flat(here, other))
+        is_outdone = is_detour and any(exported_pods(self.truth, other, name) for other in near)
+        return (here, peer) not in self.truth.drained and not is_outdone
+
+    def _follow_paths(self, now):
+        world = self._world
+        for link in self._links():
+            here, peer = world.clusters[link[0]], world.clusters[link[1]]
+            faults = {world.fabric.fault(replica.name, peer.address) for replica in here.replicas}
+            if link not in self._paths or self._paths[link][0] != faults:
+                self._paths[link] = faults, now
+            if faults != {""}:
+                self._dead_at[link] = now
+            may_expire = self.truth.expiry[link] < LONG_EXPIRY and not all(
+                replica.running and replica.peer_state(peer.name) is PeerState.LIVE
+                for replica in here.replicas
+            )
+            if faults != {""} or may_expire or self._is_edited(*link):
+                self._shaken.add(link)
+
+    def _is_edited(self, here, peer):
+        return max(self.truth.edited_at(here, peer), self._world.moved_at.get(peer, -1.0)) >= self.quiet_at
+
+    def _read(self, istiod):
+        before = self._held.get(istiod, [])
+        held = self._held[istiod] = sorted(
+            {
+                self._route(istiod, remote.peer, service, pod)
+                for remote in istiod.served().values()
+                for service, pod in remote.endpoints()
+            }
+        )
+        if held != before:
+            self.history.note(istiod.name, f"has {', '.join(map(_text, held)) or 'no endpoint'}")
+        for route in before:
+            if self.armed and route in self._wanted - self._withdrawn and route[:2] not in self._shaken:
+                self.check(NOT_ERASED, route in held, f"{istiod.name} has lost {_text(route)}")
+
+    def _route(self, istiod, peer, service, pod):
+        """Return the route of an endpoint, and check that its Pod belongs there."""
+        is_detour = service.startswith(DETOUR_PREFIX)
+        name = service.removeprefix(DETOUR_PREFIX).rpartition("-")[0] if is_detour else service
+        route = Route(istiod.cluster.name, peer, name, is_detour)
+        account, address = pod["spec"]["serviceAccountName"], pod["status"]["podIP"]
+        is_real = address.startswith("10.")
+        is_theirs = not is_real or self.truth.pods.get((peer, address), "").startswith(f"{name}-")
+        holds = self._may_exist(route) and account == f"{name}-{peer}" and is_theirs
+        self.check(
+            RIGHT_SERVICE, holds, f"{istiod.name} gives {service} the Pod {account} at {address} of {peer}"
+        )
+        return route
+
+    def _may_exist(self, route):
+        here, peer, name, is_detour = route
+        return (peer, name) in self._exported and (is_detour or (here, name) in self._spanning)
+
+    def _check_path(self, istiod, route, now):
+        here, peer, name, _ = route
+        faults, since = self._paths[here, peer]
+        if "" in faults or self._is_edited(here, peer) or self.truth.touched_since(here, name, self.quiet_at):
+            return
+        limit = PODS_LEFT_WITHIN if self._is_flat(here, peer) else max(map(LEFT_WITHIN.get, faults))
+        seconds = now - max(since, self._served_since(istiod, peer, now))
+        if seconds > 0 and self._has_other_path(istiod, route):
+            guarantee = NO_WRITE_NEEDED if istiod.cluster.api.is_down else DEAD_PATHS
+            self.check(
+                guarantee, seconds <= limit, f"{istiod.name} has {_text(route)}, dead for {seconds:.0f} s"
+            )
+
+    def _served_since(self, istiod, peer, now):
+        """Return since when a running replica can tell the istiod of a change."""
+        running = {
+            replica.name: replica.disturbed_at if _probes(replica) else now
+            for replica in istiod.cluster.replicas
+        }
+        watches = [remote.kinds["pods"] for remote in istiod.served().values() if remote.peer == peer]
+        followed = max(max(watch.since, running.get(watch.at, now)) for watch in watches)
+        return min(followed, max(istiod.started, *running.values()) + _RECONNECTED)
+
+    def _has_other_path(self, istiod, route):
+        if not route.is_detour and exported_pods(self.truth, route.here, route.name):
+            return True
+        others = (other for other in self._held[istiod] if other[2:] == route[2:] and other in self._wanted)
+        return any(other[:2] not in self._shaken for other in others)
+
+
+def _probes(replica):
+    return replica.running and replica.peerd.identity.proof.is_certified
+
+
+def _text(route):
+    return f"{route.name}{'.mesh' if route.is_detour else ''} of {route.peer}"

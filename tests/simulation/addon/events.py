@@ -1,0 +1,173 @@
+"""The faults and user actions of a world with mode addon (../faults.py)."""
+
+from functools import partial
+
+from peerd.kube.resources import IMPORTS_CONFIG_MAP
+from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS
+from tests.simulation import faults
+from tests.simulation.addon.checks import LONG_EXPIRY
+from tests.simulation.faults import NotNow, add_event, some
+from tests.simulation.network_faults import cut_for_a_while, dead_gateway
+from tests.simulation.process_faults import start_later
+from tests.simulation.truth import GLOBAL, LOCAL, TAKEOVER
+from tests.simulation.user_actions import NAMES
+from tests.support.rigs import clusters as objects
+from tests.support.rigs.addon import HTTP
+
+_COMMON_FAULTS = (
+    "partition", "dead gateway", "drop", "half-open", "throttle",
+    "pause", "restart", "crash", "power loss", "disk loss",
+)  # fmt: skip
+FAULTS = {name: (1, faults.FAULTS[name][1]) for name in _COMMON_FAULTS}
+USERS = {name: faults.USERS[name] for name in ("scale", "label", "delete", "relink", "move", "relabel")}
+fault, user_action = (partial(add_event, events, 1, "") for events in (FAULTS, USERS))
+
+
+def populate(world, random):
+    """Each name has a local twin with the same selector, which no peer may serve."""
+    for cluster in world.clusters:
+        for name in random.sample(NAMES, 2):
+            world.put_service(cluster, name, random.choice((LOCAL, GLOBAL, *[TAKEOVER] * 4)))
+            world.scale(cluster, name, random.choice((0, 1, 1, 2, 3)))
+    for cluster in world.addons:
+        cluster.apply(
+            *(objects.service(f"twin-{name}", ports=(HTTP,), selector={"app": name}) for name in NAMES)
+        )
+        for peer in world.clusters:
+            if peer != cluster.name:
+                world.link(cluster.name, peer, 90 if random.random() < 0.15 else LONG_EXPIRY)
+
+
+def _a_while(random):
+    return random.choice((3.0, 20.0, 50.0)) * random.uniform(0.5, 1.5)
+
+
+def _link(chaos, random):
+    cluster = random.choice(chaos.world.addons)
+    return cluster, chaos.world.clusters[random.choice(some(sorted(chaos.world.truth.links[cluster.name])))]
+
+
+@fault
+async def api_outage(chaos, random):
+    cluster, seconds = random.choice(chaos.world.addons), _a_while(random)
+    if cluster.api.is_down:
+        raise NotNow
+    chaos.note(cluster.name, f"its API server is away for {seconds:.0f} s")
+    cluster.api.stop()
+    if random.random() < 0.5:
+        cluster.api.compact()
+    chaos.later(seconds, cluster.api.start)
+
+
+@fault
+async def api_outage_and_dead_gateway(chaos, random):
+    await api_outage(chaos, random)
+    await dead_gateway(chaos, random)
+
+
+@fault
+async def api_errors(chaos, random):
+    """Requests fail, answers get lost, and watches are garbled."""
+    cluster, seconds = random.choice(chaos.world.addons), _a_while(random)
+    chaos.note(cluster.name, f"its API server makes errors for {seconds:.0f} s")
+    for replica in cluster.replicas:
+        replica.api_path.calm = False
+        chaos.later(seconds, partial(setattr, replica.api_path, "calm", True))
+
+
+@fault
+async def replica_without_api(chaos, random):
+    replica, seconds = random.choice(random.choice(chaos.world.addons).replicas), _a_while(random)
+    chaos.note(replica.name, f"does not reach the API server for {seconds:.0f} s")
+    replica.api_path.is_cut = True
+    chaos.later(seconds, partial(setattr, replica.api_path, "is_cut", False))
+
+
+@fault
+async def replica_without_peer(chaos, random):
+    cluster, peer = _link(chaos, random)
+    name = random.choice(cluster.replicas).name
+    ways = [(other.name, name) for other in peer.replicas]
+    cut_for_a_while(chaos, random, ways, f"nothing passes from {peer.name} to the replica {name}")
+
+
+@fault
+async def new_pods_without_peer(chaos, random):
+    """Replace replicas while a peer's control plane is away. They may find no snapshot."""
+    cluster, peer = _link(chaos, random)
+    if not all(replica.running for replica in (*cluster.replicas, *peer.replicas)):
+        raise NotNow
+    seconds, replaced = 10.0 + _a_while(random), random.sample(cluster.replicas, random.choice((1, 2, 2)))
+    chaos.note(peer.name, f"its control plane is away for {seconds:.0f} s")
+    for replica in peer.replicas:
+        await replica.crash()
+        start_later(chaos, replica, seconds)
+    for replica in replaced:
+        chaos.note(replica.name, "is replaced by a new Pod")
+        await replica.crash()
+        replica.lose_disk()
+        start_later(chaos, replica, random.uniform(0.5, 5.0))
+    if random.random() < 0.6:
+        chaos.note(cluster.name, "its snapshot is deleted")
+        cluster.api.delete("ConfigMap", "istio-system", IMPORTS_CONFIG_MAP)
+
+
+@fault
+async def istiod_restart(chaos, random):
+    world = chaos.world
+    istiod, seconds = random.choice(some(list(world.istiods.values()))), random.choice((0.5, 5.0))
+    chaos.note(istiod.name, f"restarts after {seconds} s")
+    await world.stop_istiod(istiod.name)
+    chaos.later(seconds, partial(world.start_istiod, istiod.name, istiod.cluster))
+    return istiod
+
+
+@fault
+async def istiod_restart_without_mirrors(chaos, random):
+    """No mirror answers until the new istiod has given up waiting."""
+    for replica in (await istiod_restart(chaos, random)).cluster.replicas:
+        if replica.running:
+            chaos.note(replica.name, "crash, back after 40 s")
+            await replica.crash()
+            start_later(chaos, replica, 40.0)
+
+
+@fault
+async def istiod_drop(chaos, random):
+    name = random.choice(some(list(chaos.world.istiods)))
+    chaos.note(name, "its connections break")
+    for connection in chaos.world.fabric.of(name):
+        connection.drop()
+
+
+@user_action
+async def drain_fully(chaos, random):
+    cluster, peer = _link(chaos, random)
+    is_drained = (cluster.name, peer.name) in chaos.world.truth.drained
+    chaos.world.drain(cluster.name, peer.name, "0" if is_drained else "100")
+
+
+@user_action
+async def replace_credentials(chaos, random):
+    _annotate(chaos, random, REPLACE_CREDENTIALS, f"{random.getrandbits(24):x}")
+
+
+@user_action
+async def second_ids(chaos, random):
+    _annotate(chaos, random, SECOND_IDS, random.choice(("*", "west", "")))
+
+
+@user_action
+async def delete_secret(chaos, random):
+    cluster = random.choice(chaos.world.addons)
+    chaos.note(cluster.name, "the Secret of the mirrors is deleted")
+    chaos.world.validators.secret_deleted(cluster.name)
+    cluster.api.delete("Secret", "istio-system", "peerd-mirrors")
+
+
+def _annotate(chaos, random, key, value):
+    cluster = random.choice(chaos.world.addons)
+    secret = some(cluster.secret())
+    chaos.note(cluster.name, f"annotate the Secret: {key}={value}")
+    secret["metadata"].setdefault("annotations", {})[key] = value
+    cluster.api.put({"apiVersion": "v1", "kind": "Secret", **secret})

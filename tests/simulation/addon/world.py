@@ -1,0 +1,132 @@
+"""A world in which some clusters run in mode addon. The others are standalone, and only export."""
+
+import asyncio
+from contextlib import ExitStack
+from functools import cache
+from random import Random
+from types import SimpleNamespace
+from unittest import mock
+
+from peerd.identity import external_ca, pem
+from peerd.identity.certificate_client import CertificateError, read_identity
+from peerd.identity.own_certificate import OwnTls, identity_certificate
+from peerd.mirror import kubeconfigs
+from tests.simulation.addon.checks import IstiodChecks
+from tests.simulation.addon.cluster import AddonCluster
+from tests.simulation.addon.istiod import SimIstiod
+from tests.simulation.addon.oracle import stale_mirrors, wrong_calls
+from tests.simulation.base_world import BaseWorld
+from tests.simulation.cluster import SimCluster
+from tests.simulation.replica import load_ca
+from tests.support.rigs import clusters as objects
+from tests.support.rigs.addon import HTTP, IN_MESH
+
+_PROVOKED = {"CaDoesNotSign", "WatchFails", "PermissionMissing", "SnapshotNotSaved", "MirrorNotRead"}
+"""The errors that faults of istiod and of the API server cause."""
+
+
+class AddonWorld(BaseWorld):
+    """*names* has the number of replicas of each cluster, and *addons* the number of istiods."""
+
+    def __init__(self, seed, root, ca, names, addons, *, networks):
+        super().__init__(seed, names)
+        self.validators = IstiodChecks(self)
+        common = {"fabric": self.fabric, "root": root, "ca": ca, "seed": seed, "prepare": self._prepare}
+        for name, count in names.items():
+            cluster = self.clusters[name] = (AddonCluster if name in addons else SimCluster)(
+                name,
+                self.new_address(name),
+                network=networks.get(name, f"{name}-net"),
+                replicas=count,
+                **common,
+            )
+            self.replicas |= {replica.name: replica for replica in cluster.replicas}
+            cluster.apply(
+                objects.system(cluster.network),
+                objects.namespace("shop", IN_MESH),
+                objects.node("node-1", name, f"{name}-a"),
+            )
+        self.addons = [self.clusters[name] for name in addons]
+        self.istiods = {}
+        self._random = Random(f"{seed}/istiods")
+        self._ca = load_ca(ca)
+        self._patches = ExitStack()
+        for name, count in addons.items():
+            for number in range(1, count + 1):
+                self.start_istiod(f"istiod-{name}-{number}", self.clusters[name])
+
+    async def start(self):
+        # A mirror's second id has a hash of the token.
+        tokens = SimpleNamespace(token_urlsafe=lambda size: self._random.randbytes(size).hex())
+        self._patches.enter_context(mock.patch.object(kubeconfigs, "secrets", tokens))
+        self._patches.enter_context(mock.patch.object(external_ca, "request", self._sign))
+        self._patches.enter_context(mock.patch.object(pem, "read_certificates", cache(pem.read_certificates)))
+        await asyncio.gather(*(replica.start() for replica in self.replicas.values()))
+        self.background(self._look_every_second())
+
+    async def close(self):
+        with self._patches:
+            await self._close(list(self.istiods.values()))
+
+    def start_istiod(self, name, cluster):
+        for replica in cluster.replicas:
+            for way in ((name, replica.name), (replica.name, name)):
+                self.fabric.link(*way).latency = (0.0001, 0.002)
+        istiod = self.istiods[name] = SimIstiod(name, cluster, self.fabric, Random(self._random.random()))
+        self.loop.spawn(istiod.process, istiod.run()).add_done_callback(self._client_ended)
+
+    async def stop_istiod(self, name):
+        istiod = self.istiods.pop(name)
+        self.fabric.host_died(name, silently=False)
+        await self.loop.kill(istiod.process)
+        istiod.cluster.api.delete("Pod", "istio-system", name)
+
+    async def _sign(self, applicant, _ask, clock):
+        """Only a ready istiod signs. A starting one waits for the mirrors, so these must not wait for it."""
+        (replica,) = (replica for replica in self.replicas.values() if replica.clock is clock)
+        is_ready = any(
+            istiod.is_ready for istiod in self.istiods.values() if istiod.cluster is replica.cluster
+        )
+        if not is_ready or replica.cluster.api.is_down:
+            raise CertificateError("no istiod reviews the token")
+        replica.disturbed_at = self.loop.time()
+        who = str(applicant.identity)
+        tls = OwnTls(lambda: self._ca, lambda ca, now: identity_certificate(ca, who, now), clock).current()
+        return read_identity(
+            tls.certificate_chain.decode(), tls.private_key.decode(), tls.roots.decode(), applicant
+        )
+
+    def note(self, where, what):
+        """Every action leaves a note, so the checks see even a state that lasts less than a second."""
+        super().note(where, what)
+        self.loop.call_soon(self.validators.follow_users)
+
+    def expects_error(self, _process, event):
+        return event.get("code") in _PROVOKED
+
+    def _ports(self, _service):
+        """All clusters have the same ports. Otherwise calls would leave only a cluster without Pods."""
+        return (HTTP,)
+
+    def _differences(self):
+        istiods = self.istiods.values()
+        return (
+            self._unsettled_replicas()
+            or list(self.validators.leftovers())
+            or [text for istiod in istiods for text in stale_mirrors(self, istiod)]
+            or [text for istiod in istiods for text in wrong_calls(self, istiod)]
+        )
+
+    def _quiet(self, now):
+        self.validators.quiet(now)
+
+    async def _look_every_second(self):
+        while True:
+            await asyncio.sleep(1.0)
+            self.validators.look(self.loop.time())
+
+    def _delivered(self, _parcel):
+        self.history.deliveries += 1
+
+    def _prepare(self, replica, peerd):
+        self._tasks.append(self.loop.create_task(self._watch_for_failures(replica, peerd)))

@@ -1,0 +1,76 @@
+"""Each guarantee of mode addon fails if peerd is broken, and holds in the same history if it is not."""
+
+import asyncio
+from contextlib import suppress
+from dataclasses import replace
+
+import pytest
+from msgspec import structs
+
+from peerd.app.federation import Federation
+from peerd.derive.mirrors.portions import Portions
+from peerd.derive.mirrors.services import Targets
+from peerd.kube.base import ApiUnreachableError
+from peerd.mirror.keeper import Keeper
+from peerd.mirror.knowledge import Knowledge
+from peerd.mirror.service import Mirrors
+from tests.simulation.breaking import wrap
+from tests.simulation.guarantees import LIVENESS, NO_WRITE_NEEDED, NOT_ERASED, RIGHT_SERVICE
+from tests.simulation.seeds import Step, addon_plan, make_ca, run_plan
+
+
+def serves_whatever_it_knows(patch):
+    patch.setattr(Knowledge, "is_behind", lambda *_: False)
+
+
+def gives_the_first_sync_no_age(patch):
+    wrap(patch, Federation, "knowledge", lambda real, *args: structs.replace(real(*args), partly_known_at=0))
+
+
+def asks_the_api_server_first(patch):
+    async def committed(real, self, commit):
+        while True:
+            with suppress(ApiUnreachableError):
+                await self.secret._server.transport.request("GET", "/api/v1/nodes")
+                return await real(self, commit)
+            await asyncio.sleep(1)
+
+    wrap(patch, Mirrors, "committed", committed)
+
+
+def fills_the_twin(patch):
+    def twin(real, *args):
+        target = real(*args)
+        return target and structs.replace(target, name=f"twin-{target.name}")
+
+    wrap(patch, Targets, "_of_service", twin)
+
+
+def gives_each_peer_one_pod(patch):
+    wrap(patch, Portions, "_weights", lambda real, *args: dict.fromkeys(real(*args), 1))
+
+
+def never_wakes_istiod(patch):
+    patch.setattr(Keeper, "wake", lambda _self: {})
+
+
+@pytest.mark.parametrize(
+    ("change", "event", "guarantee", "first_seed"),
+    [
+        (serves_whatever_it_knows, "new pods without peer", NOT_ERASED, 2),
+        (gives_the_first_sync_no_age, "new pods without peer", NOT_ERASED, 2),
+        (asks_the_api_server_first, "api outage and dead gateway", NO_WRITE_NEEDED, 1),
+        (fills_the_twin, "scale", RIGHT_SERVICE, 1),
+        (gives_each_peer_one_pod, "scale", LIVENESS, 1),
+        (never_wakes_istiod, "istiod restart without mirrors", LIVENESS, 2),
+    ],
+)
+def test_a_broken_peerd_breaks_the_expected_guarantee(change, event, guarantee, first_seed, tmp_path):
+    ca, steps = make_ca(tmp_path), (Step(0, 0, 1.0, event), Step(1, 0, 40.0, "drop"))
+    plans = (replace(addon_plan(seed), steps=steps) for seed in range(first_seed, first_seed + 20))
+    with pytest.MonkeyPatch.context() as patch:
+        change(patch)
+        failed = next((result for plan in plans if (result := run_plan(plan, tmp_path, ca)).failure), None)
+    assert failed is not None, "no check noticed the broken peerd"
+    assert getattr(failed.failure, "guarantee", None) == guarantee, failed.failure
+    assert run_plan(failed.plan, tmp_path, ca).failure is None
