@@ -117,7 +117,8 @@ class GlobalServices:
         # changes or the peer becomes stale.
         described = engine.view("descriptions of imports", self.imports, same_description)
         self._takeovers = Takeovers(engine, given, hostnames=hostnames, scoped=self.scoped, imports=described)
-        self.taken_over = self._takeovers.definitions  # by the keys of `imports`
+        # By the keys of `imports`.
+        self.taken_over: Collection[tuple[str, str], Definition] = self._takeovers.definitions
         if not self._has_global_names:
             self.taken_over = engine.derive("local names with a Service", self.taken_over, self._if_ours)
         named = self._if_global(engine, described)

@@ -52,7 +52,8 @@ class IstiodRoutes:
         called = [link for link in clusters if link and routes[link].is_called]
         near = {link for link in called if ctx.get(self._names.flat_imports, (link, service)) is not None}
         serves, flags = own is Reason.SERVING, ctx.get(self._flags, ONLY)
-        weights = dict(ctx.same(self.shares) or ())
+        mirrored = ctx.same(self.shares)
+        weights = dict(mirrored or ())
         is_mirrored, waiting = True, list[str]()
         if flags is None or flags.safe:
             is_mirrored, waiting = self._way(ctx, key, called, near, serves=serves)

@@ -85,7 +85,9 @@ def mirrors(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that every istiod reads the mirror of every peer."""
     here.page("overview")
     # An older peerd has no such page.
-    page = next((replica.pages["mirrors"] for replica in here.replicas if "mirrors" in replica.pages), {})
+    page: Tree = next(
+        (replica.pages["mirrors"] for replica in here.replicas if "mirrors" in replica.pages), {}
+    )
     if not page and any("mirrors" in replica.problems for replica in here.replicas):
         here.page("mirrors")
     view = msgspec.convert(page, MirrorsView)
