@@ -102,6 +102,8 @@ class AddonWorld(BaseWorld):
         self.loop.call_soon(self.validators.follow_users)
 
     def expects_error(self, _process, event):
+        if event.get("code") in {"WriteRefused", "GlobalNameNotWritten"}:  # only by an injected answer
+            return any(text in event["problem"] for text in ("410 Expired", "by chance"))
         return event.get("code") in _PROVOKED
 
     def _ports(self, _service):

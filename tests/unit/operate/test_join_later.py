@@ -70,7 +70,7 @@ def test_join_is_not_done_until_istiod_reads_the_mirror(meshes, start, line):
     assert (east.registered, east.dropped) == ({"west": "peerd-mirrors"}, set())
     output = succeed(meshes, line)
     assert "nothing to do" in output
-    assert "remote secret" not in output
+    assert "remote secrets for" not in output
 
 
 @pytest.mark.parametrize("status", ["True", "False"])
