@@ -69,4 +69,4 @@ def test_the_runner_lists_every_benchmark_and_knows_no_other(capsys):
     assert runner.run([]) == 0
     assert "peering  " in capsys.readouterr().out
     assert runner.run(["nonsense"]) == 2
-    assert "'nonsense' does not exist. Choose from: all-at-once, " in capsys.readouterr().err
+    assert "'nonsense' does not exist. Choose from: addon, all-at-once, " in capsys.readouterr().err

@@ -62,6 +62,8 @@ async def plan_link(plan: Plan, site: Site, other: Site) -> bool:
         await site.note()
 
     effect = f"global Services get the endpoints in {other}; other Services stay as they are"
+    if site.remote_secrets:
+        effect += ". A new connection can fail while ztunnels learn of the second gateway"
     if site.journal.network == other.journal.network:
         effect += f". Both are on network {site.journal.network}, so their Pods must reach each other"
     plan.add(site, f"Link to {other}" + (", and accept only its current CA" if issuer else ""), effect, run)

@@ -220,7 +220,7 @@ def test_api_server_faults_cause_no_wrong_deletion_and_the_source_recovers(seed)
 
 def test_the_seeds_reach_every_fault():
     """The test above would prove less if its seeds missed some of these faults."""
-    played = [_played(seed) for seed in range(3)]
+    played = [_played(seed) for seed in range(5)]
     faults, acts = (set().union(*(each[part] for each in played)) for part in (0, 1))
     lines = "cut", "garbage", "silence", "twice", "again", "swapped", "broken", "ended", "410", "500"
     assert faults >= {*Chaos.requests, *(f"line {each}" for each in lines)}

@@ -306,3 +306,15 @@ def test_a_mirror_has_our_trust_domain():
     mesh = mesh_of(config_map("trustDomain: corp.example"))
     (config,) = mirrors(mesh.east)[0].all("ConfigMap")
     assert yaml.safe_load(config["data"]["mesh"]) == {"trustDomain": "corp.example"}
+
+
+@everywhere
+def test_a_selector_matches_exactly_the_pods_that_slices_give_to_ztunnels(flat):
+    """Istiod would compute any other Pod again at each change of a Service."""
+    guarded = mesh_of(*behind_waypoint("east"), ours(GUARDED), flat=flat)
+    for mesh in (mesh_of(ours(), flat=flat), guarded, with_sidecars(flat=flat)):
+        members = [member for mirror in mirrors(mesh.east) for member in mirror.endpoints()]
+        assert members
+        for owner, _, endpoint, member in members:
+            is_selected = owner["spec"]["selector"].items() <= member["metadata"]["labels"].items()
+            assert is_selected == ("uid" in endpoint["targetRef"])
