@@ -260,6 +260,7 @@ def test_the_schema_lists_options_without_a_chart_value_as_settings():
             )
         )
     )
+    own |= set(arguments(template("peerd", with_values({"mode": "addon"}), namespace=SYSTEM)))
     known = {setting.name for setting in SETTINGS if setting.field not in own}
     assert set(schema["properties"]["settings"]["propertyNames"]["enum"]) == known
 

@@ -24,10 +24,12 @@ metadata:
 rules:
   {{- $rules := (.Files.Get "files/uninstall.yaml" | fromYaml).rules }}
   {{- toYaml $rules | nindent 2 }}
+  {{- if eq .Values.mode "addon" }}
   - apiGroups: [""]
     resources: [secrets]
     resourceNames: [{{ include "peerd.mirrorSecret" . }}]
     verbs: [list, delete]
+  {{- end }}
   {{- if .Values.uninstall.purge }}
   - apiGroups: [""]
     resources: [secrets]
