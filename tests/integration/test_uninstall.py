@@ -153,7 +153,7 @@ def peerd_keeps(server):
 
 def hook_account(server, *, purge):
     """A kubeconfig with the rights of the chart's hook, and no more."""
-    values = {"uninstall": {"purge": purge}}
+    values = {"mode": "addon", "uninstall": {"purge": purge}}
     trees = template("peerd", values, "--show-only", "templates/uninstall.yaml", namespace=SYSTEM)
     assert [each["kind"] for each in trees] == ["ServiceAccount", "ClusterRole", "ClusterRoleBinding", "Job"]
     for each in trees[:3]:
