@@ -284,11 +284,7 @@ class Imports:
         """Judge an import by the gateways into the networks of its endpoints, which a peer may have left."""
         origin, networks = imported.origin, sorted({place.network for place in imported.service.capacity})
         health = min(self._gateways.best_health(ctx, origin.peer, network) for network in networks)
-        origin = msgspec.structs.replace(
-            origin,
-            gateway_health=max(health, origin.gateway_health),
-            pod_health=max(health, origin.pod_health),
-        )
+        origin = msgspec.structs.replace(origin, gateway_health=max(health, origin.gateway_health))
         return msgspec.structs.replace(imported, origin=shared(origin))
 
     def _accept(self, ctx: Context, source: Source | None, service: FederatedService) -> Import | None:
