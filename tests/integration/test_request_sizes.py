@@ -56,7 +56,7 @@ async def xds_port():
 
 async def refusal(stream, length):
     """Announce a message, but send none of it."""
-    await stream._write(b"\0" + length.to_bytes(4))
+    await stream.send_body(b"\0" + length.to_bytes(4))
     with pytest.raises(StreamClosed) as closed:
         await stream.receive()
     return closed.value

@@ -20,6 +20,7 @@ from peerd.cli.main import main
 from tests.support.builders import manifests
 from tests.support.oracles.html_page import read_page
 from tests.support.rigs.forked_cluster import ForkedCluster
+from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.usefixtures("log_restored")
@@ -89,8 +90,8 @@ def refused(cluster, **changed):
 def test_a_port_in_use_is_named_with_its_flag(cluster, flag):
     """Every listener is checked at start-up, even one that is not used until much later."""
     with socket.socket() as taken:
-        # Use this flag's own port. If the system chose a free port, it might choose another flag's port.
-        taken.bind(("127.0.0.1", cluster.ports[flag.removeprefix("insecure-").removesuffix("-addr")]))
+        # If the system chose a free port, it might choose another flag's port.
+        taken.bind(("127.0.0.1", *unused_ports(1)))
         taken.listen()
         value = f"127.0.0.1:{taken.getsockname()[1]}"
         line = refused(cluster, **{flag.replace("-", "_"): value})
@@ -237,7 +238,7 @@ async def test_every_debug_view_answers_an_operator(cluster, ztunnel, certificat
     assert await cluster.debug("") == sorted(
         [
             *("peers", "mesh", "syncz", "connections", "diagnostics", "overview"),
-            *("config_dump", "names", "call", "probe", "traffic", "differences"),
+            *("config_dump", "names", "call", "probe", "traffic", "differences", "mirrors"),
         ]
     )
     overview = await cluster.debug("overview")

@@ -101,6 +101,7 @@ class ApiServer:
         self.kill()
         _end(self._etcd)
         self._etcd = None
+        self._etcd_socket.unlink(missing_ok=True)  # etcd 3.4 would refuse to bind it again
 
     def kill(self) -> None:
         """Send SIGKILL to the API server, but not to etcd. `start` restarts the server on the same port."""
