@@ -121,7 +121,7 @@ async def test_istiod_changes_replica_and_gets_changes_while_the_api_server_is_a
             rig.west.api.admin.create(pod("web-3", "web", "10.244.3.3"))
             await until(lambda: endpoints(istiod) == 3)
         finally:
-            await asyncio.to_thread(rig.east.api.start)
+            rig.east.api.start()  # not in a thread: other tests share the server, which dies with its parent
 
 
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is missing")
