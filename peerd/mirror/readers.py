@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
+from peerd.derive.generated.istiod_flags import has_istiods_labels
 from peerd.mirror.kubeconfigs import Entry
 from peerd.mirror.secret import REPORT, Report
 from peerd.model.changes import ObjectChange
@@ -34,7 +35,7 @@ class Readers:
         self.istiods = 0
 
     def apply(self, changes: Iterable[ObjectChange]) -> None:
-        """Follow the Pods of istiod, so that one which reads no mirror at all is missed."""
+        """Follow the Pods of istiod, so that we notice an istiod that reads no mirror."""
         for change in changes:
             if change.kind == "Pod" and change.key.namespace == self._namespace:
                 is_istiod = isinstance(change.object, Pod) and _is_ready_istiod(change.object)
@@ -83,10 +84,8 @@ class Readers:
 
 
 def _is_ready_istiod(pod: Pod) -> bool:
-    labels = pod.metadata.labels
     return (
-        labels.get("app") == "istiod"
-        and labels.get("app.kubernetes.io/name") != "peerd"  # a standalone peerd has istiod's label
+        has_istiods_labels(pod.metadata.labels)
         and not pod.metadata.deletion_timestamp
         and any(state.type == "Ready" and state.status == "True" for state in pod.status.conditions)
     )

@@ -1,6 +1,6 @@
 """Check in istiod's Deployments that istiod has the flags that peerd needs (decision D41)."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from itertools import filterfalse
 
 from peerd.derive import labels
@@ -128,11 +128,14 @@ def _flags_of(deployment: Deployment, mode: RunMode) -> IstiodFlags:
     return IstiodFlags(True, warnings=tuple(warnings))
 
 
+def has_istiods_labels(own: Mapping[str, str]) -> bool:
+    """Return whether these labels mark an istiod. A standalone peerd has its label too (decision D35)."""
+    return own.get(APP) == ISTIOD and own.get("app.kubernetes.io/name") != "peerd"
+
+
 def _is_istiod(deployment: Deployment, revision: str) -> bool:
-    meta = deployment.metadata
-    # A standalone peerd has istiod's label too, so that istioctl finds it (decision D35).
-    is_peerd = meta.labels.get("app.kubernetes.io/name") == "peerd"
-    return meta.labels.get(APP) == ISTIOD and not is_peerd and labels.in_revision(meta.labels, revision)
+    own = deployment.metadata.labels
+    return has_istiods_labels(own) and labels.in_revision(own, revision)
 
 
 def _is_rolled_out(deployment: Deployment) -> bool:
