@@ -112,7 +112,7 @@ class Keeper:
         return any(map(self._readers.is_taken, filter(None, self.entries_of(name).values())))
 
     def settled(self) -> set[str]:
-        """Return the mirrors that are taken, and have no move before them."""
+        """Return the mirrors that all istiods read, and whose id need not change."""
         if (credentials := self._current()) is None:
             return set()
         goals = (self._goal(name, credentials) for name in self._by_name if self.is_taken(name))

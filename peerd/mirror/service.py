@@ -97,7 +97,7 @@ class Mirrors:
                 await asyncio.sleep(_TICK)
 
     async def drain(self, seconds: float) -> None:
-        """Serve on while the Service forgets this Pod. After a refused connection, istiod would wait."""
+        """Keep serving until the Service drops this Pod. istiod would pause after a refused connection."""
         self._is_leaving = True
         if self._api.readers():
             await asyncio.sleep(seconds)

@@ -108,7 +108,10 @@ class Mirrors:
         return dict(matching_labels(self._mesh.of(ctx).config.discovery_selectors) or ())
 
     def _shares(self, ctx: Context, key: str, portions: Sequence[Portion]) -> tuple[tuple[str, int], ...]:
-        """A global name has our Pods or the peers, never both. With wrong flags, istiod uses no peer."""
+        """Return the weight of each cluster that gets calls.
+
+        A global name has our Pods or the peers, never both. With wrong flags, istiod uses no peer.
+        """
         ours, flags = self._exports.count_endpoints(ctx, key), ctx.get(self._flags, ONLY)
         if (ours and portions[0].target.is_detour) or (flags is not None and not flags.safe):
             portions = ()

@@ -42,7 +42,7 @@ class Portion(Record, frozen=True):
 
     @property
     def least(self) -> int:
-        """Each real Pod should get calls. Behind a gateway, each identity needs a Pod."""
+        """The fewest Pods to mirror: one for each real Pod, or behind a gateway for each identity."""
         return len(self.workloads) if self.is_direct else len(self.identities)
 
     @property
@@ -115,7 +115,10 @@ class Portions:
         }
 
     def _imports(self, ctx: Context, target: Target) -> Iterator[Import]:
-        """A detour leads only to other networks. The callers of a headless Service dial real addresses."""
+        """Yield the imports that *target* can use.
+
+        A detour leads only to other networks. The callers of a headless Service dial real addresses.
+        """
         for definition in ctx.same(self._names.definitions) or ():
             key = definition.peer, f"{definition.namespace}/{definition.name}"
             imported = ctx.get(self._names.imports, key) if definition.peer else None

@@ -1,4 +1,4 @@
-"""How istiod reads the objects of a remote cluster whose Services have no selectors."""
+"""How istiod reads the objects of a remote cluster whose slices name all Pods of its Services."""
 
 from peerd.model.address import Locality, Port, Service, ServicePorts, TunnelProtocol, Workload, parse_ip
 from tests.support.oracles.istiod_model.objects import gateway_address
