@@ -131,6 +131,7 @@ class GatewayCluster(Record, frozen=True):
     callees: tuple[str, ...] = ()
     waypoints: tuple[str, ...] = ()  # only after PAST_WAYPOINT: the identities in the audience that may call
     refused: tuple[RefusedWaypoint, ...] = ()  # only after PAST_WAYPOINT
+    hops: tuple[tuple[str, str], ...] = ()  # likewise: identity and CA of each hop that may name its caller
 
 
 class GatewayEndpoint(Record, frozen=True, order=True):
