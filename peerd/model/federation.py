@@ -354,6 +354,12 @@ class RemotePeer(Record, frozen=True):
     automatic: bool = False  # peerd created the Gateway because other clusters announced the peer (D48)
     pending: bool = False  # the link is automatic, and no replica has reached the peer through it yet
     revision: str = ""  # which revision of peerd made the Gateway; empty: unknown
+    renewed: tuple[str, ...] = ()  # the CAs that count in place of `issuer`, once the peer has renewed it
+
+    @property
+    def issuers(self) -> tuple[str, ...]:
+        """The CAs that may have issued the peer's certificates. If there are none, any CA is accepted."""
+        return self.renewed or ((self.issuer,) if self.issuer else ())
 
 
 class Freshness(StrEnum):

@@ -17,6 +17,8 @@ ROOT = Path(__file__).parents[3]
 SERVERS = {"app": "witness"}
 LOCAL, REMOTE = "local", "remote"
 """Services of all clusters. The first is not global. The second is, and has Pods only in west."""
+COMMON_ROOT = "root-for-tests"
+"""A Secret in west with the key of that root, so that a later run can renew a CA."""
 _VALUES = {
     "peerd": {"resources": {"requests": {"cpu": "100m"}}},
     "peering": {"eastwest": {"sidecars": True, "deployment": {"replicas": 1}}},
@@ -34,16 +36,23 @@ class Team:
         (folder / "small.yaml").write_text(json.dumps(_VALUES))
 
     def prepare(self):
-        """Install Istio, unless an earlier run has, and the application with one, two and two Pods."""
-        roles = dict(zip(self.clusters, ROLES, strict=True))
+        """Install Istio, unless an earlier run has, and the application with one, two and two Pods.
+
+        East has istiod's self-signed root. West and north have intermediate CAs under a common root.
+        """
+        roles, certs = dict(zip(self.clusters, ROLES, strict=True)), self.operator.folder / "certs"
 
         def install(cluster):
             name = roles[cluster]
-            istio.install(cluster, name, f"{name}-net", ca=self.operator.folder / "certs" / name)
+            istio.install(cluster, name, f"{name}-net", ca=None if cluster is self.east else certs / name)
+            if cluster is self.west:
+                cluster.kubectl(
+                    "create", "secret", "generic", COMMON_ROOT, f"--from-file={certs}", namespace=SYSTEM
+                )
 
         if bare := [cluster for cluster in self.clusters if "ztunnel" not in releases(cluster)]:
             self.run("peerd certs root --dir certs")
-            self.run(f"peerd certs cluster {' '.join(ROLES)} --root certs --dir certs")
+            self.run("peerd certs cluster west north --root certs --dir certs")
             at_once(install, bare)
         at_once(self._open_shop, self.clusters)
 
