@@ -168,10 +168,13 @@ PROBED_PEERS = Limit("probed_peers", 5, "peers/s",
     "Up to 20 peers are asked every 4 s whether any workload answers.")
 PROBED_SERVICES = Limit("probed_services", 10, "services/s",
     "Services take turns, so calls leave a single broken one later.",
-    "Up to 40 pairs of a service and a peer are probed every 4 s.")
+    "Counts services that are suspect or broken, or whose cluster reports no failed tunnels.")
 PROBE_CONNECTIONS = Limit("probe_connections", 4, "connections/s",
     "Probes of single services wait, and a check ends after three attempts.",
     "Counts retries and new connections, after a burst of 500. Peers and services each have this budget.")
+GATEWAY_COUNTERS_BYTES = Limit("gateway_counters_bytes", 8 * _MIB, "bytes",
+    "The gateway counts as unreadable, so peers probe all our services in turns.",
+    "Counts one gateway Pod's list of failed tunnels. Each name that has ever failed takes about 120 bytes.")
 PROBE_FRAMES = Limit("probe_frames", 100, "frames",
     "The probe ends without a result.",
     "A handshake through a gateway needs about five HTTP/2 frames.")

@@ -257,7 +257,7 @@ class Federation:
                 info,
                 lineage=self._lineage,
                 version=__version__,
-                capabilities=capabilities,
+                capabilities=(*capabilities, *info.capabilities),
                 trust=None if self.info is None else self.info.trust,
             )
         for name, remote in commit.peers:

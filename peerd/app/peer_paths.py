@@ -1,5 +1,6 @@
 """Connects the probes of peers with derivation, which steers calls by them, and with the status of links."""
 
+import asyncio
 from collections.abc import Callable, Sequence
 
 from peerd.app.federation import Federation
@@ -11,8 +12,10 @@ from peerd.model.routing import Affected, Probed, Reason
 from peerd.model.trust_domains import Refusal
 from peerd.observe.page.findings import Paths
 from peerd.peering.targets import resolve_host, resolver_of_announced
+from peerd.probes.failed_tunnels import FailedTunnels, read_failures
 from peerd.probes.prober import Prober
 from peerd.publish.gateway_conditions import Path, PathFacts, with_affected
+from peerd.transport.tasks import first_of
 from peerd.transport.tls import TlsSource
 
 
@@ -46,6 +49,7 @@ class PeerPaths:
         self._emitted: dict[ObjectKey, Probed] = {}
         self.affected: dict[ObjectKey, Affected] = {}
         self._refusals: dict[ObjectKey, Refusal] = {}
+        self._failed_tunnels = FailedTunnels(read_failures, emit)
         resolve = parts.resolve or resolve_host
         self._prober = Prober(
             clock=parts.clock,
@@ -60,6 +64,8 @@ class PeerPaths:
         self._prober.links(commit.probed_links)
         if self._probe_failover:
             self._prober.workloads(commit.probed_services, commit.probed_endpoints)
+        for _, addresses in commit.gateway_pods:
+            self._failed_tunnels.watch(addresses or ())
         for link, refusal in commit.refusals:
             if refusal is None:
                 del self._refusals[ObjectKey.parse(link)]
@@ -75,7 +81,8 @@ class PeerPaths:
 
     async def run(self, tls: TlsSource) -> None:
         """Probe until cancelled. The probes use our control plane's certificate."""
-        await self._prober.run(self._parts.network.probe(tls))
+        probing = asyncio.create_task(self._prober.run(self._parts.network.probe(tls)))
+        await first_of([probing, asyncio.create_task(self._failed_tunnels.run())])
 
     def facts(self, key: ObjectKey) -> PathFacts:
         """Return how the endpoints behind an istio-remote Gateway are reached."""

@@ -71,6 +71,8 @@ class Commit(Record, frozen=True):
     probed_links: tuple[tuple[str, ProbedLink | None], ...] = ()
     probed_services: tuple[tuple[tuple[str, str], ProbedService | None], ...] = ()
     probed_endpoints: tuple[tuple[tuple[str, str], Workload | None], ...] = ()
+    # The IP addresses of our gateways' Pods, whose failed tunnels are read. There is at most one record.
+    gateway_pods: tuple[tuple[str, tuple[str, ...] | None], ...] = ()
     # The routes that need an explanation, by the name's resource name and the link's key.
     routes: tuple[tuple[tuple[str, str], ClusterRoute | None], ...] = ()
     # What keeps other clusters from our services, by `<namespace>/<name>`.

@@ -35,6 +35,7 @@ from peerd.model.address import Locality, Workload
 from peerd.model.changes import (
     AllocationChange,
     Change,
+    FailedTunnelsChange,
     GatewayHistoryChange,
     ImportChange,
     ImportedWorkloadChange,
@@ -106,6 +107,8 @@ class Inputs:
         self.views: Input[str, PeerView] = engine.input("peer views")
         self.histories: Input[str, GatewayHistory] = engine.input("histories of peers' gateways")
         self.probes: Input[str, Probed] = engine.input("results of probes")
+        self.failed_hosts: Input[str, bool] = engine.input("hosts that our gateways failed to reach")
+        self.reads_gateways: Input[str, bool] = engine.input("whether all gateway Pods are read")
         self.imports: Input[tuple[str, str], FederatedService] = engine.input("imports")
         self.imported_workloads: Input[tuple[str, str], Workload] = engine.input("imported workloads")
         self.takeovers: Input[str, Takeover] = engine.input("recorded takeovers")
@@ -154,16 +157,23 @@ class Inputs:
             elif isinstance(change, AllocationChange):
                 yield from self._allocation(change.host, change.allocation)
             else:
-                yield self._link(change)
+                yield from self._paths(change)
 
-    def _link(self, change: PeerChange | GatewayHistoryChange | ProbeChange | UptakeChange) -> _Put:
+    def _paths(
+        self, change: PeerChange | GatewayHistoryChange | ProbeChange | FailedTunnelsChange | UptakeChange
+    ) -> Iterator[_Put]:
         if isinstance(change, UptakeChange):
-            return self.taken, ONLY, change.taken
-        if isinstance(change, PeerChange):
-            return self.views, str(change.peer), change.view
-        if isinstance(change, GatewayHistoryChange):
-            return self.histories, str(change.peer), change.history
-        return self.probes, str(change.peer), change.probed
+            yield self.taken, ONLY, change.taken
+        elif isinstance(change, PeerChange):
+            yield self.views, str(change.peer), change.view
+        elif isinstance(change, GatewayHistoryChange):
+            yield self.histories, str(change.peer), change.history
+        elif isinstance(change, ProbeChange):
+            yield self.probes, str(change.peer), change.probed
+        else:
+            yield self.reads_gateways, ONLY, change.is_complete or None
+            for host in sorted(change.hosts | self.failed_hosts.values.keys()):
+                yield self.failed_hosts, host, host in change.hosts or None
 
     def _pod(self, key: ObjectKey, pod: KubeObject | None) -> tuple[_Put, ...]:
         uid = pod_uid(self._settings.cluster_id, key.namespace, key.name)

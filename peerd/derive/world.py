@@ -38,6 +38,7 @@ from peerd.derive.exports.obstacles import Obstacles
 from peerd.derive.exports.own_peer_info import OwnPeerInfo
 from peerd.derive.exports.past_waypoints import PastWaypoints
 from peerd.derive.exports.summaries import Summaries
+from peerd.derive.exports.suspects import Suspects
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.generated.generation import Generation
@@ -81,7 +82,10 @@ from peerd.derive.workloads.slices import Slices
 from peerd.derive.workloads.workload_entries import WorkloadEntries
 from peerd.model.changes import Change
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import FederatedService
 from peerd.model.mesh import Settings
+
+_Offers = Collection[str, FederatedService]
 
 
 class World:
@@ -106,9 +110,9 @@ class World:
         obstacles = Obstacles(self.engine, given, exports, calls.routing.ranks.has)
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics)
-        self._choose_probes(given)
+        offers = self._choose_probes(given, calls.drained.offers)
         past = PastWaypoints(self.engine, given, exports) if settings.mode.has_mirrors else None
-        differences = self._compare_policies(given, calls, past)
+        differences = self._compare_policies(given, calls, offers, past)
         self._configure_gateways(given, exports)
         istiod = None
         if settings.mode.writes_objects:
@@ -279,16 +283,20 @@ class World:
         self._report(*calls.steering.diagnostics, *calls.routing.diagnostics, calls.conflicts.diagnostics)
         return calls
 
-    def _choose_probes(self, given: GivenNames) -> None:
+    def _choose_probes(self, given: GivenWorkloads, offers: _Offers) -> _Offers:
+        """Return *offers*, with a mark on those that peers should probe."""
         targets = ProbeTargets(self.engine, given, accepted=self.flat.owned)
         self._commit_as("probed_links", targets.links)
         self._commit_as("probed_services", targets.services)
         self._commit_as("probed_endpoints", targets.endpoints)
+        suspects = Suspects(self.engine, given)
+        self._commit_as("gateway_pods", suspects.gateway_pods)
+        return suspects.add_to(self.engine, offers)
 
     def _compare_policies(
-        self, given: GivenWorkloads, calls: Calls, past: PastWaypoints | None
+        self, given: GivenWorkloads, calls: Calls, offers: _Offers, past: PastWaypoints | None
     ) -> Differences:
-        engine, offers = self.engine, calls.drained.offers
+        engine = self.engine
         if past is not None:
             self._commit_as("gateway_clusters", past.clusters)
             self._commit_as("gateway_endpoints", past.endpoints)

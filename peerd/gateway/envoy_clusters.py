@@ -17,7 +17,13 @@ from peerd.gateway.envoy_packing import number, packed
 from peerd.limits import GATEWAY_BUFFER_BYTES, GATEWAY_SOCKET_BYTES, GATEWAY_TUNNELS, GATEWAY_WINDOW_BYTES
 from peerd.model.address import Locality
 from peerd.model.bridge import Way
-from peerd.model.gateway_config import CHOSEN_CLUSTERS, GatewayCluster, GatewayEndpoint, GatewayEndpoints
+from peerd.model.gateway_config import (
+    CHOSEN_CLUSTERS,
+    GatewayCluster,
+    GatewayEndpoint,
+    GatewayEndpoints,
+    statistics_name,
+)
 from peerd.model.resource import CLUSTER, ENDPOINT, Resource
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
@@ -90,8 +96,6 @@ _HTTP2 = pb.UpstreamHttpOptions(
     )
 )
 
-_STATISTICS = str.maketrans(".:", "__")
-
 _CLUSTER_TYPE = any_header(CLUSTER)
 _ENDPOINT_TYPE = any_header(ENDPOINT)
 
@@ -100,7 +104,7 @@ def encode_cluster(cluster: GatewayCluster) -> Resource:
     own = pb.Cluster(
         name=cluster.authority,
         # Without this field, Envoy uses the text before the first dot as the cluster's name in statistics.
-        alt_stat_name=cluster.authority.removeprefix(CHOSEN_CLUSTERS).translate(_STATISTICS),
+        alt_stat_name=statistics_name(cluster.authority.removeprefix(CHOSEN_CLUSTERS)),
         eds_cluster_config=pb.Cluster.EdsClusterConfig(service_name=cluster.endpoints),
     )
     if cluster.way is not None:

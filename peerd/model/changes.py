@@ -66,6 +66,13 @@ class ProbeChange(Record, frozen=True):
     probed: Probed | None
 
 
+class FailedTunnelsChange(Record, frozen=True):
+    """News about the tunnels that our own gateways could not open."""
+
+    hosts: frozenset[str]  # the `statistics_name` of all that have failed lately
+    is_complete: bool  # all gateway Pods are read
+
+
 class AllocationChange(Record, frozen=True):
     """Addresses were allocated to a host name, or were freed."""
 
@@ -107,6 +114,7 @@ Change = (
     | PeerChange
     | GatewayHistoryChange
     | ProbeChange
+    | FailedTunnelsChange
     | AllocationChange
     | TakeoverChange
     | IstiodChange

@@ -103,6 +103,7 @@ class FederatedService(Record, frozen=True):
     protection: Protection = UNPROTECTED
     # The exporter has global names off. It also lists `global_host` as closed, for older peers.
     no_global_names: bool = False
+    suspect: bool = False  # the exporter's gateway has failed to reach it lately, so it is worth a probe
 
     @property
     def main_host(self) -> str:
@@ -237,6 +238,10 @@ class Trust(Record, frozen=True):
     def own_roots(self) -> tuple[Root, ...]:
         """The roots of the cluster's own trust domain, which come first."""
         return tuple(each for each in self.roots if each.trust_domain == self.roots[0].trust_domain)
+
+
+SUSPECTS_CAPABILITY = "suspects"
+"""A cluster lists this capability while it sets `suspect` for the failed tunnels of all its gateways."""
 
 
 class PeerInfo(Record, frozen=True):

@@ -28,6 +28,11 @@ BIND_ADDRESS = "BIND_ADDRESS"
 PLACE = "LOCALITY"  # `<region>/<zone>/<subzone>`; empty: that of the Pod's node
 
 
+def statistics_name(name: str) -> str:
+    """Return a host or an authority as it appears in a gateway's statistics."""
+    return name.replace(".", "_").replace(":", "_")
+
+
 class ListenerKind(StrEnum):
     """`hbone` terminates the outer tunnel of workloads in other clusters; `peers` forwards TLS to peerd.
 

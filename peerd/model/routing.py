@@ -29,6 +29,7 @@ class ProbedLink(Record, frozen=True):
     """What probes must know about a link, beside its addresses."""
 
     was_silent: bool = False  # its status says that no workload behind the gateway answers
+    names_suspects: bool = False  # the peer tells us which services its gateways fail to reach
     # Only for a peer on our own network:
     needs_gateway: bool = False  # some of its endpoints are reached through its gateway
     lacks_gateway: bool = False  # and our callers have no gateway that they can use
@@ -42,6 +43,7 @@ class ProbedService(Record, frozen=True):
     ports: tuple[int, ...] = ()
     identities: tuple[str, ...] = ()
     has_waypoint: bool = False
+    is_suspect: bool = False
 
     @property
     def is_direct(self) -> bool:

@@ -32,6 +32,9 @@ class Probe(Protocol):
     async def partial_handshake(self, ip: str, port: int) -> None:
         """Hang up at the first byte of the answer. That saves all cryptography. Raises ProbeError."""
 
+    async def knock(self, ip: str, port: int) -> None:
+        """Return when TCP has any answer, even a refusal, or at once if that cannot be seen."""
+
     async def enter(self, ip: str, port: int, identity: str, *, new: bool) -> GatewayConnection:
         """Connect to a gateway. Without *new*, an earlier connection will do. Raises GatewayError."""
 

@@ -47,8 +47,7 @@ class TlsProbe:
         loop = asyncio.get_running_loop()
         try:
             relayed = None if self._relay is None else await self._relay.open(ip, port)
-            with relayed or socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET) as connection:
-                connection.setblocking(False)
+            with relayed or _socket_for(ip) as connection:
                 if relayed is None:
                     await loop.sock_connect(connection, (ip, port))
                 await loop.sock_sendall(connection, self._hello)
@@ -57,6 +56,17 @@ class TlsProbe:
             raise ProbeError(os.strerror(error.errno) if error.errno else str(error)) from error
         if answer != _HANDSHAKE_RECORD:
             raise ProbeError("it accepts connections, but does not answer a TLS handshake")
+
+    async def knock(self, ip: str, port: int) -> None:
+        if self._relay is None or not self._relay.is_for(ip):
+            with suppress(OSError), _socket_for(ip) as connection:
+                await asyncio.get_running_loop().sock_connect(connection, (ip, port))
+
+
+def _socket_for(ip: str) -> socket.socket:
+    connection = socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET)
+    connection.setblocking(False)
+    return connection
 
 
 def _client_hello(source: TlsSource) -> bytes:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import Any, Protocol
 
 from peerd.limits import PROBED_ADDRESSES, PROBES, Limit, hit
@@ -10,10 +10,13 @@ from peerd.model.clock import Clock
 from peerd.model.retry import TokenBucket
 from peerd.probes.checks import Checks
 
+_NO_ANSWER = "no answer in time"  # one text, so that status is not written again for the next check
 _AFTER_FAILURE = 0.2
 _STEP = 0.25  # seconds; a longer pause of our own process counts about this much against a path
 _JITTER = 0.05  # seconds by which a step may end late although peerd ran
 _PAUSED = 1.0  # seconds; a check in which peerd lost more time gets a second run
+_BEFORE_KNOCKS = 0.5  # seconds
+_KNOCKS = (0.25,) * 7  # as many first packets as TCP sends in a whole check of a gateway
 _ROUND = 0.125  # seconds; waking up for each check alone would cost more than the check (D54)
 _WHOLE_RATE = PROBES.value / 2  # handshakes a second for failed paths, and as many for all others
 _PROVEN_SECONDS = 9.0  # the shortest time between two whole handshakes, if those between them are partial
@@ -34,6 +37,28 @@ async def check(attempt: Attempt, waits: Sequence[float]) -> str:
     if failure and lost > _PAUSED:
         failure, _ = await _run(attempt, waits)
     return failure
+
+
+async def check_or_knock(
+    attempt: Attempt, waits: Sequence[float], knock: Callable[[], Awaitable[None]]
+) -> str:
+    """Like `check`, but give up early if not even a *knock* returns.
+
+    The kernel of a busy server still answers at once. So only a far end that is cut off gets less time.
+    """
+
+    async def knocked() -> str:
+        await knock()
+        return ""
+
+    whole = asyncio.create_task(check(attempt, waits))
+    try:
+        await asyncio.wait([whole], timeout=_BEFORE_KNOCKS)
+        if not whole.done() and await check(knocked, _KNOCKS) and not whole.done():
+            return _NO_ANSWER
+        return await whole
+    finally:
+        whole.cancel()
 
 
 async def _run(attempt: Attempt, waits: Sequence[float]) -> tuple[str, float]:
@@ -62,7 +87,7 @@ async def _run(attempt: Attempt, waits: Sequence[float]) -> tuple[str, float]:
     finally:
         for task in running:
             task.cancel()
-    return failure or f"no answer within {sum(waits):.1f} s", lost
+    return failure or _NO_ANSWER, lost
 
 
 class Rate:

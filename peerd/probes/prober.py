@@ -22,7 +22,7 @@ from peerd.peering.targets import Resolve
 from peerd.probes.base import Probe
 from peerd.probes.checks import Checks
 from peerd.probes.handshakes import find_failure
-from peerd.probes.pace import DirectChecks, Rate, Tasks, check
+from peerd.probes.pace import DirectChecks, Rate, Tasks, check, check_or_knock
 from peerd.probes.results import Address, LinkResults
 from peerd.probes.workloads import WorkloadProber
 
@@ -94,7 +94,10 @@ class Prober:
     def links(self, changes: Iterable[tuple[str, ProbedLink | None]]) -> None:
         for link, known in changes:
             key = ObjectKey.parse(link)
-            self._links.setdefault(key, LinkResults()).known = known or ProbedLink()
+            results = self._links.setdefault(key, LinkResults())
+            before, results.known = results.known, known or ProbedLink()
+            if before.names_suspects != results.known.names_suspects:
+                self._workloads.queue_again(*results.groups.values())
             self._updated(key)
 
     def workloads(
@@ -147,7 +150,9 @@ class Prober:
 
         async def ask(*, in_part: bool) -> str:
             attempt = partial(find_failure, self._probe, ip, port, None if in_part else identity)
-            return await check(attempt, _WAITS if checks.health in {None, Health.GOOD} else [sum(_WAITS)])
+            if checks.health is Health.GOOD:
+                return await check_or_knock(attempt, _WAITS, partial(self._probe.knock, ip, port))
+            return await check(attempt, _WAITS if checks.health is None else [sum(_WAITS)])
 
         def note(failure: str, began: float) -> None:
             before = checks.health, checks.failure, address.replaced

@@ -54,6 +54,10 @@ class Target(msgspec.Struct, eq=False, gc=False):
     def answers(self) -> bool:
         return self.answered == self.asked > 0
 
+    @property
+    def is_suspect(self) -> bool:
+        return self.service is not None and self.service.is_suspect
+
     def is_new(self, now: float) -> bool:
         """Whether its silence proves nothing yet."""
         return not self.answered and now < self.known_at
@@ -88,6 +92,7 @@ class Group:
         self.checks = Checks()
         self.targets: dict[Target, None] = {}
         self.shared: dict[Target, None] = {}  # those that another cluster has too
+        self.samples: dict[str, Target] = {}  # for each namespace, one of `shared` that is asked early
         self._attempts = 0
         self._answered = 0  # the number of attempts at the last answer
         self._answering: Target | None = None

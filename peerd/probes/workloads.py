@@ -1,8 +1,8 @@
 """Checks the workloads of all peers, again and again (decision D60).
 
 One check asks whether any service of a peer answers. It finds a fault of the whole cluster within seconds,
-however many services there are. While it succeeds, each service that another cluster has too is also checked
-by itself, as often as the limits allow.
+however many services there are. While it succeeds, a service that another cluster has too is also checked by
+itself if the peer names it as suspect. Where no peer can tell us, all such services take turns.
 """
 
 import asyncio
@@ -17,6 +17,7 @@ from peerd.limits import PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, PROBE
 from peerd.model.address import Workload
 from peerd.model.clock import Clock
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.record import shared
 from peerd.model.retry import TokenBucket
 from peerd.model.routing import Health, ProbedService
 from peerd.peering.targets import Resolve
@@ -31,6 +32,7 @@ log = structlog.get_logger("peerd.probe")
 
 SERVICE_SECONDS = 4.0
 POD_SECONDS = 3.0  # for a whole peer on our own network, where no gateway's check notices its loss
+RESTING_SECONDS = 4.0  # between two checks among all services that nobody suspects
 _ATTEMPTS = 10  # a gateway chooses the Pod. With one bad Pod of two, one check in a thousand meets only that
 _GROUP_ATTEMPTS = 30
 _AT_ONCE = 6  # checks of services in their first second. A peerd that lacks CPU time must not start more
@@ -60,8 +62,8 @@ class WorkloadProber:
         self._for_groups: Dialling
         self._for_services: Dialling
         self._group_rate = Rate(clock, PROBED_PEERS, SERVICE_SECONDS)
-        # Services with a fault have their own queue, so that their calls return soon among thousands.
-        self._good, self._faulty = FairQueue(), FairQueue()
+        # Suspect and broken services have their own queue, so that their calls move soon among thousands.
+        self._urgent, self._routine, self._resting = FairQueue(), FairQueue(), FairQueue()
         self._queued = asyncio.Event()
         self._running: dict[WorkloadCheck, float] = {}  # the checks of services, and when they began
 
@@ -79,6 +81,7 @@ class WorkloadProber:
 
         self._for_groups, self._for_services = dialling(free=2), dialling(free=0)
         self._tasks.start(self, self._serve_queues)
+        self._tasks.start(self._resting, self._wake_resting)
 
     # -- what is checked ---------------------------------------------------------------------------------
 
@@ -120,12 +123,19 @@ class WorkloadProber:
             self._start_or_stop(link, group)
         return has_results or _healths(link) != before or not {None, Health.GOOD}.issuperset(before.values())
 
+    def queue_again(self, *groups: Group) -> None:
+        for group in groups:
+            for target in group.shared:
+                self._enqueue(group, target)
+
     def _place(self, key: ObjectKey, link: LinkResults, target: Target) -> None:
         kind, is_shared = target.find_kind(), target.service is not None and target.service.is_shared
         if target.kind is not None and (target.kind is not kind or not is_shared):
             old = link.groups[target.kind]
             self._forget(old, target)
             old.shared.pop(target, None)
+            if old.samples.get(target.namespace) is target:
+                del old.samples[target.namespace]
             if target.kind is not kind:
                 del old.targets[target]
                 target.asked = target.answered = 0
@@ -133,8 +143,9 @@ class WorkloadProber:
         if kind is not None:
             group = link.groups[kind] = link.groups.get(kind) or Group(key, kind)
             group.targets[target] = None
-            if is_shared and target not in group.shared:
+            if is_shared and (target.is_suspect or target not in group.shared):
                 group.shared[target] = None
+                group.samples.setdefault(shared(target.namespace), target)
                 self._enqueue(group, target)
         elif target.service is None and not target.endpoints:
             del link.targets[target.name]
@@ -154,8 +165,8 @@ class WorkloadProber:
 
     def _forget(self, group: Group, target: Target) -> None:
         self._tasks.stop(target)
-        self._good.discard(group, target)
-        self._faulty.discard(group, target)
+        for queue in (self._urgent, self._routine, self._resting):
+            queue.discard(group, target)
         target.checks = None
 
     # -- whether any service of a peer answers -----------------------------------------------------------
@@ -196,8 +207,7 @@ class WorkloadProber:
         answered = group.checks.answers
         self._record(group, group.checks, failure, "gateway_probed", address=group.kind.value)
         if not answered and not failure:
-            for target in group.shared:
-                self._enqueue(group, target)
+            self.queue_again(group)
 
     def _give_up(self, group: Group, failure: str) -> None:
         """The gateway answers, but takes no tunnels from us. Old results must not stay for ever."""
@@ -211,12 +221,28 @@ class WorkloadProber:
 
     def _enqueue(self, group: Group, target: Target) -> None:
         if group.checks.answers and target not in self._tasks:
-            is_good = target.checks is None or target.checks.health is Health.GOOD
-            (self._good if is_good else self._faulty).add(group, target)
+            chosen = self._queue_for(group, target)
+            for queue in (self._urgent, self._routine, self._resting):
+                (queue.add if queue is chosen else queue.discard)(group, target)
             self._queued.set()
 
+    def _queue_for(self, group: Group, target: Target) -> FairQueue:
+        if target.is_suspect or (target.checks is not None and target.checks.health is not Health.GOOD):
+            return self._urgent
+        if group.kind.is_direct or not self._results(group.link).known.names_suspects:
+            return self._routine
+        # `Group.is_silent` must know which namespaces answer.
+        is_awaited = target.checks is None and group.samples.get(target.namespace) is target
+        return self._routine if is_awaited else self._resting
+
+    async def _wake_resting(self) -> None:
+        """Find, in the end, what no gateway notices: a wrong certificate, or a proxy that hangs."""
+        while True:
+            await asyncio.sleep(RESTING_SECONDS)
+            self._start_next([self._resting])
+
     async def _serve_queues(self) -> None:
-        rate, queues = Rate(self._clock, PROBED_SERVICES), [self._good, self._faulty]
+        rate, queues = Rate(self._clock, PROBED_SERVICES), [self._routine, self._urgent]
         while await self._queued.wait():
             busy_since = self._clock.monotonic()
             while any(queues):

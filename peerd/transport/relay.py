@@ -46,13 +46,15 @@ class Relay:
 
         return resolve_and_note
 
+    def is_for(self, ip: str) -> bool:
+        return any(ip in ips for ips in self._hosts.values())
+
     async def open(self, ip: str, port: int) -> socket.socket | None:
         """Return a socket that leads to an address, or None if the caller should connect directly.
 
         Raises OSError if a proxy answers, but does not make the connection.
         """
-        is_relayed = any(ip in ips for ips in self._hosts.values())
-        proxy = await self._reach_proxy(self.tls.current()) if is_relayed and self.tls else None
+        proxy = await self._reach_proxy(self.tls.current()) if self.is_for(ip) and self.tls else None
         if proxy is None:
             return None
         try:

@@ -72,11 +72,11 @@ class Fabric:
             return "vanish"
         return self.blocked.get(there, "") if there else "refuse"
 
-    def handshake_seconds(self, address):
+    def handshake_seconds(self, address, flights=_FLIGHTS):
         """As in TCP, a lost packet is sent again after a second, and the wait doubles each time."""
         delay, loss = self.lossy.get(self.cluster_at(address), (0.0025, 0.0))
-        seconds = delay * len(_FLIGHTS)
-        for packets in _FLIGHTS if loss else ():
+        seconds = delay * len(flights)
+        for packets in flights if loss else ():
             wait = 1.0
             while self.random.random() > (1 - loss) ** packets:
                 seconds, wait = seconds + wait, wait * 2
@@ -135,6 +135,10 @@ class Host:
         return identities
 
     partial_handshake = handshake
+
+    async def knock(self, ip, _port):
+        is_lost = self.fabric.fault(self.name, ip) == "vanish"
+        await asyncio.sleep(_PROBE_SECONDS if is_lost else self.fabric.handshake_seconds(ip, _FLIGHTS[:2]))
 
     async def enter(self, ip, port, _identity, *, new):
         connection = GatewayConnection(self, ip, port, is_new=new)

@@ -19,7 +19,7 @@ from peerd.derive.problems import keyed
 from peerd.limits import TOLD_NODES
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import DataPlaneAddress, PeerInfo
+from peerd.model.federation import SUSPECTS_CAPABILITY, DataPlaneAddress, PeerInfo
 from peerd.model.keys import DRAINING_WEIGHT, SERVICE_TYPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, entrance_classes
@@ -33,6 +33,7 @@ class OwnPeerInfo:
         self._settings = given.settings
         self._mesh = given.mesh
         self._segments = segments
+        self._reads_gateways = given.inputs.reads_gateways
         own = engine.derive("east-west gateways", given.inputs.gateways, self._own_gateway)
         self.gateways = engine.index("all east-west gateways", own, lambda _key, _gateway: (ONLY,))
         # Only the Services of gateways are indexed, so that other Services cause no work here.
@@ -127,6 +128,7 @@ class OwnPeerInfo:
             addresses=tuple(address for gateway in gateways for address in self._addresses(ctx, gateway)),
             gateway_service_account="" if first is None else gateway_service_account(first),
             gateway_namespace="" if first is None else first.metadata.namespace,
+            capabilities=(SUSPECTS_CAPABILITY,) if ctx.get(self._reads_gateways, ONLY) else (),
             draining=ctx.get(self.draining, ONLY) or 0,
             sidecar_port=ctx.get(self.sidecar_port, ONLY) or 0,
         )

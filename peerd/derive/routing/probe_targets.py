@@ -7,7 +7,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.model.address import TunnelProtocol, Workload, WorkloadStatus
 from peerd.model.bridge import Way
-from peerd.model.federation import count_healthy
+from peerd.model.federation import SUSPECTS_CAPABILITY, Freshness, PeerView, count_healthy
 from peerd.model.record import shared
 from peerd.model.routing import Health, ProbedLink, ProbedService
 
@@ -26,6 +26,7 @@ class ProbeTargets:
     def __init__(self, engine: Engine, given: GivenNames, *, accepted: Collection[_Key, Workload]) -> None:
         self._taken_over = given.global_services.taken_over
         self._received = given.inputs.imported_workloads
+        self._views = given.inputs.views
         self._has_sidecars = given.settings.mode.has_istiod
         self._shared = given.global_services.shared
         self._gateway_users = engine.aggregate(
@@ -34,7 +35,7 @@ class ProbeTargets:
             self._gateway_use,
         )
         self.links = engine.derive(
-            "probed links", given.gateways.health, self._link, joined=(self._gateway_users,)
+            "probed links", given.gateways.health, self._link, joined=(self._gateway_users, self._views)
         )
         self.services = engine.derive(
             "probed services",
@@ -55,7 +56,12 @@ class ProbeTargets:
 
     def _link(self, ctx: Context, _key: str, health: LinkHealth) -> ProbedLink | None:
         users = ctx.same(self._gateway_users)
-        link = ProbedLink(health.was_silent, users is not None, users is not None and users.amount > 0)
+        link = ProbedLink(
+            was_silent=health.was_silent,
+            names_suspects=_names_suspects(ctx.same(self._views)),
+            needs_gateway=users is not None,
+            lacks_gateway=users is not None and users.amount > 0,
+        )
         return None if link == ProbedLink() else link
 
     def _service(self, ctx: Context, key: _Key, imported: Import) -> ProbedService | None:
@@ -78,7 +84,9 @@ class ProbeTargets:
         # The peer's proxies may lack a global name: it may be switched off there, or not written yet.
         host = service.local_host if service.local_host in hosts else hosts[0]
         return shared(
-            ProbedService(is_shared, host, shared(ports), service.identities, bool(service.waypoint))
+            ProbedService(
+                is_shared, host, shared(ports), service.identities, bool(service.waypoint), service.suspect
+            )
         )
 
     def _endpoint(self, ctx: Context, _key: _Key, workload: Workload) -> Workload | None:
@@ -88,3 +96,9 @@ class ProbeTargets:
             if is_ready and workload.tunnel_protocol is TunnelProtocol.HBONE
             else None
         )
+
+
+def _names_suspects(view: PeerView | None) -> bool:
+    if view is None or view.info is None:
+        return False
+    return view.freshness is Freshness.FRESH and SUSPECTS_CAPABILITY in view.info.capabilities

@@ -2,11 +2,13 @@
 
 import pytest
 
+from peerd.model.changes import FailedTunnelsChange
 from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress, ProbedLink
 from peerd.publish.service_conditions import ROUTED
-from tests.support.rigs.clusters import pod, service
+from tests.support.builders import kube_objects
+from tests.support.rigs.clusters import pod, put, service
 from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
@@ -14,6 +16,7 @@ from tests.support.rigs.routing import (
     HALVES,
     Mesh,
     behind_waypoint,
+    change,
     pods,
     reviews,
 )
@@ -58,6 +61,41 @@ def test_istiod_gets_no_entries_of_a_failing_service(mode):
     entries = [key for key, each in mesh.east.generated.items() if isinstance(each, GeneratedWorkloadEntry)]
     assert entries
     assert all("north" in key for key in entries)
+
+
+@pytest.mark.parametrize("host", ["reviews_shop_svc_cluster_local", "reviews_shop_mesh_internal"])
+def test_a_failed_tunnel_makes_one_service_suspect_and_moves_no_call(host):
+    mesh = Mesh(objects=two_services)
+    before = probed(mesh)
+    change(mesh, "west", FailedTunnelsChange(frozenset({host}), is_complete=True))
+    assert [name for name, target in probed(mesh).items() if target.is_suspect] == ["shop/reviews"]
+    assert (mesh.east.probed_links, mesh.shares()) == ({WEST: ProbedLink(names_suspects=True)}, HALVES)
+    change(mesh, "west", FailedTunnelsChange(frozenset(), is_complete=False))
+    assert (mesh.east.probed_links, probed(mesh)) == ({}, before)
+
+
+def test_gateway_pods_are_read_only_if_no_call_can_enter_unseen():
+    def gateway(name, kind):
+        spec = {"gatewayClassName": kind, "listeners": [{"name": "a", "port": 15008, "protocol": "HBONE"}]}
+        return put("Gateway", kube_objects.kube_object("Gateway", name, "istio-system", spec=spec))
+
+    def replica(name, ip, namespace="istio-system"):
+        tree = kube_objects.pod(name, name, ip, namespace=namespace, ambient=False, ports={"metrics": 15020})
+        tree["metadata"]["labels"]["gateway.networking.k8s.io/gateway-name"] = name
+        tree["spec"]["serviceAccountName"] = name
+        return put("Pod", tree)
+
+    east = Mesh(mode=RunMode.BESIDE).east
+    ours = [
+        gateway("ours", "istio-eastwest"),
+        replica("ours", "10.0.0.8"),
+        replica("ours", "10.0.0.9", "shop"),
+    ]
+    east.apply(ours)
+    assert list(east.gateway_pods.values()) == [("10.0.0.8",)]
+    istios = [gateway("istios", "istio-east-west"), replica("istios", "10.0.0.7")]
+    east.apply(istios)
+    assert not east.gateway_pods
 
 
 def test_a_name_is_shared_if_a_second_cluster_has_it():

@@ -54,6 +54,21 @@ async def test_a_short_fault_does_not_count(rig, fault, seconds):
     assert rig.changed == []
 
 
+@pytest.mark.parametrize("phase", [0.02, 0.5, 0.98])
+@with_rig
+async def test_a_gateway_that_is_cut_off_gets_less_time_than_a_busy_and_far_one(rig, phase):
+    await rig.watch(path())
+    await asyncio.sleep(phase)
+    rig.answers[A] = VANISH
+    assert await rig.seconds_until(lambda: rig.path is Path.UNREACHABLE) < 3.3
+    del rig.answers[A]
+    await rig.seconds_until(lambda: rig.path is Path.REACHED)
+    rig.changed.clear()
+    rig.delay, rig.round_trip = lambda: 3.4, lambda: 1.7
+    await asyncio.sleep(30)
+    assert rig.changed == []
+
+
 @with_rig
 async def test_each_relapse_takes_longer_to_forgive_but_never_a_minute(rig):
     await rig.watch(path())
@@ -85,7 +100,7 @@ async def test_each_address_of_a_host_name_is_probed(rig):
     assert rig.results.probed().addresses == (whole,)
     rig.answers[B] = VANISH
     assert await rig.seconds_until(lambda: rig.results.probed().addresses == (part,)) < 5
-    assert rig.results.gateway_facts().message.endswith(f"gw.example.org:15008 ({B}): no answer within 3.5 s")
+    assert rig.results.gateway_facts().message.endswith(f"gw.example.org:15008 ({B}): no answer in time")
     rig.names["gw.example.org"] = [A]
     await rig.seconds_until(lambda: rig.results.probed().addresses == (whole,))
     rig.names["gw.example.org"] = []

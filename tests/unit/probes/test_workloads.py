@@ -243,6 +243,55 @@ async def test_a_new_peerd_finds_dead_workloads_at_once(rig):
     assert await rig.seconds_until(lambda: rig.faults) < 9
 
 
+# -- if the peer names suspects ------------------------------------------------------------------------------
+
+
+async def with_reports(rig, namespaces, size):
+    rig.prober.links([(str(WEST), ProbedLink(names_suspects=True))])
+    return await with_services(rig, namespaces, size)
+
+
+@with_rig
+async def test_among_thousands_at_rest_a_suspect_is_probed_at_once_and_until_it_works(rig):
+    *_, innocent, broken = await with_reports(rig, 50, 100)
+    rig.tunnels.clear()
+    await asyncio.sleep(60)
+    assert len(rig.tunnels) <= 32
+    rig.workloads[broken] = [VANISH]
+    rig.add_services(innocent, broken, is_suspect=True)
+    assert await rig.seconds_until(lambda: rig.faults) < 5
+    rig.add_services(innocent, broken)  # the calls have left, so no tunnel fails
+    await asyncio.sleep(60)
+    assert rig.ever_faulty == set(rig.faults) == {broken}
+    rig.workloads.clear()
+    assert await rig.seconds_until(lambda: not rig.faults) < 26
+
+
+@with_rig
+async def test_a_tenants_suspects_do_not_delay_those_of_another(rig):
+    names = await with_reports(rig, 2, 500)
+    rig.add_services(*names[:500], is_suspect=True)
+    rig.workloads[names[-1]] = [VANISH]
+    rig.add_services(names[-1], is_suspect=True)
+    assert await rig.seconds_until(lambda: rig.faults) < 6
+
+
+@with_rig
+async def test_dead_workloads_are_found_without_any_report(rig):
+    names = await with_reports(rig, 500, 1)
+    rig.workloads = {name: [VANISH] for name in names}
+    assert await rig.seconds_until(lambda: len(rig.faults) == len(names)) < 9
+
+
+@pytest.mark.parametrize(("goes_on", "seconds"), [(True, 170), (False, 9)])
+@with_rig
+async def test_an_unreported_fault_is_found_in_the_end_and_soon_if_reports_end(rig, goes_on, seconds):
+    *_, broken = await with_reports(rig, 1, 40)
+    rig.workloads[broken] = [STRANGER]
+    rig.prober.links([(str(WEST), ProbedLink(names_suspects=goes_on))])
+    assert await rig.seconds_until(lambda: rig.faults) < seconds
+
+
 # -- on our own network --------------------------------------------------------------------------------------
 
 

@@ -61,6 +61,7 @@ class Rig:
         self.faults = {}  # as last reported
         self.ever_faulty = set()
         self.delay = lambda: 0.01
+        self.round_trip = lambda: 0.005
         self._random = Random(3)
         self.now = asyncio.get_running_loop().time
         self.prober = Prober(
@@ -88,6 +89,9 @@ class Rig:
     async def partial_handshake(self, host, _port):
         self.asked.append(host)
         return await self._answer(self.answers.get(host, (IDENTITY,)))
+
+    async def knock(self, host, _port):
+        await asyncio.sleep(100 if self.answers.get(host) == VANISH else self.round_trip())
 
     async def enter(self, ip, _port, _identity, *, new):
         try:
@@ -121,10 +125,8 @@ class Rig:
         await until(holds, seconds=300, pause=0.05)
         return self.now() - began
 
-    def add_services(self, *names, link=str(WEST), is_shared=True, ports=(80,), has_waypoint=False):
-        services = (
-            ProbedService(is_shared, name, ports, (identity_of(name),), has_waypoint) for name in names
-        )
+    def add_services(self, *names, link=str(WEST), is_shared=True, ports=(80,), **more):
+        services = (ProbedService(is_shared, name, ports, (identity_of(name),), **more) for name in names)
         self.prober.workloads([((link, each.host), each) for each in services], ())
 
     def add_pod(self, number, service, answer=None, kind="Pod", ip=""):

@@ -1,0 +1,52 @@
+"""Tells peers which of our services to probe: those that our gateways have failed to reach (D60)."""
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.gateways.gateway_config import is_own
+from peerd.derive.imports.network_gateways import gateway_service_account
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.pod_facts import PodFacts
+from peerd.model.address import ip_text
+from peerd.model.federation import FederatedService
+from peerd.model.gateway_config import STATS_PORT, statistics_name
+from peerd.model.keys import GATEWAY_NAME
+from peerd.model.kube.gateway import Gateway
+
+
+class Suspects:
+    """`gateway_pods` has the IP addresses to read under `ONLY`, unless calls can also enter unseen."""
+
+    def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
+        self._failed = given.inputs.failed_hosts
+        self._pods = engine.index("ready Pods of gateways", given.inputs.pods, _gateway_of)
+        self.gateway_pods = engine.derive("gateway Pods to read", given.info.gateways, self._addresses)
+
+    def add_to(
+        self, engine: Engine, offers: Collection[str, FederatedService]
+    ) -> Collection[str, FederatedService]:
+        """Return *offers* with `suspect` set."""
+        return engine.derive("offers with suspicions", offers, self._offer)
+
+    def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
+        hosts = offer.open_hosts(*offer.aliases)
+        has_failed = any(ctx.get(self._failed, statistics_name(host)) is not None for host in hosts)
+        return replace(offer, suspect=True) if has_failed else offer
+
+    def _addresses(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> tuple[str, ...] | None:
+        addresses: list[str] = []
+        for gateway in gateways:
+            pods = ctx.find(self._pods, (str(gateway.key), gateway_service_account(gateway)))
+            if not pods or not is_own(gateway):  # Istio's gateways do not count by name
+                return None
+            addresses += (ip_text(pod.addresses[0]) for pod in pods)
+        return tuple(sorted(addresses))
+
+
+def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[tuple[str, str]]:
+    shape = pod.shape
+    if ("metrics", STATS_PORT) not in shape.ports or not pod.healthy:
+        return ()
+    return [(f"{shape.namespace}/{dict(shape.labels).get(GATEWAY_NAME, '')}", pod.service_account)]

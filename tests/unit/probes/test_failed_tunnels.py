@@ -1,0 +1,69 @@
+"""What the counters of our gateways make suspect, and when peers can rely on that."""
+
+import asyncio
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+
+from peerd.limits import GATEWAY_COUNTERS_BYTES
+from peerd.probes.failed_tunnels import FailedTunnels, read_failures
+from tests.simulation.loop import run
+from tests.support.builders.identities import material
+from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.rigs.plain_tunnels import Pod, echo, passes
+from tests.support.rigs.ports import address_block
+
+
+def test_new_failures_at_any_pod_count_for_a_while_and_a_silent_pod_ends_the_promise():
+    pods, told = {"a": {"old": 7}, "b": {}}, []
+
+    async def read(ip):
+        await asyncio.sleep(0.01 if ip in pods else 100)
+        return pods[ip]
+
+    async def after(seconds):
+        await asyncio.sleep(seconds)
+        return told[-1].hosts, told[-1].is_complete
+
+    async def main():
+        tunnels = FailedTunnels(read, told.extend)
+        tunnels.watch(pods)
+        running = asyncio.create_task(tunnels.run())
+        assert await after(11) == (set(), True)
+        pods["b"] = {"web": 1}
+        assert await after(5) == await after(25) == ({"web"}, True)
+        del pods["a"]
+        assert await after(15) == (set(), True)
+        pods["b"] = {"web": 2}
+        assert await after(25) == ({"web"}, False)
+        tunnels.watch(pods)
+        assert await after(60) == (set(), True)
+        running.cancel()
+        await asyncio.wait([running])
+
+    run(main())
+    assert len(told) == 7
+
+
+async def test_a_real_envoy_names_the_hosts_that_it_could_not_reach(tmp_path):
+    block = address_block()
+    clusters = {"web.shop:80": [f"{block}.10"], "dead-1.shop:80": [f"{block}.11"], "empty.shop:80": []}
+    gateway = StaticEnvoy(tmp_path, clusters)
+    caller = material(gateway.ca, "spiffe://cluster.local/ns/web/sa/front")
+    async with Pod(f"{block}.10", echo), gateway.running():
+        for authority in (*clusters, "made-up.shop:80"):
+            assert await passes(gateway.hbone, caller, authority) is (authority == "web.shop:80")
+        assert set(await read_failures(gateway.hbone[0])) == {"dead-1_shop", "empty_shop"}
+
+
+@pytest.mark.parametrize(
+    ("status", "size", "error"), [(404, 0, "404"), (200, GATEWAY_COUNTERS_BYTES.value + 1, "too long")]
+)
+async def test_a_bad_answer_does_not_pass_for_a_gateway_without_failures(status, size, error):
+    async def answer(_request):
+        return web.Response(status=status, body=bytes(size))
+
+    async with RawTestServer(answer, host=f"{address_block()}.1", port=15020) as server:
+        with pytest.raises(OSError, match=error):
+            await read_failures(server.host)
