@@ -84,6 +84,7 @@ class OwnCluster:
         while True:
             self.entries.allow_imports(SERVICE_IMPORT.kind in self._kube.installed)
             if mirrors is not None:
+                mirrors.follow_istiods(self.flags)
                 self.entries.mirrors_taken(mirrors.untaken_links())
                 problems.replace("mirrors", tuple(mirrors.problems()))
             if self.flags_known.is_set():

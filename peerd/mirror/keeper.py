@@ -2,7 +2,7 @@
 
 import math
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from peerd.limits import MIRRORS, hit
 from peerd.mirror.knowledge import Knowledge
@@ -10,6 +10,8 @@ from peerd.mirror.kubeconfigs import WAKE, Credentials, Entry, kubeconfig, mirro
 from peerd.mirror.moves import Entries, home, next_entries
 from peerd.mirror.readers import TAKEN_SECONDS, Readers
 from peerd.model.clock import Clock
+from peerd.model.istio_faults import DEAF_AFTER_REMOVAL, IGNORES_LATE_CLUSTERS, Version
+from peerd.model.key_values import split_list
 from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS
 
 # All in seconds.
@@ -28,6 +30,7 @@ class Keeper:
         self._readers = readers
         self._clock = clock
         self.url = ""
+        self.versions: Sequence[Version] = [()]  # of the istiods
         self._entries: Entries | None = None
         self._by_name: dict[str, dict[str, Entry | None]] = {}
         self._request = ""
@@ -37,10 +40,15 @@ class Keeper:
         self._removed_at = clock.monotonic()
         self._wake_at = math.inf
 
+    @property
+    def removal_harms(self) -> bool:
+        """Whether some istiod needs a restart after an id that it has read leaves the Secret."""
+        return any(map(DEAF_AFTER_REMOVAL.affects, self.versions))
+
     def update(self, entries: Entries, annotations: Mapping[str, str]) -> None:
         now, before = self._clock.monotonic(), self._entries
         self._request = annotations.get(REPLACE_CREDENTIALS, "")[:_LONGEST_REQUEST]
-        names = annotations.get(SECOND_IDS, "").replace(",", " ").replace(";", " ").split()
+        names = split_list(annotations.get(SECOND_IDS, ""))
         self._aside = {name if name == "*" else mirror_name(name) for name in names}
         self._entries, self._by_name = entries, defaultdict(dict)
         for key, entry in entries.items():
@@ -58,7 +66,7 @@ class Keeper:
         """Call this after each update of the readers."""
         now, readers = self._clock.monotonic(), self._readers
         for entry in filter(None, (self._entries or {}).values()):
-            if not readers.istiods or not peers.get(entry.name, Knowledge()).is_enough:
+            if not readers.istiods or entry.name not in peers or not peers[entry.name].is_enough:
                 self._due[entry.seat] = max(self._due[entry.seat], now + _NEW_PATIENCE)
             elif readers.is_begun(entry):
                 self._due[entry.seat] = now + _OLD_PATIENCE
@@ -66,7 +74,8 @@ class Keeper:
     def began(self, entry: Entry) -> None:
         """Note that an istiod has got its first list of *entry*, perhaps after it gave up waiting."""
         now = self._clock.monotonic()
-        if entry.name != WAKE and now - self._added.get(entry.seat, now) > _IN_TIME:
+        may_be_late = entry.name != WAKE and now - self._added.get(entry.seat, now) > _IN_TIME
+        if may_be_late and any(map(IGNORES_LATE_CLUSTERS.affects, self.versions)):
             self._wake_at = now + _WAKE_AFTER
 
     def wake(self) -> dict[str, bytes | None]:
@@ -102,8 +111,17 @@ class Keeper:
                 is_ignored=self._is_ignored(goal),
                 is_calm=now - self._removed_at >= TAKEN_SECONDS,
             )
+        if self.removal_harms and credentials is not None:
+            # A peer that has gone keeps its id, with an empty mirror.
+            gone = (self._goal(name, credentials) for name in sorted(self._by_name) if name not in peers)
+            kept = [goal for goal in gone if present.get(goal.id) == goal]
+            wanted |= {goal.id: goal for goal in kept[: max(0, MIRRORS.value - len(names))]}
         added = {key: kubeconfig(entry) for key, entry in wanted.items() if entry and key not in present}
         return dict.fromkeys(present.keys() - wanted.keys()) | added
+
+    def needs_restart_after(self, changes: Mapping[str, bytes | None]) -> bool:
+        removed = {key for key, text in changes.items() if text is None}
+        return self.removal_harms and bool(removed.difference(self.entries_of(WAKE)))
 
     def entries_of(self, name: str) -> Entries:
         return self._by_name.get(name, {})

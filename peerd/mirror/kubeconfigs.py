@@ -18,7 +18,7 @@ from peerd.identity.x509_builder import hash_for, utc
 from peerd.model.record import Record
 
 _DAY = 86_400
-_LIFETIME = 730 * _DAY
+_LIFETIME = 3650 * _DAY  # long, because some istiods need a restart after a replacement
 _RENEW_BEFORE = 365 * _DAY
 
 WAKE = "peerd-wake"

@@ -26,7 +26,7 @@ class Readers:
     def __init__(self, replica: str, namespace: str) -> None:
         self._key = f"{REPORT}{replica}"
         self._namespace = namespace
-        self._pods: set[str] = set()
+        self.pods: set[str] = set()  # the ready istiods
         self._own = Report()
         self._published: Report | None = None
         self._reports: Mapping[str, Report] = {}
@@ -39,7 +39,7 @@ class Readers:
         for change in changes:
             if change.kind == "Pod" and change.key.namespace == self._namespace:
                 is_istiod = isinstance(change.object, Pod) and _is_ready_istiod(change.object)
-                (self._pods.add if is_istiod else self._pods.discard)(change.key.name)
+                (self.pods.add if is_istiod else self.pods.discard)(change.key.name)
 
     def stored(self, reports: Mapping[str, Report]) -> None:
         """Call this for every version of the Secret, or two replicas could remove each other for ever."""
@@ -53,7 +53,7 @@ class Readers:
             for seat, row in report.readers.items():
                 rows.setdefault(seat, []).append(row)
         self._counts = {seat: [*map(sum, zip(*found, strict=False))] or [0] for seat, found in rows.items()}
-        self.istiods = max([len(self._pods), *map(min, self._counts.values())])
+        self.istiods = max([len(self.pods), *map(min, self._counts.values())])
         self._read = {seat: span for seat, span in self._read.items() if now - span[1] <= _GAP_SECONDS}
         for seat, counts in self._counts.items():
             if min(counts) >= max(self.istiods, 1):

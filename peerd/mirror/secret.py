@@ -28,6 +28,7 @@ REPORT = "mirrors.peerd.io/replica-"
 LINKS = "mirrors.peerd.io/links"
 TAKEN = "mirrors.peerd.io/taken"
 RETRIED = "mirrors.peerd.io/retried"
+TO_RESTART = "mirrors.peerd.io/istiods-to-restart"
 
 
 class Report(Record, frozen=True):

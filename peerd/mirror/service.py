@@ -13,14 +13,15 @@ from peerd.limits import MIRRORS
 from peerd.mirror.api import MirrorApi
 from peerd.mirror.keeper import Keeper
 from peerd.mirror.knowledge import Knowledge
-from peerd.mirror.kubeconfigs import mirror_name
+from peerd.mirror.kubeconfigs import WAKE, mirror_name
 from peerd.mirror.readers import Readers
-from peerd.mirror.secret import LINKS, RETRIED, TAKEN, MirrorSecret, Report
+from peerd.mirror.secret import LINKS, RETRIED, TAKEN, TO_RESTART, MirrorSecret, Report
 from peerd.mirror.store import MirrorStore
 from peerd.model.changes import Change, UptakeChange
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror import Mirror
 from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS, MirrorsView, MirrorView, mirror_secret
@@ -105,11 +106,18 @@ class Mirrors:
     async def close(self, grace: float) -> None:
         await self._api.close(grace)
 
+    def follow_istiods(self, flags: IstiodFlags | None) -> None:
+        istiods = flags.istiods if flags else ()
+        self._keeper.versions = [istiod.version for istiod in istiods] or [()]
+
     def untaken_links(self) -> frozenset[str]:
         taken = (links for name, links in self._links.items() if self._keeper.is_taken(name))
         return frozenset(self._mirrors).difference(*taken)
 
     def problems(self) -> Iterator[Diagnostic]:
+        namespace, noted = self._config.system_namespace, self.secret.metadata.annotations.get(TO_RESTART, "")
+        for pod in sorted(self.readers.pods.intersection(noted.split())):
+            yield IstiodProblem.IstiodNeedsRestart(f"Pod/{namespace}/{pod}", "metadata.name", namespace)
         for name, since in self._untaken_since.items():
             if self._clock.monotonic() - since > _UNREAD:
                 for link in self._links.get(name, ()):
@@ -188,7 +196,8 @@ class Mirrors:
     def _knowledge(self, name: str) -> Knowledge:
         now, links = self._clock.time(), self._links.get(name)
         if not links:  # istiod should have nothing of it
-            return Knowledge(now)
+            # A cluster wakes istiod without being read, and then its removal does no harm.
+            return Knowledge(now, is_withheld=name == WAKE and self._keeper.removal_harms)
         through = (self._of_link(ObjectKey.parse(link)) for link in links)
         best = max(through, key=lambda found: (found.is_heard, found.has_imports, found.known_at))
         return msgspec.structs.replace(
@@ -231,6 +240,8 @@ class Mirrors:
         annotations, data = self.readers.annotations(), self._keeper.wake()
         if self._permit.remaining() > 0:
             data = self._keeper.changes(self._peers()) | data
+            if self._keeper.needs_restart_after(data):
+                annotations[TO_RESTART] = " ".join(sorted(self.readers.pods))
             if (taken := self._uptake()) != self.secret.taken:
                 annotations[TAKEN] = msgspec.json.encode(taken).decode()
             if self._clusters != self.secret.links:

@@ -14,15 +14,20 @@ _ADDON = (RunMode.ADDON,)
 
 
 class Fault(Record, frozen=True):
-    """`mended` is the first release that is known to lack it. `remedy` is for supported releases."""
+    """`mended` is the first later release that is known to lack it. `remedy` is for supported releases."""
 
     mended: Version
     text: str
     remedy: str = ""
     modes: tuple[RunMode, ...] = tuple(RunMode)
+    after: Version = ()  # the last earlier release that lacks it
 
     def affects(self, version: Version) -> bool:
-        return version < self.mended
+        return not version or (version > self.after and (not self.mended or version < self.mended))
+
+    @property
+    def releases(self) -> str:
+        return f"before {dotted(self.mended)}" if self.mended else f"after {dotted(self.after)}"
 
 
 INGRESS_SKIPS_WAYPOINT = Fault(  # Istio's issue 61092
@@ -30,6 +35,20 @@ INGRESS_SKIPS_WAYPOINT = Fault(  # Istio's issue 61092
     "ingress gateways can skip the waypoint of a global Service that has endpoints in another network",
     "put istio.io/ingress-use-waypoint on the Namespace",
     _ADDON,
+)
+IGNORES_LATE_CLUSTERS = Fault(
+    (1, 31),
+    "an istiod that starts while no peerd answers keeps the peers from its ztunnels, also later",
+    "peerd wakes it through the Secret of the mirrors",
+    _ADDON,
+)
+DEAF_AFTER_REMOVAL = Fault(
+    (),
+    "once a remote cluster is removed, ztunnels miss changes of ServiceEntries, WorkloadEntries and"
+    " PeerAuthentications",
+    "restart istiod after you delete a remote secret or replace the mirrors' token",
+    _ADDON,
+    after=(1, 30, 3),
 )
 FAULTS = (
     Fault((1, 26), "its ztunnel cannot call other networks"),
@@ -41,12 +60,8 @@ FAULTS = (
         modes=tuple(mode for mode in RunMode if mode.istiod_is_multi_network),
     ),
     INGRESS_SKIPS_WAYPOINT,
-    Fault(
-        (1, 31),
-        "an istiod that starts while no peerd answers keeps the peers from its ztunnels, also later",
-        "peerd wakes it through the Secret of the mirrors",
-        _ADDON,
-    ),
+    IGNORES_LATE_CLUSTERS,
+    DEAF_AFTER_REMOVAL,
     Fault(  # Istio's issues 60920 and 61043
         (1, 31),
         "a remote secret that changes in place loses calls",
@@ -69,7 +84,7 @@ def faults_of(version: Version, mode: RunMode) -> Iterator[Fault]:
 def advice(version: Version, mode: RunMode) -> list[str]:
     """Return each fault that has a remedy, with that remedy."""
     faults = (fault for fault in faults_of(version, mode) if fault.remedy)
-    return [f"before {dotted(fault.mended)}, {fault.text}: {fault.remedy}" for fault in faults]
+    return [f"{fault.releases}, {fault.text}: {fault.remedy}" for fault in faults]
 
 
 def asks_alone_for_waypoint(service: Mapping[str, str], namespace: Mapping[str, str]) -> bool:

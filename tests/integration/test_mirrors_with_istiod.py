@@ -15,6 +15,7 @@ from tests.support.waiting import background, until
 
 pytestmark = [needs_istiod, pytest.mark.timeout(600)]
 HOST = "web.shop.svc.cluster.local"
+ISTIOD = pod("istiod-0", "istiod", "10.244.0.9", namespace=SYSTEM, ambient=False)
 
 
 @pytest.fixture
@@ -56,6 +57,13 @@ async def never_empty(istiod):
         await asyncio.sleep(0.5)
 
 
+async def until_it_follows_entries(rig, istiod):
+    """After 1.30.3, the removal of a cluster that istiod has read ends that."""
+    spec = {"hosts": ["new.example"], "ports": [{"number": 80, "name": "http", "protocol": "HTTP"}]}
+    create(rig.east.api, kube_object("ServiceEntry", "new", "shop", spec=spec))
+    await until(lambda: asyncio.to_thread(istiod.ztunnel), lambda sent: "shop/new.example" in sent, pause=0.5)
+
+
 def add_pod(rig, number):
     rig.west.api.admin.create(pod(f"web-{number}", "web", f"10.244.3.{number}"))
 
@@ -70,11 +78,18 @@ async def test_an_istiod_that_gave_up_waiting_gets_west_and_keeps_it_while_crede
     second = await rig.start("east-1")
     await rig.service.start()
     await until_weight(istiod, 2, "after peerd's start")
+    await until(lambda: len(rig.kubeconfigs()) == 2, what="the empty cluster comes", pause=0.5)
+    await until(lambda: len(rig.kubeconfigs()) == 1, what="it goes", seconds=90, pause=0.5)
+    await asyncio.sleep(2)
+    await until_it_follows_entries(rig, istiod)
+    create(rig.east.api, ISTIOD)
+    assert "IstiodNeedsRestart" not in str(await second.debug("diagnostics"))
     async with background(never_empty(istiod)):
         rig.annotate("peerd.io/replace-credentials", "now")
         await rig.until_mirror(second, ids={"west": 1}, settled=True, replaced="now")
         add_pod(rig, 3)
         await until_weight(istiod, 3, "after the move")
+    assert "IstiodNeedsRestart" in str(await second.debug("diagnostics"))
 
 
 async def test_istiod_keeps_west_through_replicas_that_stop_go_silent_or_know_less(rig, istiod):
@@ -110,7 +125,7 @@ async def test_istiod_keeps_west_through_replicas_that_stop_go_silent_or_know_le
 
 async def test_a_mirror_takes_the_place_of_a_remote_secret_that_is_deleted_by_hand(rig, istiod):
     real = remote_secret("west", rig.west.api)
-    create(rig.east.api, real, pod("istiod-0", "istiod", "10.244.0.9", namespace=SYSTEM, ambient=False))
+    create(rig.east.api, real, ISTIOD)
     await asyncio.to_thread(istiod.start)
     replica = await rig.start("east-0")
     await rig.until_mirror(replica, taken=True, settled=False)

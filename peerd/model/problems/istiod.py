@@ -89,6 +89,11 @@ class IstiodProblem(Area):
         "not every istiod follows the endpoints of cluster {cluster}: {cause}",
         "remove this cause; /debug/mirrors and `istioctl remote-clusters` show who reads the mirror",
     )
+    IstiodNeedsRestart = Error[str](
+        "a mirror has changed its id or gone. After that, an istiod later than 1.30.3 no longer tells its"
+        " ztunnels of changed ServiceEntries, WorkloadEntries and PeerAuthentications",
+        "restart it: kubectl -n {namespace} rollout restart deployment -l app=istiod",
+    )
     IstiodFlagsUnread = Error[()](
         "istiod's Deployments have not been read yet; peerd writes nothing until it has read them",
         "let peerd's account list and watch Deployments in the system namespace, or set --istiod-flags",

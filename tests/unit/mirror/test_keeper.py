@@ -43,7 +43,7 @@ class Cluster:
         self.readers = Readers("a", SYSTEM)
         self.readers.apply(istiod_pod("istiod-0"))
         self.keeper = Keeper(self.readers, self)
-        self.keeper.url = URL
+        self.keeper.url, self.keeper.versions = URL, [(1, 30, 3)]
 
     def run(self, seconds, *, is_away=False):
         for _ in range(seconds):
@@ -72,7 +72,7 @@ class Cluster:
 
 CAUSES = {
     "request": lambda cluster: cluster.annotations.update({"peerd.io/replace-credentials": "1"}),
-    "age": lambda cluster: setattr(cluster, "now", cluster.now + 400 * 86_400),
+    "age": lambda cluster: setattr(cluster, "now", cluster.now + 3300 * 86_400),
     "damage": lambda cluster: cluster.data.update(west=b"{}", stranger=b"x"),
 }
 
@@ -130,6 +130,18 @@ def test_an_empty_cluster_comes_and_goes_after_a_first_list_that_may_be_late():
     cluster.keeper.began(cluster.taken["west"])
     assert cluster.run(5) == ["peerd-wake", "west"]
     assert cluster.run(30) == ["west"]
+
+
+def test_no_id_goes_unasked_while_an_istiod_would_need_a_restart_for_it():
+    cluster = Cluster()
+    cluster.keeper.versions = [(1, 31, 0)]
+    cluster.peers["north"] = Knowledge()
+    cluster.run(30)
+    cluster.keeper.began(cluster.taken["west"])
+    del cluster.peers["north"]
+    assert cluster.run(5) == cluster.run(200) == ["north", "west"]
+    CAUSES["request"](cluster)
+    assert cluster.run(40) == ["west"]
 
 
 def test_peers_over_the_limit_displace_none_and_the_secret_fits_during_a_move():
