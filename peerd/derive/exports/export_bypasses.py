@@ -34,6 +34,9 @@ class ExportBypasses:
         self._summaries = summaries
         self._members = gateway.members
         self._exports = engine.index("exports by name and waypoint", given.global_services.scoped, _entrances)
+        # Many services may share their Pods or their waypoint, and then share these answers.
+        self._wider = engine.memo("wider exports", self._wider_exports)
+        self._waypoints = engine.memo("waypoints of services", self._waypoints_of)
         self.diagnostics = engine.derive_many(
             "ways round export-to", summaries.audiences.restricted, self._check
         )
@@ -43,34 +46,37 @@ class ExportBypasses:
         if audience is None or scoped.definition is None:
             return {}
         pods = tuple(self._members(ctx, scoped.definition.key))
-        waypoints = self._waypoints(ctx, scoped, pods)
+        services = _services(pods)
+        of_pods = (pod.waypoint for pod in pods if pod.waypoint is not None)
+        waypoints = dict.fromkeys((*waypoints_of(scoped.info), *ctx.ask(self._waypoints, services), *of_pods))
         waypoint_pods = [
             pod
             for waypoint in waypoints
             for service in self._summaries.waypoint_services(ctx, waypoint)
             for pod in self._members(ctx, service)
         ]
-        entrances: dict[str, Iterable[object]] = {
-            "Pods": _services(pods),
+        entrances: dict[str, tuple[object, ...]] = {
+            "Pods": services,
             "waypoint": (*(each.destination for each in waypoints), *_services(waypoint_pods)),
         }
         where = f"{scoped.info.source}/{key}"
         problems: dict[str, Diagnostic] = {}
         for shared, keys in entrances.items():
-            exports = (export for each in keys for export in ctx.find(self._exports, each))
-            if wider := {str(each.info.object) for each in exports if self._is_wider(ctx, each, audience)}:
-                problem = ExportProblem.ExportToBypassed(where, EXPORT_TO.field, some_of(wider), shared)
+            if wider := ctx.ask(self._wider, (keys, audience)):
+                problem = ExportProblem.ExportToBypassed(where, EXPORT_TO.field, wider, shared)
                 problems |= keyed([problem], shared)
         return problems
 
-    def _waypoints(
-        self, ctx: Context, scoped: ScopedService, pods: tuple[Workload, ...]
-    ) -> tuple[GatewayAddress, ...]:
-        """Return the waypoints of the service, of its Pods, and of the Pods' other services."""
-        infos = (scoped.info, *(ctx.get(self._hostnames.table, service) for service in _services(pods)))
-        of_services = [waypoint for info in infos if info is not None for waypoint in waypoints_of(info)]
-        of_pods = [pod.waypoint for pod in pods if pod.waypoint is not None]
-        return tuple(dict.fromkeys((*of_services, *of_pods)))
+    def _waypoints_of(self, ctx: Context, services: tuple[str, ...]) -> tuple[GatewayAddress, ...]:
+        infos = filter(None, (ctx.get(self._hostnames.table, service) for service in services))
+        return tuple(dict.fromkeys(waypoint for info in infos for waypoint in waypoints_of(info)))
+
+    def _wider_exports(self, ctx: Context, question: tuple[tuple[object, ...], Audience]) -> str:
+        """Name the exports behind some entrances that reach more clusters than an audience."""
+        entrances, audience = question
+        exports = (export for entrance in entrances for export in ctx.find(self._exports, entrance))
+        wider = {str(export.info.object) for export in exports if self._is_wider(ctx, export, audience)}
+        return some_of(wider) if wider else ""
 
     def _is_wider(self, ctx: Context, export: ScopedService, than: Audience) -> bool:
         audience = self._audiences.of(ctx, export) or ctx.get(self._audiences.importers, ONLY)
@@ -83,5 +89,5 @@ def _entrances(_key: str, scoped: ScopedService) -> Iterable[object]:
     return dict.fromkeys((scoped.definition.key, *(each.destination for each in waypoints_of(scoped.info))))
 
 
-def _services(workloads: Iterable[Workload]) -> Iterable[str]:
-    return dict.fromkeys(entry.service for workload in workloads for entry in workload.services)
+def _services(workloads: Iterable[Workload]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(entry.service for workload in workloads for entry in workload.services))
