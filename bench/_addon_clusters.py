@@ -15,7 +15,7 @@ import yaml
 
 from bench import _kube_cluster as cluster
 from bench._control_planes import Running, run_istiod, run_peerd
-from bench._peers import PORT, address
+from bench._peers import PORT, address, namespace_of
 from bench._processes import Helper
 from bench.peering import GATEWAY
 from peerd.derive.generated.istiod_flags import installed_flags
@@ -31,7 +31,7 @@ from tests.support.rigs.bare_istiod.objects import create, endpoint_slice
 
 PODS_OF_A_SERVICE = 5
 _PODS_OF_A_NODE = 49  # the Pods of a Service land in several zones
-_SERVICES_OF_A_POD = 10
+NAMESPACE_SIZE = 50  # Services. istiod compares each Pod with all Services of its namespace
 _FLAGS = installed_flags(RunMode.ADDON)
 
 Kinds = Sequence[Sequence[Tree]]
@@ -125,10 +125,8 @@ def ordinary(pods: int, *, only_global: bool = False) -> Kinds:
     """Return a cluster with EndpointSlices. With *only_global*, leave out other Services and their Pods."""
     kinds = cluster.manifests(pods // _PODS_OF_A_NODE + 1, pods // PODS_OF_A_SERVICE, pods)
     namespaces, nodes, services, all_pods = map(list, kinds)
-    for owner in services:
-        owner["metadata"]["labels"].pop(
-            "solo.io/service-scope", None
-        )  # it would keep the ordinary name local
+    for owner in services:  # this label would keep the ordinary name local
+        owner["metadata"]["labels"].pop("solo.io/service-scope", None)
     if only_global:
         services = services[:: cluster.GLOBAL_SHARE]
     members = by_service(all_pods)
@@ -145,17 +143,26 @@ def by_service(pods: Iterable[Tree]) -> dict[str, list[Tree]]:
 
 
 def like_fake_peers(services: int) -> Kinds:
-    """Return the Services of `bench._peers`. Each has a Pod, or mirrors would scale the peers' Pods down."""
-    shared = partial(service, labels={"istio.io/global": "true"}, ports=(HTTP,), namespace="bench")
-    ends = [f"{n // 250}.{n % 250 + 1}" for n in range(services)]
+    """Return the Services of `bench._peers`. Their labels ask for global names, the costliest case.
+
+    Each has five Pods. With fewer, mirrors would scale the Pods of many peers down.
+    """
+    labels = {
+        "istio.io/global": "true",
+        "solo.io/service-scope": "global",
+        "solo.io/service-takeover": "true",
+    }
+    shared = partial(service, labels=labels, ports=(HTTP,), selector={"app": "all"})
+    spaces = [namespace_of(n, NAMESPACE_SIZE) for n in range(services)]
     return (
-        [namespace("bench", {"istio.io/dataplane-mode": "ambient"})],
+        [namespace(space, {"istio.io/dataplane-mode": "ambient"}) for space in spaces[::NAMESPACE_SIZE]],
         [
-            shared(f"s{n}", clusterIP=f"10.97.{end}", selector={"app": f"p{n - n % _SERVICES_OF_A_POD}"})
-            for n, end in enumerate(ends)
+            shared(f"s{n}", namespace=space, clusterIP=f"10.97.{n // 250}.{n % 250 + 1}")
+            for n, space in enumerate(spaces)
         ],
         [
-            pod(f"p{n}", f"p{n}", f"10.128.{ends[n]}", namespace="bench")
-            for n in range(0, services, _SERVICES_OF_A_POD)
+            pod(f"p{k}", "all", f"10.{128 + k}.{n // 250}.{n % 250 + 1}", namespace=space)
+            for n, space in enumerate(spaces[::NAMESPACE_SIZE])
+            for k in range(PODS_OF_A_SERVICE)
         ],
     )

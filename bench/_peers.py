@@ -63,14 +63,19 @@ def tls(root: Path, cluster: str, clock: float | None = None, identity: str = ID
     return FixedTls(TlsMaterial(own.certificate_chain, own.private_key, roots))
 
 
-def service(cluster: int, name: str, healthy: int) -> FederatedService:
+def namespace_of(number: int, size: int) -> str:
+    """Return the namespace of a service, if each has *size* of them."""
+    return "bench" if number < size else f"bench-{number // size}"
+
+
+def service(cluster: int, name: str, healthy: int, namespace: str = "bench") -> FederatedService:
     return FederatedService(
         name=name,
-        namespace="bench",
-        global_host=f"{name}.bench.mesh.internal",
-        local_host=f"{name}.bench.svc.cluster.local",
+        namespace=namespace,
+        global_host=f"{name}.{namespace}.mesh.internal",
+        local_host=f"{name}.{namespace}.svc.cluster.local",
         ports=(FederatedPort(80, "http"),),
-        identities=(f"spiffe://cluster.local/ns/bench/sa/{name}",),
+        identities=(f"spiffe://cluster.local/ns/{namespace}/sa/{name}",),
         capacity=(Capacity(f"net-{cluster}", Locality("r", f"z-{cluster % 3}", ""), healthy),),
         created="2026-01-01T00:00:00Z",
     )
@@ -118,6 +123,7 @@ class Peers:
                     command["names"],
                     distinct=command["distinct"],
                     healthy=command.get("healthy", 3),
+                    namespace_size=command.get("namespace_size", command["names"]),
                 )
                 return {}
             case "scale":
@@ -133,7 +139,9 @@ class Peers:
             case _:
                 return usage()
 
-    async def serve(self, root: Path, peers: int, names: int, *, distinct: bool, healthy: int) -> None:
+    async def serve(
+        self, root: Path, peers: int, names: int, *, distinct: bool, healthy: int, namespace_size: int
+    ) -> None:
         gc.disable()  # scanning these millions of permanent objects would delay the changes
         for number in range(peers):
             authorizer = PeerAuthorizer(lambda: parse_spiffe_id(IDENTITY), f"c{number}")
@@ -142,7 +150,10 @@ class Peers:
             )
             peer._exports = SameExports(f"e{number}", f"lineage-{number}")  # noqa: SLF001
             own = [f"s{number}-{k}" if distinct else f"s{k}" for k in range(names)]
-            peer.commit([(f"bench/{name}", service(number, name, healthy)) for name in own])
+            exports = (
+                service(number, name, healthy, namespace_of(k, namespace_size)) for k, name in enumerate(own)
+            )
+            peer.commit([(export.resource_name, export) for export in exports])
             info = PeerInfo(f"c{number}", f"net-{number}", "cluster.local", f"lineage-{number}")
             if os.environ.get("PEERD_LINKING") == "automatic":
                 info = msgspec.structs.replace(

@@ -21,7 +21,16 @@ from functools import partial
 from pathlib import Path
 
 from bench import _kube_cluster as cluster
-from bench._addon_clusters import PODS_OF_A_SERVICE, Site, by_service, helper, like_fake_peers, ordinary, site
+from bench._addon_clusters import (
+    NAMESPACE_SIZE,
+    PODS_OF_A_SERVICE,
+    Site,
+    by_service,
+    helper,
+    like_fake_peers,
+    ordinary,
+    site,
+)
 from bench._control_planes import prepare_for_istiod
 from bench._peerd import cpu_seconds, make_cas
 from bench._peers import PORT, address
@@ -36,7 +45,7 @@ from tests.support.waiting import until
 
 PODS, PEERS, REPLICAS = 10_000, 2, 2
 BAR = 0.2
-FAKE = ((2, 5_000, 0), (100, 20, 0), (10, 20, 1), (30, 20, 1))  # peers, Services, global names
+FAKE = ((2, 5_000, 0), (100, 20, 0), (10, 20, 1))  # peers, Services, global names
 CHANGES = 3
 SETTLE_SECONDS, PATIENCE = 5.0, 600.0
 ALONE, SECRETS, MIRRORS, NAMES = "alone", "remote-secrets", "mirrors", "global-names"
@@ -103,14 +112,15 @@ class Trial:
         for secret in secrets:
             self._ours.server.admin.delete(secret)
 
-    async def mirrors(self, way: str) -> None:
+    async def mirrors(self, way: str, entries: int = 0) -> None:
+        """Measure once peerd has written so many *entries* for each Service."""
         async with self._ours.addon(global_names=way == NAMES) as peerd:
             await _at_least(partial(peerd.metric, "peerd_mirror_objects"), self._weight)
             self._note(way, "peerd-start-cpu", cpu_seconds(peerd.process.pid), "s")
             await _at_least(self._ours.mirror_ids, self._peers)
-            if way == NAMES:
+            if entries:
                 async with self._ours.istiod():  # it gives the ServiceEntries their addresses
-                    await _at_least(self._ours.generated, self._services * (1 + self._peers))
+                    await _at_least(self._ours.generated, self._services * entries)
                     await asyncio.sleep(SETTLE_SECONDS)
             await self._istiod(way)
             self._note(way, "peerd-memory", peerd.mib("VmRSS"), "MiB")
@@ -196,7 +206,7 @@ async def compare(figures: Figures, peers: Sequence[Site], pods: int, fixed: flo
         await trial.alone()
         await trial.remote_secrets(peers)
         await trial.mirrors(MIRRORS)
-        await trial.mirrors(NAMES)
+        await trial.mirrors(NAMES, entries=1)
     trial.report(figures)
     figures.figure("peerd-fixed-memory", fixed, "MiB")
     theirs = trial.added(SECRETS, "istiod-memory")
@@ -208,15 +218,14 @@ async def compare(figures: Figures, peers: Sequence[Site], pods: int, fixed: flo
 
 
 async def with_fake_peers(figures: Figures, root: Path, peers: int, services: int, names: int) -> None:
-    with helper(
-        "bench._peers", root, peers=peers, names=services, distinct=False, healthy=PODS_OF_A_SERVICE
-    ) as fake:
+    shape = {"distinct": False, "healthy": PODS_OF_A_SERVICE, "namespace_size": NAMESPACE_SIZE}
+    with helper("bench._peers", root, peers=peers, names=services, **shape) as fake:
         async with site(root, "bench", "ours", like_fake_peers(services)) as ours:
             trial = Trial(ours, peers, services, partial(empty_services, fake))
             await trial.alone()
             await trial.mirrors(MIRRORS)
             if names:
-                await trial.mirrors(NAMES)
+                await trial.mirrors(NAMES, entries=1 + peers)
     trial.report(figures, f"{peers}-peers-{services}-services-")
 
 
