@@ -5,8 +5,10 @@ import os
 import pytest
 
 from tests.real.clusters import offered
+from tests.real.joined import many as services
 from tests.real.joined.team import Team
 from tests.real.operators import NEW_IMAGE
+from tests.real.with_istiod.shop import ordinary
 
 
 @pytest.fixture(scope="session")
@@ -26,3 +28,15 @@ def team(with_istio):
     if with_istio.images() != {NEW_IMAGE}:
         with_istio.join()
     return with_istio
+
+
+@pytest.fixture(scope="module")
+def many(team):
+    """The team, with the Services of `many.py`. Global names are off, and each cluster has one peerd."""
+    services.prepare(team)
+    try:
+        services.create(team)
+        services.until_all_answer(team.east, list(map(ordinary, services.SERVICES)))
+        yield team
+    finally:
+        services.remove(team)

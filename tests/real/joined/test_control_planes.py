@@ -157,4 +157,5 @@ def test_no_call_fails_when_token_and_key_are_replaced(team):
 
     with streaming(team.usual_calls()) as streams, streams.step("token and key are replaced"):
         at_once(replace, team.callers)
+        at_once(lambda cluster: cluster.roll_out(istiod(cluster)), team.callers)  # as the guide says
         _expect_news(team)

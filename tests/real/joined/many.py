@@ -1,0 +1,81 @@
+"""500 global Services, with Pods in west and north. East calls them."""
+
+import json
+import time
+
+from tests.real.clusters import GATEWAYS, NAMESPACE, SYSTEM, at_once, until
+from tests.real.joined.streams import NAMES
+from tests.real.joined.team import generated
+from tests.real.with_istiod import shop
+
+SERVICES = [f"s{number}" for number in range(500)]
+AT_THE_DOOR = SERVICES[2::71]  # a route has at most 16 rules
+
+
+def _limit_imports(team, change):
+    """Only east imports the Services. The clusters may share one machine, and we measure east's work."""
+    for cluster in (team.west, team.north):
+        links = [
+            cluster.link_to(other)["metadata"]["name"] for other in team.clusters if other is not cluster
+        ]
+        cluster.kubectl(
+            "annotate", GATEWAYS, *links, f"peering.peerd.io/import-namespaces{change}", namespace=SYSTEM
+        )
+
+
+def prepare(team):
+    """Give the Services their Pods and their route in advance."""
+    team.configure("off", replicas=1)
+    _limit_imports(team, "=default")
+    for cluster in (team.west, team.north):
+        cluster.kubectl("label", "pod", "one", "two", *(f"{name}=yes" for name in SERVICES))
+    hosts = (name(service) for name in NAMES.values() for service in AT_THE_DOOR)
+    team.east.apply(shop.ingress(*hosts, name="many"))
+
+
+def create(team):
+    trees = [shop.service(name, shop.EVERYWHERE | {"many": "yes"}) for name in SERVICES]
+    parts = ["\n".join(map(json.dumps, trees[first::5])) for first in range(5)]
+
+    def send(cluster):
+        at_once(lambda text: cluster.kubectl("create", "--validate=false", "--filename=-", text=text), parts)
+
+    at_once(send, team.clusters)
+
+
+def remove(team):
+    path = f"/api/v1/namespaces/{NAMESPACE}/services?labelSelector=many"
+    at_once(lambda cluster: cluster.kubectl("delete", f"--raw={path}"), team.clusters)
+    team.east.kubectl("delete", "httproute", "many")
+    until(lambda: all(len(generated(one)) < 100 for one in team.clusters), "peerd has tidied up", 600, 10)
+    _limit_imports(team, "-")
+    team.configure()
+
+
+def until_all_answer(cluster, hosts):
+    """Ask for the newest first, so that waiting costs the clusters little."""
+
+    def is_done():
+        for asked in (hosts[-5:], hosts[:-5]):
+            command = "exec", "one", "--", "python3", "/programs/once.py", *(f"{host}." for host in asked)
+            answers = json.loads(cluster.kubectl(*command))
+            hosts[:] = [host for host in hosts if not answers.get(f"{host}.")]
+            if not all(answers.values()):
+                return False
+        return True
+
+    until(is_done, "all Services answer", 600, pause=2)
+
+
+def until_status_is_written(cluster):
+    """So each fault meets a cluster at rest."""
+    pod = cluster.pods(cluster.peerd())[0]["metadata"]["name"]
+    path = f"--raw=/api/v1/namespaces/{SYSTEM}/pods/{pod}:15014/proxy/metrics"
+    until(lambda: "\npeerd_writes_pending 0" in cluster.kubectl("get", path), "no write waits", 600, pause=3)
+
+
+def failed_probes(cluster, since):
+    """Return the lines in which a replica says that a path does not work."""
+    options = "--selector=app.kubernetes.io/name=peerd", f"--since={time.monotonic() - since:.0f}s"
+    lines = cluster.kubectl("logs", *options, "--tail=-1", namespace=SYSTEM).splitlines()
+    return [line for line in lines if "_probed" in line and "failing" in line]
