@@ -206,6 +206,11 @@ class GlobalServices:
             return ()
         return imported.key, *self.owned_aliases(ctx, imported.service.resource_name, imported.aliases)
 
+    def is_asked_for(self, ctx: Context, service: str) -> bool:
+        """Return whether the owner of our Service asked for a global name, and not only a rule of istiod."""
+        scoped = ctx.get(self.scoped, service)
+        return scoped is not None and not scoped.reach.by_rule
+
     def is_closed(self, ctx: Context, key: str) -> bool:
         return ctx.get(self.closed.names, key) is not None
 

@@ -60,13 +60,11 @@ class GlobalDetours:
         is_istios = gateway.spec.gateway_class_name == ISTIOS_EAST_WEST_CLASS
         return [ISTIOS_EAST_WEST_CLASS] if is_istios and not untrusted(gateway, self._settings) else []
 
-    def _is_asked_for(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
-        scoped = ctx.get(self._names.scoped, entry.service)
-        return scoped is not None and not scoped.reach.by_rule
-
     def _is_withheld(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
         """Istio's gateway ends all its open connections whenever a global Service comes or goes."""
-        return bool(ctx.find(self._istios, ISTIOS_EAST_WEST_CLASS)) and not self._is_asked_for(ctx, entry)
+        return bool(ctx.find(self._istios, ISTIOS_EAST_WEST_CLASS)) and not self._names.is_asked_for(
+            ctx, entry.service
+        )
 
     def _is_idle(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
         return self._routing.own(ctx, entry.service, entry.name_key) is Reason.NO_ENDPOINTS
@@ -79,7 +77,7 @@ class GlobalDetours:
             # If the detour is created in advance, a fail-over needs only one write. It costs an object,
             # so we do that only if the Service's owner has asked for the global name.
             name = ctx.get(self._names.names, entry.name_key)
-            if not self._is_asked_for(ctx, entry) or name is None or not name.peers:
+            if not self._names.is_asked_for(ctx, entry.service) or name is None or not name.peers:
                 return {}
         scope = self._scope.global_labels(ctx, entry.namespace)
         if scope is None or self._is_withheld(ctx, entry):

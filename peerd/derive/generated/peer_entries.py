@@ -53,8 +53,19 @@ class PeerEntries:
         local = ctx.same(self._names.taken_over)
         if local is not None and ctx.get(self._hostnames, local.key) is None:
             names += self._names.served_local_name(ctx, imported)
-        workloads = (self._workload(ctx, imported, name) for name in names)
+        workloads = (
+            self._workload(ctx, imported, name) for name in names if self._is_needed(ctx, imported, name)
+        )
         return {workload.uid: workload for workload in workloads if workload.weight}
+
+    def _is_needed(self, ctx: Context, imported: Import, name: ServicePorts) -> bool:
+        """Like a detour, an entry exists in advance only if the Service's owner asked for the global name.
+
+        istiod keeps a copy of each entry for each peer.
+        """
+        service = imported.service.resource_name
+        is_ours = self._routing.own(ctx, service, name.service) is Reason.SERVING
+        return not is_ours or self._names.is_asked_for(ctx, service)
 
     def _workload(self, ctx: Context, imported: Import, name: ServicePorts) -> Workload:
         origin, key = imported.origin, name.service

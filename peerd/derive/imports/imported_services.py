@@ -6,6 +6,7 @@ and our segment.
 """
 
 from collections.abc import Callable, Iterable, Mapping
+from operator import eq
 
 import msgspec
 
@@ -221,7 +222,10 @@ class Imports:
             "endpoints of imports", (given.inputs.imported_workloads,), _imports_of
         )
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
-        self._sources = engine.gradual("sources as imports see them", sources, _same_permissions, self._cost)
+        # Mirrors change in one batch: istiod pushes only after the last change, and states in between would
+        # rewrite the entries of global names.
+        can_wait = eq if given.settings.mode.has_mirrors else _same_permissions
+        self._sources = engine.gradual("sources as imports see them", sources, can_wait, self._cost)
         self.table = engine.derive("imports", given.inputs.imports, self._import)
         self.diagnostics = self._links.diagnostics
 

@@ -79,6 +79,26 @@ def test_a_peer_dies_and_returns_without_a_write(own):
         assert mesh.of_envoys(HOST) == ({} if own else weights)
 
 
+def test_no_entry_changes_even_for_a_moment_when_a_peer_of_many_services_dies():
+    many = [
+        service(f"s{n}", BY_RULE, selector={"app": "reviews"}, clusterIP=f"10.97.0.{n}") for n in range(130)
+    ]
+    mesh, written = mesh_of(*many, objects=lambda cluster: [*many, *pods(cluster, 1)]), []
+    take = mesh.east.take
+    mesh.east.take = lambda commit: (written.extend(commit.generated), take(commit))
+    for health in (FAILING, GOOD):
+        mesh.probed("west", health)
+    assert not written
+
+
+@pytest.mark.parametrize(("labels", "entries"), [({}, 0), ({"solo.io/service-scope": "global"}, 2)])
+def test_entries_exist_in_advance_only_for_a_global_name_that_the_owner_asked_for(labels, entries):
+    mesh = mesh_of(ours(BY_RULE | labels), *pods("east"))
+    assert sum(key.startswith("WorkloadEntry/") for key in mesh.east.generated) == entries
+    scale(mesh, "east", 0)
+    assert mesh.of_envoys(HOST) == TWO_EACH
+
+
 def test_the_next_cluster_of_an_order_gets_calls_before_any_write():
     mesh = mesh_of(ours(annotations=notes(failover="west,north")))
     before = dict(mesh.east.generated)
