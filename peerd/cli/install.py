@@ -1,5 +1,6 @@
 """`peerd install`."""
 
+import asyncio
 import re
 import sys
 from collections.abc import Sequence
@@ -12,11 +13,12 @@ from peerd.cli.parameters import Duration, InputFile, choice
 from peerd.cli.terminal import fail, say
 from peerd.model.istio_faults import dotted
 from peerd.operate.errors import NotDoneError
-from peerd.operate.install import readiness, script
+from peerd.operate.install import script
 from peerd.operate.install.gitops import gitops
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.preflight import Preflight
-from peerd.operate.install.tools import Tools, run
+from peerd.operate.install.tools import Tools
+from peerd.operate.plan.executor import carry_out, dry_run
 
 _AGAIN = "Fix this, and run the command again."
 _EXAMPLES = """\b
@@ -90,24 +92,21 @@ def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
     found.look()
     for warning in found.warnings:
         say(f"peerd: warning: {warning}", error=True)
-    if found.problems:
-        _stop(found.problems, "Nothing was changed.")
+    steps = list(script.steps(found.wanted, tools, waits=bool(patience)))
+    if problems := found.problems or asyncio.run(dry_run(steps)):
+        _stop(problems, "Nothing was changed.")
     say(
         f"Installing cluster {wanted.cluster} with Istio {wanted.version},"
         f" Kubernetes {dotted(found.kubernetes)} and helm {dotted(found.helm)}"
     )
-    for step in script.steps(found.wanted, tools):
+    for step in steps:
         say(f"  {step.title}")
         try:
-            run(script.PREAMBLE + step.commands)
+            asyncio.run(carry_out(step, patience, say))
         except NotDoneError as error:
             is_taken = re.search("ownership|conflict", str(error)) and not wanted.takes_ownership
             force = " To take over objects that others installed, write `onConflict: Force`."
             _stop([str(error)], _AGAIN + (force if is_taken else ""))
-        if step.awaits and patience:
-            say("  Waiting until the Pods are ready")
-            if unready := readiness.wait(step.awaits, tools, patience):
-                _stop([f"{each.what} is not ready: {each.why}" for each in unready], _AGAIN)
     say(f"Cluster {wanted.cluster} is {'ready' if patience else 'installed'}")
 
 

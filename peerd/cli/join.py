@@ -20,6 +20,8 @@ from peerd.operate.join.leaving import FORGET, plan_leave
 from peerd.operate.join.plans import findings, istio_faults, plan_join
 from peerd.operate.join.site import Options, Plan, read_site
 from peerd.operate.join.values import CONTEXTS, NAMES
+from peerd.operate.plan import executor
+from peerd.operate.plan.steps import alike
 
 _JOIN = """\b
 Examples:
@@ -141,7 +143,7 @@ async def join(
     if yes and unapproved:
         words = " ".join(f"--approve-root {each}" for each in sorted(unapproved))
         plan.problems.append(f"--yes: does not approve a new root; compare it, and add {words}")
-    await _offer(plan, session, dry_run=dry_run, yes=yes)
+    await _offer(plan, session, options, dry_run=dry_run, yes=yes)
 
 
 @click.command(epilog=_LEAVE)
@@ -185,15 +187,16 @@ async def leave(
             say(f"Note: {FORGET}", error=True)
         raise
     staying = [await read_site(each, options) for each in clusters if each.context in peers]
-    await _offer(await plan_leave(leaving, staying, lost), session, dry_run=dry_run, yes=yes)
+    await _offer(await plan_leave(leaving, staying, lost), session, options, dry_run=dry_run, yes=yes)
 
 
-async def _offer(plan: Plan, session: Session, *, dry_run: bool, yes: bool) -> None:
+async def _offer(plan: Plan, session: Session, options: Options, *, dry_run: bool, yes: bool) -> None:
+    plan.problems = plan.problems or await executor.dry_run(plan.steps)
     if plan.steps:
         say("Plan:", bold=True)
-    for number, step in enumerate(plan.steps, 1):
-        _say_lines(f"{number:3}. {step.site}: {step.title}", indent=7)
-        say(f"     Calls: {step.effect}")
+    for number, group in enumerate(alike(plan.steps), 1):
+        _say_lines(f"{number:3}. {', '.join(step.context for step in group)}: {group[0].title}", indent=7)
+        say(f"     Calls: {group[0].effect}")
     for note in plan.notes:
         _say_lines(f"Note: {note}")
     for problem in plan.problems:
@@ -205,7 +208,7 @@ async def _offer(plan: Plan, session: Session, *, dry_run: bool, yes: bool) -> N
         session.codes.append(0 if dry_run and not plan.problems else FINDINGS)
     else:
         with session.attempt():
-            await plan.carry_out()
+            await plan.carry_out(options)
         failed = bool(session.codes)
         say("Run the command again to continue from this step." if failed else "Done.", error=failed)
 

@@ -16,9 +16,11 @@ from peerd.model.key_values import sha256
 from peerd.model.keys import IMPORTERS
 from peerd.operate.card import Card, read_card
 from peerd.operate.files import files
-from peerd.operate.link import Wanted, plan_links, wait, write
+from peerd.operate.link import Wanted, plan_links, steps, wait
 from peerd.operate.links import read_side
 from peerd.operate.one_way import make_one_way
+from peerd.operate.plan.executor import carry_out_and_tell
+from peerd.operate.plan.steps import Step
 from peerd.operate.trust import Consent
 
 _EXAMPLES = """\b
@@ -130,10 +132,10 @@ async def link(
         with session.attempt():
             if one_way:
                 await make_one_way(planned.side, await read_side(clusters[1]), say)
-            await write(planned, say)
+            await carry_out_and_tell(await steps(planned), patience, say)
             written.append(planned)
-    with session.attempt():
-        await wait(written, patience, say)
+    if patience:
+        await carry_out_and_tell([Step("", [wait(written, say)])], patience, say)
 
 
 def _read_cards(files: Iterable[IO[bytes]]) -> tuple[Card, ...]:

@@ -21,8 +21,13 @@ _WRITES = {
 class KubeClient:
     """Takes and returns objects as decoded JSON. Every method may raise ApiError and ApiUnreachableError."""
 
-    def __init__(self, transport: ApiTransport) -> None:
+    def __init__(self, transport: ApiTransport, *, is_dry: bool = False) -> None:
         self._transport = transport
+        self._dry = {"dryRun": "All"} if is_dry else {}
+
+    def dry_run(self) -> "KubeClient":
+        """Return a client whose writes the API server judges and answers, but does not store."""
+        return KubeClient(self._transport, is_dry=True)
 
     async def get(self, resource: Resource, namespace: str, name: str) -> dict[str, Any] | None:
         response = await self._transport.request("GET", resource.path(namespace, name))
@@ -96,7 +101,10 @@ class KubeClient:
 
     async def delete(self, resource: Resource, namespace: str, name: str, *, uid: str = "") -> bool:
         """Return False if the object did not exist. With *uid*, delete it only if it has that uid."""
-        body = msgspec.json.encode({"preconditions": {"uid": uid}}) if uid else b""
+        options: dict[str, Any] = {"preconditions": {"uid": uid}} if uid else {}
+        if self._dry:  # a deletion with a body ignores the query
+            options["dryRun"] = ["All"]
+        body = msgspec.json.encode(options) if options else b""
         response = await self._transport.request(
             "DELETE", resource.path(namespace, name), body=body, timeout=_WRITE_SECONDS
         )
@@ -115,7 +123,12 @@ class KubeClient:
         )
         path, body = resource.path(*place), msgspec.json.encode(tree)
         response = await self._transport.request(
-            method, path, query=query, body=body, content_type=content_type, timeout=_WRITE_SECONDS
+            method,
+            path,
+            query=query | self._dry,
+            body=body,
+            content_type=content_type,
+            timeout=_WRITE_SECONDS,
         )
         name = "" if verb == "create" else f" {place[0]}/{place[1]}"
         return _decode(f"{verb} {resource.kind}{name}", response)

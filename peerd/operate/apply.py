@@ -10,6 +10,7 @@ from peerd.model.keys import PREFERRED_SERVICE_TYPE
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError, refusals_of
+from peerd.operate.plan.steps import Step, Write
 from peerd.operate.trees import NAMESPACE, Tree, key_of
 
 MANAGER = "peerd-cli"
@@ -74,7 +75,7 @@ class Applied(Record, frozen=True):
         return ": ".join(filter(None, (self.verb, ", ".join(self.changes))))
 
 
-async def apply(cluster: Cluster, resource: Resource, manifest: Tree) -> Applied:
+async def apply(cluster: Cluster, resource: Resource, manifest: Tree, *, dry_run: bool = False) -> Applied:
     """Apply *manifest*, unless a deployment tool owns the object.
 
     Raises:
@@ -85,32 +86,41 @@ async def apply(cluster: Cluster, resource: Resource, manifest: Tree) -> Applied
     before = await cluster.client.get(resource, metadata.get("namespace", ""), metadata["name"])
     if before is not None and (owner := owner_of(before)) is not None:
         return Applied(changes=_needed_changes(before, manifest), owner=owner)
+    if dry_run and before is None:  # its namespace may not exist yet
+        return Applied(created=True)
+    client = cluster.client.dry_run() if dry_run else cluster.client
     with refusals_of(f"context {cluster.context}"):
-        after = await cluster.client.apply(resource, manifest, manager=MANAGER)
+        after = await client.apply(resource, manifest, manager=MANAGER)
     if before is None:
         return Applied(created=True)
     return Applied(changes=_changes(_facts(before), _facts(after)))
 
 
-async def apply_gateway(
-    cluster: Cluster, name: str, manifests: Sequence[Tree], say: Callable[[str], None]
-) -> Applied:
-    """Apply a Gateway. If *manifests* also has a Namespace, apply the Namespace first.
+async def plan_gateway(
+    cluster: Cluster, name: str, manifests: Sequence[Tree], title: Callable[[Applied], str]
+) -> list[Step]:
+    """Return the steps that apply a Gateway, after its Namespace if *manifests* has one.
 
     *name* is the id of the cluster. Raises NotDoneError if the Gateway needs changes but a deployment tool
     owns it.
     """
     *namespaces, gateway = manifests
-    for tree in namespaces:
-        outcome = await apply(cluster, NAMESPACE, tree)
-        say(f'Namespace {key_of(tree)} {outcome} in cluster "{name}"')
-    outcome = await apply(cluster, GATEWAY, gateway)
+    outcome = await apply(cluster, GATEWAY, gateway, dry_run=True)
     if outcome.owner is not None and outcome.changes:
         raise NotDoneError(
             f'Gateway {key_of(gateway)} of cluster "{name}" belongs to {outcome.owner}; change it there, for'
             f" example in the values of the chart `peering`: {', '.join(outcome.changes)}"
         )
-    return outcome
+    steps = [
+        Step(
+            f'Namespace {key_of(tree)} created in cluster "{name}"',
+            [Write(cluster, "apply", NAMESPACE, tree)],
+            cluster.context,
+        )
+        for tree in namespaces
+    ]
+    writes = [] if outcome.owner else [Write(cluster, "apply", GATEWAY, gateway)]
+    return [*steps, Step(title(outcome), writes, cluster.context)]
 
 
 def _needed_changes(before: Tree, manifest: Tree) -> tuple[str, ...]:

@@ -1,6 +1,5 @@
 """Create a cluster's east-west gateway, through which other clusters reach the cluster."""
 
-import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -11,15 +10,16 @@ from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube import kinds
 from peerd.model.kube.gateway import EAST_WEST_CLASS
 from peerd.operate import manifests
-from peerd.operate.apply import apply_gateway
+from peerd.operate.apply import Applied, plan_gateway
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview, read_overview
+from peerd.operate.plan.executor import carry_out_and_tell
+from peerd.operate.plan.steps import Step, Wait
 from peerd.operate.trees import NAMESPACE, Tree, conditions, key_of
 
 NODE = resource_of(kinds.NODE)
 DEFAULT_NAMESPACE = "istio-eastwest"
-_LOOK_SECONDS = 1.0
 
 
 async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Overview, list[Tree]]:
@@ -104,25 +104,22 @@ async def expose(
     """Write the gateway, and wait until it has an address. Raises the same errors as `plan`."""
     overview, trees = await plan(cluster, namespace, service_type)
     metadata, key = trees[-1]["metadata"], key_of(trees[-1])
-    outcome = await apply_gateway(cluster, overview.cluster, trees, say)
-    say(f'Gateway {key} {outcome.verb} in cluster "{overview.cluster}" (network "{overview.network}")')
-    for change in outcome.changes:
-        say(f"  {change}")
-    if patience:
-        address = await _address(cluster, metadata["namespace"], metadata["name"], patience)
-        say(f"Its address is {address}")
 
+    def title(outcome: Applied) -> str:
+        first = f'Gateway {key} {outcome.verb} in cluster "{overview.cluster}" (network "{overview.network}")'
+        return "\n  ".join((first, *outcome.changes))
 
-async def _address(cluster: Cluster, namespace: str, name: str, patience: float) -> str:
-    end = asyncio.get_running_loop().time() + patience
-    while True:
-        gateway = await cluster.client.get(GATEWAY, namespace, name) or {"metadata": {}}
-        addresses = await _addresses(cluster, gateway)
-        if addresses:
-            return " and ".join(addresses)
-        if asyncio.get_running_loop().time() > end:
-            raise NotDoneError(f"Gateway {namespace}/{name} has no address yet: {_why(gateway)}")
-        await asyncio.sleep(_LOOK_SECONDS)
+    async def obstacle() -> str:
+        gateway = await cluster.client.get(GATEWAY, metadata["namespace"], metadata["name"]) or {
+            "metadata": {}
+        }
+        if addresses := await _addresses(cluster, gateway):
+            say(f"Its address is {' and '.join(addresses)}")
+            return ""
+        return f"Gateway {key} has no address yet: {_why(gateway)}"
+
+    steps = await plan_gateway(cluster, overview.cluster, trees, title)
+    await carry_out_and_tell([*steps, Step("", [Wait(obstacle)])] if patience else steps, patience, say)
 
 
 async def _addresses(cluster: Cluster, gateway: Tree) -> list[str]:

@@ -1,6 +1,5 @@
 """Link clusters: write Gateways of class `istio-remote`, and wait until the peers are connected."""
 
-import asyncio
 from collections.abc import Callable, Sequence
 
 from peerd.kube.resources import GATEWAY
@@ -8,28 +7,28 @@ from peerd.model.keys import ISSUER
 from peerd.model.older_versions import renewal_takes_hours
 from peerd.model.record import Record
 from peerd.operate import manifests
-from peerd.operate.apply import apply_gateway
+from peerd.operate.apply import plan_gateway
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
 from peerd.operate.describe import describe
 from peerd.operate.errors import Attempt, NotDoneError
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.links import Side, read_sides
+from peerd.operate.plan.steps import Step, Wait
 from peerd.operate.trees import NAMESPACE, Tree, conditions, key_of
 from peerd.operate.trust import (
     Addition,
     Consent,
-    add,
     check_consent,
     check_policies,
     of_card,
     of_overview,
+    plan_addition,
     plan_trust,
 )
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
 from peerd.publish.link_manifests import link_name
 
-_LOOK_SECONDS = 1.0
 _CONDITIONS = (CONNECTED, SUCCEEDED, DATA_PLANE)
 
 
@@ -147,27 +146,29 @@ def choose_namespace(side: Side, card: Card, wanted: str) -> str:
     return namespace
 
 
-async def write(link: PlannedLink, say: Callable[[str], None]) -> None:
-    """Raises NotDoneError if the link needs changes but a deployment tool owns it."""
+async def steps(link: PlannedLink) -> list[Step]:
+    """Return the steps that write a link. Raises NotDoneError if they would change a deployment tool's."""
     side, card = link.side, link.card
-    for addition in link.additions:
-        await add(addition, say)
-    outcome = await apply_gateway(side.cluster, side.name, link.manifests, say)
-    say(
+    applied = (
         f'Gateway {link} applied to cluster "{side.name}" pointing to cluster "{card.cluster}"'
         f' (network "{card.network}")'
     )
-    say(f"  {outcome}")
-    for other in side.links_to(card.cluster):
-        if str(other) != str(link):
-            say(f"  Gateway {other} leads there, too; delete one of the two")
+    twins = [
+        f"Gateway {other} leads there, too; delete one of the two"
+        for other in side.links_to(card.cluster)
+        if str(other) != str(link)
+    ]
+    trust = [step for addition in link.additions for step in await plan_addition(addition)]
+    return trust + await plan_gateway(
+        side.cluster, side.name, link.manifests, lambda outcome: "\n  ".join((applied, str(outcome), *twins))
+    )
 
 
-async def wait(links: Sequence[PlannedLink], patience: float, say: Callable[[str], None]) -> None:
-    """Wait until all links work. On timeout, raise NotDoneError with the problem of each failing link."""
-    end = asyncio.get_running_loop().time() + patience
-    waiting = list(links) if patience else []
-    while waiting:
+def wait(links: Sequence[PlannedLink], say: Callable[[str], None]) -> Wait:
+    """Return the wait until all links work. It tells of each one that does."""
+    waiting = list(links)
+
+    async def obstacle() -> str:
         problems = []
         for link in tuple(waiting):
             metadata = link.gateway["metadata"]
@@ -182,10 +183,9 @@ async def wait(links: Sequence[PlannedLink], patience: float, say: Callable[[str
             else:
                 waiting.remove(link)
                 say(f"{direction}: connected and in sync")
-        if problems and asyncio.get_running_loop().time() > end:
-            raise NotDoneError("; ".join(problems))
-        if problems:
-            await asyncio.sleep(_LOOK_SECONDS)
+        return "; ".join(problems)
+
+    return Wait(obstacle)
 
 
 def problem_of(tree: Tree) -> str:

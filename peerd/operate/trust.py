@@ -1,7 +1,7 @@
 """Adds trust domains and roots to a cluster's list, so that clusters can be linked (decision D63)."""
 
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from hashlib import sha256
 
 import msgspec
@@ -24,6 +24,7 @@ from peerd.operate.card import Card
 from peerd.operate.errors import NotDoneError
 from peerd.operate.links import Side
 from peerd.operate.overview import Overview
+from peerd.operate.plan.steps import Step, Write
 from peerd.operate.trees import Tree
 from peerd.transport.tls import public_key_sha256
 
@@ -166,14 +167,16 @@ def _manifest(namespace: str, domain: str, root: x509.Certificate | None) -> Tre
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "immutable": True, "data": data}
 
 
-async def add(addition: Addition, say: Callable[[str], None]) -> None:
+async def plan_addition(addition: Addition) -> list[Step]:
     side, metadata = addition.side, addition.manifest["metadata"]
-    if (await apply(side.cluster, CONFIG_MAP, addition.manifest)).created:
-        under = f" under the root {addition.root}" if addition.root else ""
-        say(
-            f'Trust domain {addition.trust_domain}{under} listed in cluster "{side.name}"'
-            f" (ConfigMap {metadata['namespace']}/{metadata['name']})"
-        )
-        say("  `peerd multicluster check` lists the policies whose meaning this changes")
-        if address := side.overview.ca_address:
-            say(f'  the CA at {address} adds no placeholders, so "{side.name}" cannot call Pods there')
+    outcome = await apply(side.cluster, CONFIG_MAP, addition.manifest, dry_run=True)
+    under = f" under the root {addition.root}" if addition.root else ""
+    title = (
+        f'Trust domain {addition.trust_domain}{under} listed in cluster "{side.name}"'
+        f" (ConfigMap {metadata['namespace']}/{metadata['name']})"
+        "\n  `peerd multicluster check` lists the policies whose meaning this changes"
+    )
+    if address := side.overview.ca_address:
+        title += f'\n  the CA at {address} adds no placeholders, so "{side.name}" cannot call Pods there'
+    write = Write(side.cluster, "apply", CONFIG_MAP, addition.manifest)
+    return [] if outcome.owner else [Step(title if outcome.created else "", [write], side.cluster.context)]

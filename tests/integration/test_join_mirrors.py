@@ -10,6 +10,8 @@ from peerd.operate.clusters import open_clusters
 from peerd.operate.join import mirrors, replacement
 from peerd.operate.join.journal import Journal
 from peerd.operate.join.site import Options, Plan, Site
+from peerd.operate.plan.executor import carry_out
+from peerd.operate.plan.steps import Step, Wait
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.fakes.mirror_reader import MirrorReader
 from tests.support.rigs.mirroring import mirroring
@@ -22,6 +24,10 @@ def site_of(cluster):
         namespace=SYSTEM, cluster=cluster.context, revision="", domain="cluster.local", mesh=MeshConfig()
     )
     return Site(cluster, Options(print, patience=90), istio, None, "", Journal(cluster.context), None, [], [])
+
+
+def run(*actions):
+    return carry_out(Step("", actions), 90, print)
 
 
 @pytest.mark.timeout(400)
@@ -44,7 +50,7 @@ async def test_a_mirror_takes_the_id_of_a_remote_secret_and_gives_it_back(two_ap
 
         east.remote_secrets = [{"data": {"west": ""}}]
         await mirrors.plan_second_ids(plan := Plan(), east, ["west"])
-        await plan.carry_out()
+        await plan.carry_out(east.options)
         await rig.start("east-0")
         await rig.east.start_kubelet()
         (second,) = await until(rig.kubeconfigs, pause=0.2)
@@ -53,10 +59,10 @@ async def test_a_mirror_takes_the_id_of_a_remote_secret_and_gives_it_back(two_ap
             "multicluster", "check", "--context=east", "--only=mirrors", config=config, code=None
         )
         assert "not every istiod follows the endpoints of cluster west" in report.output
-        await read_while(east.until(lambda: mirrors.not_read(east, ["west"])), second)
+        await read_while(run(Wait(lambda: mirrors.not_read(east, ["west"]))), second)
         assert await replacement.unreplaced_services(east, west) == []
 
         east.remote_secrets = []
         await mirrors.plan_wait(plan := Plan(), east, ["west"])
-        await read_while(plan.carry_out(), "west")
-        await read_while(mirrors.free_id(east, "west"), second)
+        await read_while(plan.carry_out(east.options), "west")
+        await read_while(run(*mirrors.free_id(east, "west")), second)

@@ -134,7 +134,7 @@ def test_two_default_meshes_join_and_leave(empty, operator):
     (operator.folder / "east.yaml").write_text("{cluster: east, network: east-net, version: 1.30.3}")
     assert "peerd join --context east" in operator.run("peerd install east.yaml --context east", code=1)
     plan, wrong = join_share_and_leave(operator, empty)
-    assert "east: Restart the ztunnels" in plan
+    assert "east, west: Restart the ztunnels" in plan
     assert len(wrong.pop("long connections", ())) <= 2 * 20  # each ends once in `join` and once in `leave`
     assert not wrong
 

@@ -15,8 +15,9 @@ from peerd.operate.install import versions
 from peerd.operate.install.foreign import foreign_mesh
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.releases import Release, releases, with_defaults
-from peerd.operate.install.script import GATEWAYS, NO_CA, chart, inline, mode_guard, running_arguments
-from peerd.operate.install.tools import Tools, ask, run
+from peerd.operate.install.script import NO_CA, chart, mode_guard, running_arguments
+from peerd.operate.install.tools import GATEWAYS, Tools, ask, run
+from peerd.operate.plan.shell import inline
 
 _CLUSTER_KINDS = ("namespaces", "customresourcedefinitions", "clusterroles", "clusterrolebindings")
 _KINDS = ("secrets", "configmaps", "serviceaccounts", "services", "deployments", "daemonsets")

@@ -1,5 +1,7 @@
 """Waits until the workloads of Helm releases are ready, and says why they are not."""
 
+import asyncio
+import shlex
 import time
 from collections.abc import Iterator, Sequence
 
@@ -7,8 +9,8 @@ from peerd.model import keys
 from peerd.model.record import Record
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import Release
-from peerd.operate.install.script import GATEWAYS
-from peerd.operate.install.tools import Tools
+from peerd.operate.install.tools import GATEWAYS, Tools
+from peerd.operate.plan.steps import Wait
 from peerd.operate.trees import Tree, conditions
 
 _PAUSE_SECONDS = 2
@@ -28,21 +30,43 @@ class Unready(Record, frozen=True):
     why: str
     lacks_image: bool = False
 
+    def __str__(self) -> str:
+        return f"{self.what} is not ready: {self.why}"
 
-def wait(awaited: Sequence[Release], tools: Tools, seconds: float) -> list[Unready]:
-    """Return what is still not ready after *seconds*. An image that cannot be pulled ends the wait early."""
-    began = could_pull = time.monotonic()
-    while True:
+
+def wait(awaited: Sequence[Release], tools: Tools) -> Wait:
+    """Return the wait for these releases. An image that cannot be pulled ends it early."""
+    could_pull = 0.0
+
+    async def obstacle() -> str:
+        nonlocal could_pull
         try:
-            found = list(_look(awaited, tools))
+            found = await asyncio.to_thread(lambda: list(_look(awaited, tools)))
         except NotDoneError as error:
             found = [Unready("the cluster", str(error))]
-        now = time.monotonic()
-        if not any(each.lacks_image for each in found):
-            could_pull = now
-        if not found or now - began >= seconds or now - could_pull >= _PULL_SECONDS:
-            return found
-        time.sleep(_PAUSE_SECONDS)
+        text = "\n".join(map(str, found))
+        if not could_pull or not any(unready.lacks_image for unready in found):
+            could_pull = time.monotonic()
+        if time.monotonic() - could_pull >= _PULL_SECONDS:
+            raise NotDoneError(text)
+        return text
+
+    return Wait(obstacle, "".join(_command(release, tools) for release in awaited), _PAUSE_SECONDS)
+
+
+def _command(release: Release, tools: Tools) -> str:
+    """Return how a printed script waits. It cannot say why something is not ready."""
+    where = f"--namespace {release.namespace} --timeout 5m"
+    if release.name == "istio-base":
+        return ""
+    if release.name != "peering":
+        revision = release.values.get("revision") if release.name == "peerd" else ""
+        selector = f"app.kubernetes.io/instance={release.name}" + (f"-{revision}" if revision else "")
+        return f"{tools.kubectl} rollout status deployments,daemonsets --selector {selector} {where}\n"
+    gateway = release.values["eastwest"]
+    name = shlex.quote(str(gateway.get("name", "istio-eastwest")))
+    wait = f"{tools.kubectl} wait {GATEWAYS} {name} --for condition=Programmed {where}\n"
+    return wait if gateway["create"] else ""
 
 
 def _look(awaited: Sequence[Release], tools: Tools) -> Iterator[Unready]:

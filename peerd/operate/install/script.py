@@ -1,73 +1,39 @@
-"""The shell commands that install or upgrade a cluster with kubectl and helm."""
+"""The plan of `install`. It reads nothing, so its commands decide what a cluster still needs."""
 
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any
 
 from peerd import __version__
 from peerd.model import keys
-from peerd.model.documents import write_yaml
-from peerd.model.record import Record
+from peerd.operate.install import readiness
 from peerd.operate.install.install_file import GATEWAY_API, OLDER_GATEWAY_API, InstallFile
 from peerd.operate.install.releases import Release, releases
-from peerd.operate.install.tools import Tools
+from peerd.operate.install.tools import GATEWAYS, Tools
+from peerd.operate.plan import shell
+from peerd.operate.plan.steps import Shell, Step, Upgrade
 
-GATEWAYS = "gateways.gateway.networking.k8s.io"
 MANAGER = "peerd-install"
 ISTIODS = "--all-namespaces --selector 'app=istiod,app.kubernetes.io/name!=peerd'"
 NO_CA = (
     "There is no Secret cacerts, so this cluster gets a root of its own, and other clusters do not trust it."
     " See `peerd certs cluster --help`."
 )
-PREAMBLE = """\
-set -eu
-# Keep values that were set by hand. Helm 4 applies as Helm 3 does: on the server, it would stop at
-# every field that another tool has changed.
-case "$(helm version --short)" in
-  v3.[0-9].* | v3.1[0-3].*) manner=--reuse-values ;;
-  v3.*) manner=--reset-then-reuse-values ;;
-  *) manner='--reset-then-reuse-values --server-side=false' ;;
-esac
-"""
-"""The commands that every step needs first."""
-RESETTING_PREAMBLE = """\
-set -eu
-case "$(helm version --short)" in
-  v3.*) manner=--reset-values ;;
-  *) manner='--reset-values --server-side=false' ;;
-esac
-"""
-"""For a caller that passes all values of a release, and so can remove one."""
-
-
-class Step(Record, frozen=True):
-    """Commands, and the releases that must be ready before the next step."""
-
-    title: str
-    commands: str
-    awaits: tuple[Release, ...] = ()
 
 
 def script(wanted: InstallFile, kubeconfig: str = "", context: str = "") -> str:
     """Raises InvalidInstallFileError. If *kubeconfig* or *context* is empty, the tools use their default."""
     tools = Tools(kubeconfig, context)
-    parts = [
-        "#!/bin/sh\n"
-        f"# Cluster {wanted.cluster}: peerd {__version__} in mode {wanted.mode}, Istio {wanted.version}\n"
-        "# Needs kubectl and helm. Run it again to upgrade.\n"
-        + PREAMBLE
-        + ("" if wanted.charts else "charts=${charts:-$(peerd charts)}\n"),
-        _istio_guard(wanted, tools),
-        mode_guard(wanted, tools),
-    ]
-    for step in steps(wanted, tools):
-        parts.append(f"# {step.title}\n{step.commands}")
-        if waits := "".join(_wait(release, tools) for release in step.awaits):
-            parts.append(waits)
-    return "\n".join(parts)
+    header = headline(wanted), "Needs kubectl and helm. Run it again to upgrade."
+    guards = Shell(_istio_guard(wanted, tools)), Shell(mode_guard(wanted, tools))
+    return shell.script(header, [Step("Look at what is installed", guards), *steps(wanted, tools)], tools)
 
 
-def steps(wanted: InstallFile, tools: Tools) -> Iterator[Step]:
+def headline(wanted: InstallFile) -> str:
+    return f"Cluster {wanted.cluster}: peerd {__version__} in mode {wanted.mode}, Istio {wanted.version}"
+
+
+def steps(wanted: InstallFile, tools: Tools, *, waits: bool = True) -> Iterator[Step]:
     planned = releases(wanted)
     apply = f"{tools.kubectl} apply --server-side"
     namespaces: dict[str, dict[str, Any]] = {each.namespace: {} for each in planned}
@@ -76,17 +42,23 @@ def steps(wanted: InstallFile, tools: Tools) -> Iterator[Step]:
     force = " --force-conflicts" if wanted.takes_ownership else ""
     for name, metadata in namespaces.items():
         tree = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, **metadata}}
-        yield Step(
-            f"Namespace {name}", f"{apply} --field-manager={MANAGER}{force} --filename - {inline(tree)}"
+        yield _commands(
+            f"Namespace {name}", f"{apply} --field-manager={MANAGER}{force} --filename - {shell.inline(tree)}"
         )
     yield _gateway_api(wanted, tools)
     if wanted.keeps_key:
         yield _certificates(wanted, tools)
     for release in planned:
+        upgrade = Upgrade(tools, release, chart(wanted, release), wanted.takes_ownership)
+        yield Step(f"{release.purpose} (release {release.name})", [upgrade])
         # ztunnels are replaced only when their control plane works.
-        waits = release.name == "peerd" or release is planned[-1]
-        awaits = planned[: planned.index(release) + 1] if waits else ()
-        yield Step(f"{release.purpose} (release {release.name})", upgrade(wanted, release, tools), awaits)
+        if waits and (release.name == "peerd" or release is planned[-1]):
+            so_far = planned[: planned.index(release) + 1]
+            yield Step("Waiting until the Pods are ready", [readiness.wait(so_far, tools)])
+
+
+def _commands(title: str, commands: str) -> Step:
+    return Step(title, [Shell(commands)])
 
 
 def running_arguments(wanted: InstallFile, tools: Tools) -> str:
@@ -133,7 +105,7 @@ def _gateway_api(wanted: InstallFile, tools: Tools) -> Step:
             f"  *v1.2[89].* | *v1.30.*) definitions={OLDER_GATEWAY_API} ;;\n"
             "esac\n"
         )
-    return Step(
+    return _commands(
         "The Gateway API's CustomResourceDefinitions, unless the cluster has them",
         f"{commands}{tools.kubectl} get crd {GATEWAYS} >/dev/null 2>&1 ||\n"
         f'  {tools.kubectl} apply --server-side --filename "$definitions"\n',
@@ -143,40 +115,12 @@ def _gateway_api(wanted: InstallFile, tools: Tools) -> Step:
 def _certificates(wanted: InstallFile, tools: Tools) -> Step:
     unless = f"{tools.kubectl} get secret cacerts --namespace {wanted.namespace} >/dev/null 2>&1 ||\n  "
     if not wanted.certificates:
-        return Step("Look for the cluster's CA", f"{unless}echo '{NO_CA}' >&2\n")
-    return Step(
+        return _commands("Look for the cluster's CA", f"{unless}echo '{NO_CA}' >&2\n")
+    return _commands(
         "The cluster's CA, unless the Secret cacerts exists",
         f"{unless}{tools.kubectl} create secret generic cacerts --namespace {wanted.namespace}"
         f" --from-file={shlex.quote(wanted.certificates)}\n",
     )
-
-
-def upgrade(wanted: InstallFile, release: Release, tools: Tools) -> str:
-    flags = " --take-ownership" if wanted.takes_ownership else ""
-    # helm never upgrades CustomResourceDefinitions.
-    crds = (
-        f"helm show crds {chart(wanted, release)} |\n"
-        f"  {tools.kubectl} apply --server-side --force-conflicts --filename -\n"
-    )
-    return (crds if release.name == "peerd" else "") + (
-        f"{tools.helm} upgrade --install {release.name} {chart(wanted, release)} \\\n"
-        f"  --namespace {release.namespace} $manner{flags} --values - {inline(release.values)}"
-    )
-
-
-def _wait(release: Release, tools: Tools) -> str:
-    """`peerd install` itself waits in readiness.py instead, which can say why something is not ready."""
-    where = f"--namespace {release.namespace} --timeout 5m"
-    if release.name == "istio-base":
-        return ""
-    if release.name != "peering":
-        revision = release.values.get("revision") if release.name == "peerd" else ""
-        selector = f"app.kubernetes.io/instance={release.name}" + (f"-{revision}" if revision else "")
-        return f"{tools.kubectl} rollout status deployments,daemonsets --selector {selector} {where}\n"
-    gateway = release.values["eastwest"]
-    name = shlex.quote(str(gateway.get("name", "istio-eastwest")))
-    wait = f"{tools.kubectl} wait {GATEWAYS} {name} --for condition=Programmed {where}\n"
-    return wait if gateway["create"] else ""
 
 
 def chart(wanted: InstallFile, release: Release) -> str:
@@ -191,8 +135,3 @@ def chart(wanted: InstallFile, release: Release) -> str:
     if release.charts.startswith("oci://"):
         return f"{shlex.quote(f'{release.charts}/{release.chart}')} {flags}"
     return f"{release.chart} --repo {shlex.quote(release.charts)} {flags}"
-
-
-def inline(tree: Mapping[str, Any]) -> str:
-    """Return a here-document. Multi-line strings are indented, so no line in them is read as `END`."""
-    return f"<<'END'\n{write_yaml([tree], marked=False)}END\n"

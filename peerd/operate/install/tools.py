@@ -10,6 +10,7 @@ from peerd.model.record import Record
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.charts import own_charts
 
+GATEWAYS = "gateways.gateway.networking.k8s.io"
 _ANSWER_SECONDS = 120
 
 
@@ -38,12 +39,13 @@ class Tools(Record, frozen=True):
         return found
 
 
-def run(commands: str, seconds: float | None = None) -> str:
-    """Run shell commands, and return their output. Raises NotDoneError with their errors if they fail."""
+def run(commands: str, seconds: float | None = None, given: str | None = None) -> str:
+    """Run shell commands on the input *given*, and return their output. Raises NotDoneError if they fail."""
     try:
         done = subprocess.run(  # noqa: S603 (what --generate prints)
             ["sh", "-c", commands],  # noqa: S607
             env={**os.environ, "charts": str(own_charts())},
+            input=given,
             capture_output=True,
             encoding="utf-8",
             errors="replace",

@@ -8,12 +8,12 @@ from peerd.derive.generated.istiod_flags import flag_problem, needed_flags
 from peerd.model.documents import write_yaml
 from peerd.model.kube.core import DeployedContainer
 from peerd.model.mode import RunMode
-from peerd.operate.apply import MANAGER
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.install.running_istio import PROXY_NETWORK
 from peerd.operate.join.journal import NAME
 from peerd.operate.join.replacement import a_sidecar
 from peerd.operate.join.site import NO_EFFECT, PROXY_CONFIG, Plan, Site, manager_of
+from peerd.operate.plan.steps import Write, delete
 from peerd.operate.trees import Tree, key_of
 
 MULTI_NETWORK, INGRESS = "AMBIENT_ENABLE_MULTI_NETWORK", "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS"
@@ -86,10 +86,6 @@ def plan_former_settings(plan: Plan, site: Site, *, has_secrets: bool) -> Flags:
         flags = {}
     if flags:
         plan.notes.append(f"{site}: if you added istiod's flags to your own values, remove them there too")
-
-    async def run() -> None:
-        await site.cluster.client.delete(PROXY_CONFIG, site.istio.root_namespace, NAME)
-
     if site.proxy_config and site.proxy_config["metadata"]["name"] == NAME:
         if has_secrets and not site.istio.proxy_variables.get(PROXY_NETWORK):
             plan.notes.append(f"{site}: ProxyConfig {NAME} stays; delete it when you set global.network")
@@ -99,9 +95,8 @@ def plan_former_settings(plan: Plan, site: Site, *, has_secrets: bool) -> Flags:
                 site,
                 f"Delete ProxyConfig {NAME}",
                 later[0] if later else NO_EFFECT,
-                run,
-                "istiod",
-                "gateways",
+                delete(site.cluster, PROXY_CONFIG, site.istio.root_namespace, NAME),
+                stale=("istiod", "gateways"),
             )
     return flags
 
@@ -144,21 +139,23 @@ def plan_network(plan: Plan, site: Site) -> None:
         "metadata": {"name": NAME, "namespace": site.istio.root_namespace},
         "spec": {"environmentVariables": {PROXY_NETWORK: network}},
     }
-
-    async def run() -> None:
-        await site.cluster.client.apply(PROXY_CONFIG, manifest, manager=MANAGER)
-
     title = f"Create ProxyConfig {NAME}, which puts waypoints and ingress gateways on network {network}"
-    plan.add(site, title, NO_EFFECT, run, "istiod", "gateways")
+    plan.add(
+        site,
+        title,
+        NO_EFFECT,
+        Write(site.cluster, "apply", PROXY_CONFIG, manifest),
+        stale=("istiod", "gateways"),
+    )
 
 
 def _side_effects(site: Site) -> Iterator[str]:
     """Say how our ProxyConfig disturbs what a team has set since `join`."""
     if not site.proxy_config or site.proxy_config["metadata"]["name"] != NAME:
         return
-    delete = f"`{site.tools.kubectl} delete proxyconfig {NAME} --namespace {site.istio.root_namespace}`"
+    command = f"`{site.tools.kubectl} delete proxyconfig {NAME} --namespace {site.istio.root_namespace}`"
     if site.istio.proxy_variables.get(PROXY_NETWORK):
-        yield f"{site}: the mesh has a network now, so istiod may deploy no gateway until you run {delete}"
+        yield f"{site}: the mesh has a network now, so istiod may deploy no gateway until you run {command}"
     for tree in site.proxy_configs[1:2]:
-        fix = f"copy the variable of {NAME} to it, and run {delete}"
+        fix = f"copy the variable of {NAME} to it, and run {command}"
         yield f"{site}: istiod ignores ProxyConfig {key_of(tree)}; {fix}"

@@ -4,11 +4,12 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from itertools import permutations
 
-from peerd.kube.resources import SECRET
+from peerd.kube.resources import GATEWAY, SECRET
 from peerd.operate.join import istiod, linking, mirrors, releases, remote_secrets, restarts, roots
 from peerd.operate.join.journal import NAME
-from peerd.operate.join.site import NO_EFFECT, Plan, Site
+from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
 from peerd.operate.links import Link
+from peerd.operate.plan.steps import Action, Write, delete
 
 FORGET = "`peerd leave --lost NAME --peers CONTEXTS` removes a lost cluster's root and links from the others"
 
@@ -37,14 +38,20 @@ async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Col
     for site in sites:
         for link in links[site]:
             if link.cluster in gone[site]:
-                linking.plan_unlink(plan, site, link, has_secret=link.cluster in served[site])
+                _plan_unlink(plan, site, link, has_secret=link.cluster in served[site])
     for site in leaving:
         releases.plan_uninstall(plan, site)
-    for site in reversed(sites):  # a leaving cluster keeps its name until the others have forgotten it
+    flags = {}
+    for site in sites:
         callers = {name for other, name in names.items() if site.istio.cluster in other.remote_clusters}
         callers |= {other.name for other in sites if site.name in served[other]}
         remote = served[site] | callers | site.remote_clusters.difference(lost)
-        _plan_undoing(plan, site, gone[site], remote, leaves=site in leaving)
+        await _plan_distrust(plan, site, gone[site], remote)
+        if site in leaving:
+            flags[site] = istiod.plan_former_settings(plan, site, has_secrets=bool(remote))
+    _plan_restarts(plan, sites, flags)
+    # A leaving cluster keeps its name until the others have forgotten it.
+    for site in sorted(sites, key=lambda site: site in leaving):
         _plan_forgetting(plan, site, gone[site], lost, leaves=site in leaving)
     return plan
 
@@ -94,39 +101,52 @@ def _check_lost(plan: Plan, name: str, links: Mapping[Site, Sequence[Link]]) -> 
             plan.notes.append(f"{site}: delete the remote secret for {name} yourself")
 
 
-def _plan_undoing(plan: Plan, site: Site, gone: set[str], remote: set[str], *, leaves: bool) -> None:
+def _plan_unlink(plan: Plan, site: Site, gone: Link, *, has_secret: bool) -> None:
+    if manager := "automatic linking" if gone.automatic else manager_of(gone.tree):
+        plan.refuse(site, f"Gateway {gone} belongs to {manager}, which would make it again; remove it there")
+    peer = site.journal.peers.get(gone.cluster)
+    notes = [site.note(peer, linked=False)] if peer else []
+    if has_secret:
+        effect = "none to a Service's cluster-local name fails, because the remote secret takes over"
+    else:
+        effect = f"none goes to {gone.cluster} any more; calls to Services that run only there FAIL"
+    plan.add(
+        site,
+        f"Delete the link to {gone.cluster}",
+        effect,
+        *notes,
+        Write(site.cluster, "delete", GATEWAY, gone.tree),
+    )
+
+
+async def _plan_distrust(plan: Plan, site: Site, gone: set[str], remote: set[str]) -> None:
     """Keep what is needed for calls through remote secrets, to or from the clusters *remote*."""
     if kept := roots.only_for(site, gone) - roots.only_for(site, gone - remote):
         plan.notes.append(
             f"{site}: KEEPS the root {' and '.join(sorted(kept))}, which a remote secret here or there needs;"
             " to remove that root, first delete the secret"
         )
-    if roots.plan_distrust(plan, site, gone - remote) and not site.options.restart:
+    if await roots.plan_distrust(plan, site, gone - remote) and not site.options.restart:
         plan.notes.append(f"{site}: a removed root stays trusted until all {restarts.renewal(site)}")
-    flags = istiod.plan_former_settings(plan, site, has_secrets=bool(remote)) if leaves else {}
-    restarts.plan_istiod(plan, site, flags)
-    if "istiod" in plan.stale(site):
-        roots.check_loaded(plan, site)
-    restarts.plan_proxies(plan, site, adds_trust=False)
+
+
+def _plan_restarts(plan: Plan, sites: Sequence[Site], flags: Mapping[Site, istiod.Flags]) -> None:
+    for site in sites:
+        restarts.plan_istiod(plan, site, flags.get(site, {}))
+        if "istiod" in plan.stale(site):
+            roots.check_loaded(plan, site)
+    restarts.plan_proxies(plan, sites, adds_trust=False)
 
 
 def _plan_forgetting(plan: Plan, site: Site, gone: set[str], lost: Collection[str], *, leaves: bool) -> None:
     names = sorted(gone & site.journal.peers.keys())
-    run = partial(_forget, site, names, lost, leaves=leaves)
+    secret = partial(delete, site.cluster, SECRET, site.istio.namespace)
+    rests: list[Action] = [secret(remote_secrets.copy_name(name)) for name in lost]
+    rests.append(mirrors.set_second_ids(site, remove=names))
     if leaves:
-        plan.add(site, f"Delete Secret {NAME}", NO_EFFECT, run)
+        plan.add(site, f"Delete Secret {NAME}", NO_EFFECT, *rests, secret(NAME))
     elif names:
-        plan.add(site, f"Remove {', '.join(names)} from Secret {NAME}", NO_EFFECT, run)
-
-
-async def _forget(site: Site, names: Sequence[str], lost: Collection[str], *, leaves: bool) -> None:
-    client, namespace = site.cluster.client, site.istio.namespace
-    for name in lost:
-        await client.delete(SECRET, namespace, remote_secrets.copy_name(name))
-    await mirrors.set_second_ids(site, remove=names)
-    if leaves:
-        await client.delete(SECRET, namespace, NAME)
-        return
-    for name in names:
-        del site.journal.peers[name]
-    await site.note()
+        kept = {name: peer for name, peer in site.journal.peers.items() if name not in gone}
+        plan.add(
+            site, f"Remove {', '.join(names)} from Secret {NAME}", NO_EFFECT, *rests, site.note(peers=kept)
+        )

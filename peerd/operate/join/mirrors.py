@@ -11,9 +11,9 @@ import msgspec
 from peerd.kube.resources import DEPLOYMENT, SECRET
 from peerd.model import keys
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, mirror_secret
-from peerd.operate.apply import MANAGER
 from peerd.operate.control_plane import NoSuchPageError, PageError, read_page, running_replicas
 from peerd.operate.join.site import NO_EFFECT, PEERDS, Plan, Site
+from peerd.operate.plan.steps import Action, Later, Wait, Write, delete, patch
 from peerd.operate.trees import Tree, annotation, label
 
 _ALL = "*"
@@ -38,18 +38,18 @@ def _in_use(site: Site, peers: Collection[str]) -> set[str]:
     return {site.istio.cluster, *site.remote_clusters}.intersection(peers)
 
 
-async def set_second_ids(site: Site, *, add: Collection[str] = (), remove: Collection[str] = ()) -> None:
-    for secret in await _secrets(site):
-        before = _second_ids(secret)
-        after = before.difference(remove).union(add)
-        if after != before and _ALL not in before:
-            patch = {"metadata": {"annotations": {SECOND_IDS: ",".join(sorted(after)) or None}}}
-            await _patch(site, secret, patch)
+def set_second_ids(site: Site, *, add: Collection[str] = (), remove: Collection[str] = ()) -> Later:
+    async def patches() -> list[Write]:
+        writes = []
+        for secret in await _secrets(site):
+            before = _second_ids(secret)
+            after = before.difference(remove).union(add)
+            if after != before and _ALL not in before:
+                changes = {"metadata": {"annotations": {SECOND_IDS: ",".join(sorted(after)) or None}}}
+                writes.append(patch(site.cluster, SECRET, secret, changes))
+        return writes
 
-
-async def _patch(site: Site, secret: Tree, patch: Tree) -> None:
-    place = site.istio.namespace, secret["metadata"]["name"]
-    await site.cluster.client.merge(SECRET, *place, patch, manager=MANAGER)
+    return Later(patches)
 
 
 async def _asked(site: Site) -> set[str]:
@@ -68,43 +68,45 @@ async def plan_second_ids(plan: Plan, site: Site, peers: Collection[str]) -> Non
     if not missing or _ALL in asked:
         return
     name = _secret_of(site.peerd) if site.peerd else mirror_secret(site.istio.revision)
-
-    async def run() -> None:
-        if not await _secrets(site):
-            metadata = {"name": name, "namespace": site.istio.namespace, "labels": {MIRRORS_LABEL: "true"}}
-            await site.cluster.client.create(SECRET, {"metadata": metadata}, manager=MANAGER)
-        await set_second_ids(site, add=missing)
-
+    metadata = {"name": name, "namespace": site.istio.namespace, "labels": {MIRRORS_LABEL: "true"}}
+    create = [] if await _secrets(site) else [Write(site.cluster, "apply", SECRET, {"metadata": metadata})]
     title = f"Ask peerd in Secret {name} to show {', '.join(missing)} to istiod under a second id"
-    plan.add(site, title, NO_EFFECT, run)
+    plan.add(site, title, NO_EFFECT, *create, set_second_ids(site, add=missing))
 
 
 async def plan_wait(plan: Plan, site: Site, peers: Sequence[str]) -> None:
     """End each plan that changes *site* with the proof that its istiods read the mirrors of *peers*."""
-    has_steps = any(step.site is site for step in plan.steps)
     needless = (await _asked(site)).intersection(peers) - _in_use(site, peers)
-    if not (has_steps or needless or site.journal.awaits_mirrors):
+    if not (site in plan.changed or needless or site.journal.awaits_mirrors):
         return
     site.journal.awaits_mirrors = True
 
-    async def run() -> None:
-        await _delete_former_secrets(site)
-        await set_second_ids(site, add=_in_use(site, peers), remove=peers)
-        await site.until(partial(not_read, site, peers, if_too_old=""))
-        site.journal.awaits_mirrors = False
-        await site.note()
+    async def settle_ids() -> list[Action]:
+        return [
+            *await _delete_former_secrets(site),
+            set_second_ids(site, add=_in_use(site, peers), remove=peers),
+        ]
 
-    plan.add(site, "Wait until istiod reads the linked clusters from peerd", "none fails", run)
+    plan.add(
+        site,
+        "Wait until istiod reads the linked clusters from peerd",
+        NO_EFFECT,
+        Later(settle_ids),
+        Wait(partial(not_read, site, peers, if_too_old="")),
+        site.note(awaits_mirrors=False),
+    )
 
 
-async def _delete_former_secrets(site: Site) -> None:
+async def _delete_former_secrets(site: Site) -> list[Action]:
     """After a change of revision, the old Secret would keep istiod at its last view of the peers."""
     peerds = await site.cluster.client.list(DEPLOYMENT, site.istio.namespace, labels=PEERDS)
-    for secret in await _secrets(site):
-        if (name := secret["metadata"]["name"]) not in map(_secret_of, peerds):
-            await site.until(partial(not_read, site, None, settled=False))
-            if name != (await read_view(site)).secret:
-                await site.cluster.client.delete(SECRET, site.istio.namespace, name)
+    former = {secret["metadata"]["name"] for secret in await _secrets(site)} - set(map(_secret_of, peerds))
+
+    async def deletions() -> list[Write]:
+        unused = former - {(await read_view(site)).secret}
+        return [delete(site.cluster, SECRET, site.istio.namespace, name) for name in sorted(unused)]
+
+    return [Wait(partial(not_read, site, None, settled=False)), Later(deletions)] if former else []
 
 
 async def not_read(
@@ -133,7 +135,7 @@ async def not_read(
     return ""
 
 
-async def free_id(site: Site, cluster: str) -> None:
+def free_id(site: Site, cluster: str) -> list[Action]:
     """Move a mirror away from the id *cluster*. peerd drops that id only when istiod reads the second one."""
 
     async def obstacle() -> str:
@@ -141,11 +143,9 @@ async def free_id(site: Site, cluster: str) -> None:
             return f"peerd's mirror keeps the id {cluster}, which the remote secret needs; see peerd's log"
         return ""
 
-    await set_second_ids(site, add=[cluster])
-    await site.until(obstacle)
+    return [set_second_ids(site, add=[cluster]), Wait(obstacle)]
 
 
-async def drop_id(site: Site, cluster: str) -> None:
+async def drop_id(site: Site, cluster: str) -> list[Write]:
     """Free the id without peerd. istiod then has no endpoint of that cluster."""
-    for secret in await _secrets(site):
-        await _patch(site, secret, {"data": {cluster: None}})
+    return [patch(site.cluster, SECRET, secret, {"data": {cluster: None}}) for secret in await _secrets(site)]

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from itertools import combinations, permutations
 
+from peerd.kube.resources import SECRET
 from peerd.model import forms, keys
 from peerd.model.istio_faults import (
     INGRESS_SKIPS_WAYPOINT,
@@ -17,10 +18,11 @@ from peerd.operate.check.facts import containers, variable
 from peerd.operate.install import versions
 from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
 from peerd.operate.join import istiod, linking, mirrors, releases, remote_secrets, restarts, roots, values
-from peerd.operate.join.journal import NAME
+from peerd.operate.join.journal import NAME, secret_of
 from peerd.operate.join.replacement import global_services
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
 from peerd.operate.link import problem_of
+from peerd.operate.plan.steps import Later, Write
 from peerd.operate.trees import Tree, key_of
 
 
@@ -70,12 +72,13 @@ async def plan_join(sites: Sequence[Site]) -> Plan:
         restarts.note_renewal(site)
         roots.plan_trust(plan, site, [other for other in sites if other is not site])
         istiod.plan_network(plan, site)
-        restarts.plan_istiod(plan, site, await istiod.plan_flags(plan, site))
-    for site in sites:  # before the proxies restart, so that a wrong image costs no connection
-        await mirrors.plan_second_ids(plan, site, site.journal.peers)
-        await releases.plan_install(plan, site)
     for site in sites:
-        restarts.plan_proxies(plan, site, adds_trust=True)
+        restarts.plan_istiod(plan, site, await istiod.plan_flags(plan, site))
+    for site in sites:
+        await mirrors.plan_second_ids(plan, site, site.journal.peers)
+    for site in sites:  # before the proxies restart, so that a wrong image costs no connection
+        await releases.plan_install(plan, site)
+    restarts.plan_proxies(plan, sites, adds_trust=True)
     linked = [pair for pair in permutations(sites, 2) if await linking.plan_link(plan, *pair)]
     for site, other in linked:
         await remote_secrets.plan_removal(plan, site, other)
@@ -130,7 +133,8 @@ def _name(plan: Plan, site: Site, sites: Sequence[Site]) -> None:
         plan.refuse(site, f"{site.name} cannot be a cluster's name; choose one with --name {context}=NAME")
     if is_new:
         title = f"Create Secret {NAME}, which notes each change. Peers will call this cluster {site.name}"
-        plan.add(site, title, NO_EFFECT, site.note)
+        empty = Write(site.cluster, "apply", SECRET, secret_of(istio.namespace, NAME, {}))
+        plan.add(site, title, NO_EFFECT, Later(site.store, like=[empty]))
 
 
 def _recognize(plan: Plan, site: Site, other: Site) -> None:

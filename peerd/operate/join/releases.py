@@ -1,6 +1,7 @@
 """Installs and removes peerd's own two releases, as `peerd install` does."""
 
 import asyncio
+from functools import partial
 from hashlib import sha256
 
 import msgspec
@@ -16,6 +17,7 @@ from peerd.operate.install.releases import Release, Values, releases, with_defau
 from peerd.operate.join import values
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import NAMES
+from peerd.operate.plan.steps import Later, Shell, Upgrade, Write
 from peerd.operate.trees import label
 from peerd.operate.uninstall import StillRunningError, Uninstall
 
@@ -49,19 +51,16 @@ async def plan_install(plan: Plan, site: Site) -> None:
             f"{site}: the gateway's load balancer may be OPEN TO THE INTERNET; to restrict it, pass --values"
             " (docs/platform/load-balancers.md)"
         )
-
-    async def run() -> None:
-        if await asyncio.to_thread(values.read_live, site) != live:
-            raise NotDoneError(f"{site.cluster}: peerd's Helm values have changed since this plan was made")
-        for release in planned:
-            await _install(site, wanted, release)
-        journal.applied = None
-        await site.note()
-        if unready := await asyncio.to_thread(readiness.wait, planned, site.tools, options.patience):
-            raise NotDoneError(f"{site.cluster}: {unready[0].what} is not ready: {unready[0].why}")
-        journal.installed = sha256(msgspec.json.encode(planned, order="sorted")).hexdigest()
-        await site.note()
-
+    actions = (
+        Later(partial(_prepare_helm, site, live)),
+        *(
+            Upgrade(site.tools, release, script.chart(wanted, release), has_all_values=True)
+            for release in planned
+        ),
+        site.note(applied=None),
+        readiness.wait(planned, site.tools),
+        site.note(installed=sha256(msgspec.json.encode(planned, order="sorted")).hexdigest()),
+    )
     title = f"peerd and its east-west gateway (releases {' and '.join(NAMES)}, image {journal.image})"
     if site.peerd:
         lines = [f"Upgrade {title}", *values.changes(live, after)]
@@ -69,7 +68,7 @@ async def plan_install(plan: Plan, site: Site) -> None:
     else:
         lines = [f"Install {title}", *values.changes({}, own)]
         effect = "none fails; waypoints of global Services may drain their open connections"
-    plan.add(site, "\n".join(lines), effect, run)
+    plan.add(site, "\n".join(lines), effect, *actions)
 
 
 def _image(live: Values) -> str:
@@ -99,7 +98,7 @@ def _choose_values(site: Site, live: Values) -> tuple[Values, Values]:
 
 
 async def _preflight(plan: Plan, site: Site, wanted: InstallFile, planned: tuple[Release, ...]) -> None:
-    if await site.cluster.client.get(CRD, "", script.GATEWAYS) is None:
+    if await site.cluster.client.get(CRD, "", tools.GATEWAYS) is None:
         fix = f"{site.tools.kubectl} apply --server-side --filename {GATEWAY_API}"
         plan.refuse(site, f"the Gateway API is missing; run `{fix}`")
     preflight = Preflight(wanted, site.tools)
@@ -126,20 +125,22 @@ def _install_file(site: Site, own: Values) -> InstallFile:
     )
 
 
-async def _install(site: Site, wanted: InstallFile, release: Release) -> None:
-    # After helm was killed, its record of that attempt would block every later one.
-    client = site.cluster.client
-    for status in ("pending-install", "pending-upgrade", "uninstalling"):
-        labels = f"owner=helm,name={release.name},status={status}"
-        for tree in await client.list(SECRET, release.namespace, labels=labels):
-            await client.delete(SECRET, release.namespace, tree["metadata"]["name"])
-    await _run(site, script.RESETTING_PREAMBLE + script.upgrade(wanted, release, site.tools))
+async def _prepare_helm(site: Site, live: Values) -> list[Write]:
+    """Stop if the values are no longer *live*. Delete the record of a killed helm, which blocks the next."""
+    if await asyncio.to_thread(values.read_live, site) != live:
+        raise NotDoneError(f"{site.cluster}: peerd's Helm values have changed since this plan was made")
+    return [
+        Write(site.cluster, "delete", SECRET, tree)
+        for name in NAMES
+        for status in ("pending-install", "pending-upgrade", "uninstalling")
+        for tree in await site.cluster.client.list(
+            SECRET, site.istio.namespace, labels=f"owner=helm,name={name},status={status}"
+        )
+    ]
 
 
 def plan_uninstall(plan: Plan, site: Site) -> None:
-    async def run() -> None:
-        site.journal.installed = ""
-        await site.note()
+    async def clean() -> None:
         # The chart's hook would do the same, but it needs peerd's image, which may be why `join` failed.
         cleaner = Uninstall(site.cluster.client, site.istio.namespace, lambda _: None)
         deployment = site.peerd["metadata"]["name"] if site.peerd else ""
@@ -148,21 +149,17 @@ def plan_uninstall(plan: Plan, site: Site) -> None:
         except StillRunningError as error:
             raise NotDoneError(f"{site.cluster}: {error}") from error
         await cleaner.delete_mirrors("")  # a former revision may have left one
-        for name in reversed(NAMES):
-            where = f"--namespace {site.istio.namespace}"
-            await _run(site, f"{site.tools.helm} uninstall {name} {where} --ignore-not-found --no-hooks")
-        site.journal.image = ""
-        await site.note()
 
     if site.journal.image:
-        title = "Uninstall peerd, its gateway and all objects that it wrote"
-        plan.add(site, title, "OPEN CONNECTIONS through that gateway END; global names stop resolving", run)
+        flags = f"--namespace {site.istio.namespace} --ignore-not-found --no-hooks"
+        plan.add(
+            site,
+            "Uninstall peerd, its gateway and all objects that it wrote",
+            "OPEN CONNECTIONS through that gateway END; global names stop resolving",
+            site.note(installed=""),
+            Later(clean),
+            *(Shell(f"{site.tools.helm} uninstall {name} {flags}") for name in reversed(NAMES)),
+            site.note(image=""),
+        )
     elif site.peerd:
         plan.notes.append(f"{site}: `peerd join` did not install peerd, so uninstall it yourself afterwards")
-
-
-async def _run(site: Site, commands: str) -> None:
-    try:
-        await asyncio.to_thread(tools.run, commands)
-    except NotDoneError as error:
-        raise NotDoneError(f"{site.cluster}: {error}") from None

@@ -4,7 +4,6 @@ For the way back, each one is stored in the cluster that it gives access to. It 
 stays in the cluster that had it. So no cluster holds another's kubeconfig, or can change what is restored.
 """
 
-import asyncio
 from functools import partial
 from hashlib import sha256
 
@@ -15,13 +14,13 @@ from peerd.kube.resources import GATEWAY, POD, SECRET
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
 from peerd.model.mirror_secret import is_mirror_secret
 from peerd.model.printable import some
-from peerd.operate.apply import MANAGER
 from peerd.operate.control_plane import read_from_pod
 from peerd.operate.errors import NotDoneError
 from peerd.operate.join import mirrors
 from peerd.operate.join.journal import NAME, Peer, read_secret, secret_of
 from peerd.operate.join.replacement import a_sidecar, blocking_problems, unreplaced_services
 from peerd.operate.join.site import Plan, Site, manager_of
+from peerd.operate.plan.steps import Action, Later, Pause, Try, Wait, Write, delete, patch
 from peerd.operate.trees import Tree, is_ready, key_of
 
 _PUSH_SECONDS = 10.0  # istiod delays a push by at most this long (PILOT_DEBOUNCE_MAX)
@@ -49,17 +48,22 @@ async def plan_removal(plan: Plan, site: Site, other: Site) -> None:
     if manager := manager_of(secret):
         title = f"Check that peerd replaces the remote secret {key_of(secret)}. Then remove it in {manager}"
         title += ", and run this command again"
-        plan.add(site, title, effect, partial(_await_replacement, site, other))
+        plan.add(site, title, effect, *_await_replacement(site, other))
     else:
         title = f"Remove the remote secret {key_of(secret)}; {other} keeps it, encrypted, for `peerd leave`"
-        plan.add(site, title, effect, partial(_remove, site, other, secret))
+        like = _copy(site, other, b""), Write(site.cluster, "delete", SECRET, secret)
+        remove = Later(partial(_remove, site, other, secret), like)
+        plan.add(site, title, effect, *_await_replacement(site, other), remove)
 
 
-async def _remove(site: Site, other: Site, secret: Tree) -> None:
-    await _await_replacement(site, other)
+def _copy(site: Site, other: Site, sealed: bytes) -> Write:
+    copy = secret_of(other.istio.namespace, copy_name(site.name), {"sealed": sealed})
+    return Write(other.cluster, "apply", SECRET, copy)
+
+
+async def _remove(site: Site, other: Site, secret: Tree) -> list[Action]:
     peer, metadata, cluster = site.peer(other), secret["metadata"], other.istio.cluster
-    key = peer.secret_key = peer.secret_key or Fernet.generate_key().decode()
-    await site.note()
+    key = peer.secret_key or Fernet.generate_key().decode()
     kept = {
         "metadata": {
             each: metadata[each]
@@ -68,26 +72,23 @@ async def _remove(site: Site, other: Site, secret: Tree) -> None:
         },
         "data": {cluster: secret["data"][cluster]},
     }
-    sealed = Fernet(key).encrypt(msgspec.json.encode(kept))
-    copy = secret_of(other.istio.namespace, copy_name(site.name), {"sealed": sealed})
-    await other.cluster.client.apply(SECRET, copy, manager=MANAGER)
-    client, place = site.cluster.client, (SECRET, metadata["namespace"], metadata["name"])
+    keep = site.note(peer, secret_key=key), _copy(site, other, Fernet(key).encrypt(msgspec.json.encode(kept)))
     del secret["data"][cluster]
     if secret["data"]:  # it also has other clusters, and `kubectl apply` leaves a copy in an annotation
         no_copy = {"annotations": {"kubectl.kubernetes.io/last-applied-configuration": None}}
-        await client.merge(*place, {"metadata": no_copy, "data": {cluster: None}}, manager=MANAGER)
-    else:
-        await client.delete(*place)
+        return [*keep, patch(site.cluster, SECRET, secret, {"metadata": no_copy, "data": {cluster: None}})]
+    return [*keep, Write(site.cluster, "delete", SECRET, secret)]
 
 
-async def _await_replacement(site: Site, other: Site) -> None:
-    if not site.options.force:
+def _await_replacement(site: Site, other: Site) -> list[Action]:
+    async def obstacle() -> str:
+        if site.options.force:
+            return await mirrors.not_read(site, [other.name], if_too_old="")
         if sidecars := await _sidecars(site, other):
             raise NotDoneError(f"{site.cluster}: {sidecars}")
-        await site.until(partial(_losses, site, other))
-    else:
-        await site.until(partial(mirrors.not_read, site, [other.name], if_too_old=""))
-    await asyncio.sleep(_PUSH_SECONDS)
+        return await _losses(site, other)
+
+    return [Wait(obstacle), Pause(_PUSH_SECONDS)]
 
 
 async def _sidecars(site: Site, other: Site) -> str:
@@ -121,45 +122,31 @@ def plan_return(plan: Plan, site: Site, other: Site, name: str) -> bool:
     else:
         return False
     effect = "some may FAIL, because --force goes on in any case" if site.options.force else "none fails"
-    plan.add(site, title, effect, partial(_restore, site, other, peer))
+    force, cluster = site.options.force, other.istio.cluster
+    needed = partial(Try, advice="" if force else f", {_ANYWAY}", goes_on=force)
+    plan.add(
+        site,
+        title,
+        effect,
+        needed(mirrors.free_id(site, cluster), otherwise=[Later(partial(mirrors.drop_id, site, cluster))]),
+        needed(
+            [
+                Later(partial(_restore, site, other, peer.secret_key)),
+                Wait(partial(_not_taken_over, site, other)),
+            ]
+        ),
+        Pause(_PUSH_SECONDS),
+        delete(other.cluster, SECRET, other.istio.namespace, copy_name(site.name)),
+        site.note(peer, secret_key=""),
+    )
     return True
 
 
-async def _restore(site: Site, other: Site, peer: Peer) -> None:
-    copy = other.istio.namespace, copy_name(site.name)
-    try:
-        await mirrors.free_id(site, other.istio.cluster)
-    except NotDoneError as error:
-        _stop_unless_forced(site, error)
-        await mirrors.drop_id(site, other.istio.cluster)
-    try:
-        if secret := _secret_for(site, other):
-            await _touch(site, secret)
-        else:
-            await _unseal(site, other, peer.secret_key, await read_secret(other.cluster, *copy, "sealed"))
-        await site.until(partial(_not_taken_over, site, other))
-    except NotDoneError as error:
-        _stop_unless_forced(site, error)
-    await asyncio.sleep(_PUSH_SECONDS)
-    await other.cluster.client.delete(SECRET, *copy)
-    peer.secret_key = ""
-    await site.note()
-
-
-def _stop_unless_forced(site: Site, error: NotDoneError) -> None:
-    if not site.options.force:
-        raise NotDoneError(f"{error}, {_ANYWAY}") from None
-    site.options.say(f"  warning: {error}")
-
-
-async def _touch(site: Site, secret: Tree) -> None:
-    """If the mirror had the id first, istiod ignores a remote secret until that changes."""
-    place = SECRET, site.istio.namespace, secret["metadata"]["name"]
-    for value in ("read again", None):
-        await site.cluster.client.merge(*place, {"metadata": {"annotations": {NAME: value}}}, manager=MANAGER)
-
-
-async def _unseal(site: Site, other: Site, key: str, sealed: bytes) -> None:
+async def _restore(site: Site, other: Site, key: str) -> list[Write]:
+    if present := _secret_for(site, other):  # if the mirror had the id first, istiod waits for a change
+        touches = ({"metadata": {"annotations": {NAME: value}}} for value in ("read again", None))
+        return [patch(site.cluster, SECRET, present, touch) for touch in touches]
+    sealed = await read_secret(other.cluster, other.istio.namespace, copy_name(site.name), "sealed")
     try:
         secret = msgspec.json.decode(Fernet(key).decrypt(sealed))
     except InvalidToken:
@@ -167,11 +154,9 @@ async def _unseal(site: Site, other: Site, key: str, sealed: bytes) -> None:
             f"{other.cluster}: Secret {copy_name(site.name)} is missing or was changed; give {site} a new"
             " remote secret with `istioctl create-remote-secret`"
         ) from None
-    client, place = site.cluster.client, (SECRET, site.istio.namespace, secret["metadata"]["name"])
-    if await client.get(*place):
-        await client.merge(*place, {"data": secret["data"]}, manager=MANAGER)
-    else:
-        await client.create(SECRET, secret, manager=MANAGER)
+    if await site.cluster.client.get(SECRET, site.istio.namespace, secret["metadata"]["name"]):
+        return [patch(site.cluster, SECRET, secret, {"data": secret["data"]})]
+    return [Write(site.cluster, "create", SECRET, secret)]
 
 
 async def _not_taken_over(site: Site, other: Site) -> str:

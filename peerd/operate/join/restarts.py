@@ -1,22 +1,22 @@
 """Restarts istiod and the proxies after a change, or waits until the proxies have renewed."""
 
-import asyncio
 import time
 from collections.abc import Mapping, Sequence
+from copy import deepcopy
 from functools import partial
 
 from peerd.gateway.pod_settings import go_seconds
-from peerd.kube.base import ApiError
 from peerd.kube.resources import DAEMON_SET, DEPLOYMENT, POD, Resource
 from peerd.model import keys
-from peerd.operate.apply import MANAGER
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.readiness import unready_workload
 from peerd.operate.install.running_istio import distributed_roots, read_ca
 from peerd.operate.join.istiod import INGRESS, MULTI_NETWORK, Flags
+from peerd.operate.join.journal import Part
 from peerd.operate.join.roots import by_key
 from peerd.operate.join.site import NO_EFFECT, Plan, Site
+from peerd.operate.plan.steps import Action, Later, Pause, Try, Wait, Write, patch
 from peerd.operate.times import age, moment
 from peerd.operate.trees import Tree, annotation, key_of, label
 
@@ -27,7 +27,7 @@ _CLOSES = "new connections work; OPEN CONNECTIONS through them END when the old 
 
 
 def plan_istiod(plan: Plan, site: Site, flags: Flags) -> None:
-    run = partial(_restart_istiod, site, flags)
+    actions = _restart_istiod(site, flags, plan.made_at if flags else plan.changed_at(site))
     effect = "none fails; proxies keep their configuration and reconnect"
     if changes := {name: value for each in flags.values() for name, value in each.items()}:
         words = (
@@ -39,36 +39,68 @@ def plan_istiod(plan: Plan, site: Site, flags: Flags) -> None:
             if site.remote_secrets:
                 effect = "those of sidecars through a remote secret FAIL, unless the Service is global"
             effect += ". Your own WorkloadEntries on other networks then count only for global Services"
-        plan.add(site, f"Restart istiod {', '.join(words)}", effect, run, "istiod")
+        plan.add(site, f"Restart istiod {', '.join(words)}", effect, *actions, stale=("istiod",))
     elif "istiod" in plan.stale(site):
-        plan.add(site, "Restart istiod", effect, run)
+        plan.add(site, "Restart istiod", effect, *actions)
 
 
-def plan_proxies(plan: Plan, site: Site, *, adds_trust: bool) -> None:
-    stale = plan.stale(site)
-    if "ztunnels" in stale and not site.options.restart:
-        if adds_trust:
-            plan.add(site, f"Wait until all {renewal(site)}", NO_EFFECT, partial(_await_renewal, site))
-    elif "ztunnels" in stale:
-        for tree in site.istio.ztunnels:
-            if tree["spec"].get("updateStrategy", {}).get("type") == "OnDelete":
-                plan.refuse(site, f"DaemonSet {key_of(tree)} has the strategy OnDelete; use --no-restart")
-        title = "Restart the ztunnels, so that they get the roots (--no-restart avoids this)"
-        room = "Each node needs room for a second ztunnel, or Kubernetes evicts other Pods"
-        plan.add(site, title, f"{_CLOSES}. {room}", partial(_restart_ztunnels, site))
-        stale.add("gateways")
-    if "gateways" in stale:
-        plan.add(site, "Restart waypoints and ingress gateways", _CLOSES, partial(_restart_gateways, site))
+def plan_proxies(plan: Plan, sites: Sequence[Site], *, adds_trust: bool) -> None:
+    for site in sites:
+        if "ztunnels" in plan.stale(site) and site.options.restart:
+            _plan_ztunnels(plan, site)
+        elif "ztunnels" in plan.stale(site) and adds_trust:
+            plan.add(site, f"Wait until all {renewal(site)}", NO_EFFECT, Later(partial(_await_renewal, site)))
+    for site in sites:
+        if "gateways" in plan.stale(site) or ("ztunnels" in plan.stale(site) and site.options.restart):
+            restart = Later(partial(_restart_gateways, site))
+            plan.add(
+                site, "Restart waypoints and ingress gateways", _CLOSES, restart, _done(site, "gateways")
+            )
 
 
-async def _restart_istiod(site: Site, flags: Flags) -> None:
-    for tree in site.istio.istiods:
-        await _restart(site, DEPLOYMENT, tree, flags.get(tree["metadata"]["name"]))
-    await site.until(partial(_unfinished, site, DEPLOYMENT, site.istio.istiods))
-    await site.until(partial(_roots_differ, site))
-    site.journal.stale.discard("istiod")
-    site.journal.served_since = time.time()
-    await site.note()
+def _plan_ztunnels(plan: Plan, site: Site) -> None:
+    for tree in filter(_is_manual, site.istio.ztunnels):
+        plan.refuse(site, f"DaemonSet {key_of(tree)} has the strategy OnDelete; use --no-restart")
+    plan.add(
+        site,
+        "Restart the ztunnels, so that they get the roots (--no-restart avoids this)",
+        f"{_CLOSES}. Each node needs room for a second ztunnel, or Kubernetes evicts other Pods",
+        *(_restart(site, DAEMON_SET, tree, plan.changed_at(site)) for tree in site.istio.ztunnels),
+        Wait(partial(_unfinished, site, DAEMON_SET, site.istio.ztunnels)),
+        _done(site, "ztunnels", "gateways"),  # they need the roots too
+    )
+
+
+def _done(site: Site, part: Part, *still_stale: Part) -> Later:
+    async def note() -> None:
+        site.journal.stale = site.journal.stale.union(still_stale) - {part}
+        if part == "istiod":
+            site.journal.served_since = time.time()
+        await site.store()
+
+    return Later(note)
+
+
+def _restart_istiod(site: Site, flags: Flags, changed_at: str) -> list[Action]:
+    def restart(tree: Tree) -> Write:
+        return _restart(site, DEPLOYMENT, tree, changed_at, flags.get(tree["metadata"]["name"]))
+
+    async def from_live(tree: Tree) -> list[Write]:
+        """A patch replaces all containers, so it must start from the latest ones."""
+        live = (
+            await site.cluster.client.get(DEPLOYMENT, site.istio.namespace, tree["metadata"]["name"]) or tree
+        )
+        write = restart(live)
+        if flags:
+            write.tree["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"]
+        return [write]
+
+    return [
+        *(Later(partial(from_live, tree), like=[restart(tree)]) for tree in site.istio.istiods),
+        Wait(partial(_unfinished, site, DEPLOYMENT, site.istio.istiods)),
+        Wait(partial(_roots_differ, site)),
+        _done(site, "istiod"),
+    ]
 
 
 async def _roots_differ(site: Site) -> str:
@@ -79,37 +111,28 @@ async def _roots_differ(site: Site) -> str:
     return ""
 
 
-async def _restart_ztunnels(site: Site) -> None:
-    for tree in site.istio.ztunnels:
-        await _restart(site, DAEMON_SET, tree)
-    await site.until(partial(_unfinished, site, DAEMON_SET, site.istio.ztunnels))
-    site.journal.stale.discard("ztunnels")
-    site.journal.stale.add("gateways")  # they need the roots too
-    await site.note()
-
-
-async def _restart_gateways(site: Site) -> None:
-    """These belong to tenants, so one that fails must not stop the command."""
-    restarted: dict[Resource, list[Tree]] = {DEPLOYMENT: [], DAEMON_SET: []}
-    for resource, trees in restarted.items():
+async def _restart_gateways(site: Site) -> list[Action]:
+    """Restart those that exist by now. They belong to tenants, so one that fails must not stop the plan."""
+    restarts: list[Action] = []
+    waits: list[Action] = []
+    for resource in (DEPLOYMENT, DAEMON_SET):
+        running = []
         for tree in filter(_is_gateway, await site.cluster.client.list(resource)):
-            try:
-                await _restart(site, resource, tree)
-            except ApiError as error:
-                site.options.say(f"  warning: {error}; restart it yourself")
-                continue
+            restarts.append(
+                Try([_restart(site, resource, tree, site.journal.changed_at)], "; restart it yourself")
+            )
             status = tree.get("status", {})
-            if tree["spec"].get("updateStrategy", {}).get("type") == "OnDelete":
+            if _is_manual(tree):
                 site.options.say(f"  warning: {key_of(tree)} has the strategy OnDelete; delete its Pods")
             elif status.get("availableReplicas") or status.get("numberAvailable"):
-                trees.append(tree)
-    for resource, trees in restarted.items():
-        try:
-            await site.until(partial(_unfinished, site, resource, trees))
-        except NotDoneError as error:
-            site.options.say(f"  warning: {error}; its old Pods keep their old roots and network")
-    site.journal.stale.discard("gateways")
-    await site.note()
+                running.append(tree)
+        wait = Wait(partial(_unfinished, site, resource, running))
+        waits.append(Try([wait], "; its old Pods keep their old roots and network"))
+    return restarts + waits
+
+
+def _is_manual(tree: Tree) -> bool:
+    return bool(tree["spec"].get("updateStrategy", {}).get("type") == "OnDelete")
 
 
 def _is_gateway(tree: Tree) -> bool:
@@ -120,22 +143,18 @@ def _is_gateway(tree: Tree) -> bool:
     return (is_injected or is_managed or of_istioctl) and not label(tree, keys.GENERATED_LABEL)
 
 
-async def _restart(
-    site: Site, resource: Resource, tree: Tree, flags: Mapping[str, str | None] | None = None
-) -> None:
-    """The annotation has the time of the change, so a second run does not restart again."""
-    client, place = site.cluster.client, (resource, tree["metadata"]["namespace"], tree["metadata"]["name"])
-    template: Tree = {"metadata": {"annotations": {_RESTARTED: site.journal.changed_at}}}
-    patch: Tree = {"spec": {"template": template}}
+def _restart(
+    site: Site, resource: Resource, tree: Tree, changed_at: str, flags: Mapping[str, str | None] | None = None
+) -> Write:
+    """Return the patch that restarts a workload. It has the time of the change, so it restarts only once."""
+    template: Tree = {"metadata": {"annotations": {_RESTARTED: changed_at}}}
     if flags:
-        now = await client.get(*place) or tree
-        first, *others = containers(now)
+        first, *others = containers(deepcopy(tree))
         env = {each["name"]: each for each in first["env"]}
         env |= {name: {"name": name, "value": value} for name, value in flags.items()}
         first["env"] = [each for name, each in env.items() if flags.get(name, "") is not None]
         template["spec"] = {"containers": [first, *others]}
-        patch["metadata"] = {"resourceVersion": now["metadata"]["resourceVersion"]}
-    await client.merge(*place, patch, manager=MANAGER)
+    return patch(site.cluster, resource, tree, {"spec": {"template": template}})
 
 
 async def _unfinished(site: Site, resource: Resource, workloads: Sequence[Tree]) -> str:
@@ -147,7 +166,7 @@ async def _unfinished(site: Site, resource: Resource, workloads: Sequence[Tree])
             selector = ",".join(map("=".join, tree["spec"]["selector"].get("matchLabels", {}).items()))
             pods = [pod | {"kind": POD.kind} for pod in await client.list(POD, namespace, labels=selector)]
             for unready in unready_workload(tree, pods):
-                return f"{unready.what} is not ready: {unready.why}"
+                return str(unready)
             for pod in pods:
                 if "deletionTimestamp" in pod["metadata"]:
                     return f"Pod {key_of(pod)} has not stopped"
@@ -171,10 +190,8 @@ def _renewal_seconds(site: Site) -> float:
     return _RENEWED * max(go_seconds(each or "") or _DAY for each in lifetimes)
 
 
-async def _await_renewal(site: Site) -> None:
+async def _await_renewal(site: Site) -> list[Action]:
     now, end = time.time(), site.journal.served_since + _renewal_seconds(site)
     if end - now > site.options.patience:
         raise NotDoneError(f"{site.cluster}: its proxies have the new roots at {moment(end + 60, now)}")
-    await asyncio.sleep(end - now)
-    site.journal.stale.discard("ztunnels")
-    await site.note()
+    return [Pause(end - now), _done(site, "ztunnels")]

@@ -11,10 +11,10 @@ from cryptography import x509
 
 from peerd.identity.pem import write_certificates
 from peerd.kube.resources import OPERATOR_CA, ROOTS_CONFIG_MAP, ROOTS_KEY, SECRET, SELF_SIGNED_CA
-from peerd.operate.apply import MANAGER
 from peerd.operate.install.running_istio import Ca, read_ca
 from peerd.operate.join.journal import Part, secret_of
-from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
+from peerd.operate.join.site import NO_EFFECT, Other, PeerFile, Plan, Site, manager_of
+from peerd.operate.plan.steps import Write, patch
 from peerd.operate.trees import key_of
 from peerd.transport.tls import public_key_sha256
 
@@ -25,12 +25,14 @@ def by_key(roots: Iterable[x509.Certificate]) -> Roots:
     return {public_key_sha256(root): root for root in roots}
 
 
-def own_roots(site: Site) -> Roots:
+def own_roots(site: Other) -> Roots:
     """Return the roots under which a cluster signs. Those that it merely trusts are never passed on."""
+    if isinstance(site, PeerFile):
+        return by_key(site.roots)
     return by_key(site.ca.bundle.signing_roots if site.ca else site.istio.roots)
 
 
-def plan_trust(plan: Plan, site: Site, others: Sequence[Site]) -> None:
+def plan_trust(plan: Plan, site: Site, others: Sequence[Other]) -> None:
     ca, served = site.ca, by_key(site.istio.roots)
     if not served:
         where = f"ConfigMap {site.istio.namespace}/{ROOTS_CONFIG_MAP}"
@@ -64,9 +66,8 @@ def plan_trust(plan: Plan, site: Site, others: Sequence[Site]) -> None:
             site,
             f"Add the root of {' and '.join(owners)} to Secret {OPERATOR_CA}{copy}",
             "none fails. That root can then sign any identity of this mesh",
-            lambda: _write(site, ca, (*ca.bundle.roots, *new.values())),
-            "istiod",
-            "ztunnels",
+            _write(site, ca, (*ca.bundle.roots, *new.values())),
+            stale=("istiod", "ztunnels"),
         )
 
 
@@ -81,10 +82,10 @@ def check_loaded(plan: Plan, site: Site) -> None:
         )
 
 
-def _obstacle(site: Site, other: Site) -> str:
+def _obstacle(site: Site, other: Other) -> str:
     if site.ca is None:
         return "an external CA signs here"
-    if other.ca is None and len(own_roots(other)) > 1:
+    if isinstance(other, Site) and other.ca is None and len(own_roots(other)) > 1:
         return "the external CA there has several roots"
     return _ownership(site.ca)
 
@@ -105,7 +106,7 @@ def only_for(site: Site, gone: Collection[str]) -> set[str]:
     return _added(site, peers & gone) - _added(site, peers - gone) - own_roots(site).keys()
 
 
-def plan_distrust(plan: Plan, site: Site, gone: Collection[str]) -> bool:
+async def plan_distrust(plan: Plan, site: Site, gone: Collection[str]) -> bool:
     """Return whether a root is removed."""
     ca, unused = site.ca, only_for(site, gone)
     if ca is None or unused.isdisjoint(by_key(ca.bundle.roots)):
@@ -114,30 +115,24 @@ def plan_distrust(plan: Plan, site: Site, gone: Collection[str]) -> bool:
         fix = f"remove the root {' and '.join(sorted(unused))} there, and restart istiod and the ztunnels"
         plan.refuse(site, f"{owned}; first unlink the clusters, {fix}")
     kept = tuple(root for root in ca.bundle.roots if public_key_sha256(root) not in unused)
-
-    async def run() -> None:
-        namespace = site.istio.namespace
-        first = await read_ca(site.cluster, namespace, SELF_SIGNED_CA) if site.journal.made_cacerts else None
-        if first and first.files == ca.files | {ROOTS_KEY: write_certificates(*kept)}:
-            await site.cluster.client.delete(SECRET, namespace, OPERATOR_CA)
-        else:
-            await _write(site, ca, kept)
-
+    namespace, write = site.istio.namespace, _write(site, ca, kept)
+    first = await read_ca(site.cluster, namespace, SELF_SIGNED_CA) if site.journal.made_cacerts else None
+    if first and first.files == ca.files | {ROOTS_KEY: write_certificates(*kept)}:
+        write = Write(site.cluster, "delete", SECRET, ca.secret)
     title = f"Stop trusting the root {' and '.join(sorted(unused))}"
     # With --no-restart, no later run must restart the ztunnels for this.
     stale: tuple[Part, ...] = ("istiod", "ztunnels") if site.options.restart else ("istiod",)
-    plan.add(site, title, NO_EFFECT, run, *stale)
+    plan.add(site, title, NO_EFFECT, write, stale=stale)
     return True
 
 
-async def _write(site: Site, ca: Ca, roots: Iterable[x509.Certificate]) -> None:
+def _write(site: Site, ca: Ca, roots: Iterable[x509.Certificate]) -> Write:
     text, namespace, metadata = write_certificates(*roots), site.istio.namespace, ca.secret["metadata"]
     if metadata["name"] == SELF_SIGNED_CA:
         copy = secret_of(namespace, OPERATOR_CA, ca.files | {ROOTS_KEY: text})
-        await site.cluster.client.create(SECRET, copy, manager=MANAGER)
-        return
-    patch = {
+        return Write(site.cluster, "create", SECRET, copy)
+    changes = {
         "metadata": {"resourceVersion": metadata["resourceVersion"]},
         "data": {ROOTS_KEY: base64.b64encode(text).decode()},
     }
-    await site.cluster.client.merge(SECRET, namespace, OPERATOR_CA, patch, manager=MANAGER)
+    return patch(site.cluster, SECRET, ca.secret, changes)

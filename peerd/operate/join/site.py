@@ -1,27 +1,29 @@
-"""A cluster that joins or leaves, and the steps of a plan."""
+"""A cluster that joins or leaves, and the plan for all of them."""
 
-import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
+
+from cryptography import x509
 
 from peerd.kube.resources import DEPLOYMENT, SECRET, Resource
 from peerd.model.mirror_secret import MIRRORS_LABEL
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
+from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
-from peerd.operate.errors import NotDoneError
 from peerd.operate.install.running_istio import Ca, Istio, read_ca, read_istio
 from peerd.operate.install.tools import Tools
 from peerd.operate.join.journal import Journal, Part, Peer, journal_version, read_journal, write_journal
+from peerd.operate.plan.executor import carry_out
+from peerd.operate.plan.steps import Action, Later, Step, alike
 from peerd.operate.trees import Tree, label
 
 PROXY_CONFIG = Resource("networking.istio.io", "v1beta1", "proxyconfigs", "ProxyConfig")
 NO_EFFECT = "no effect"
 PEERDS = "app.kubernetes.io/name=peerd"
 _REMOTE_SECRETS = "istio/multiCluster=true"
-_LOOK_SECONDS = 1.0
 
 
 class Options(Record, frozen=True):
@@ -78,25 +80,58 @@ class Site:
     def remote_clusters(self) -> set[str]:
         return {name for tree in self.remote_secrets for name in tree.get("data", ())}
 
-    def peer(self, other: "Site") -> Peer:
+    @property
+    def network(self) -> str:
+        return self.journal.network
+
+    @property
+    def gateway_namespace(self) -> str:
+        return self.istio.namespace
+
+    def peer(self, other: "Other") -> Peer:
         return self.journal.peers.setdefault(other.name, Peer())
 
-    async def note(self, *stale: Part) -> None:
-        """Store the journal. The next change needs a restart of the parts *stale*."""
-        if stale:
-            self.journal.stale.update(stale)
-            self.journal.changed_at = datetime.now(UTC).isoformat()
+    def note(self, peer: Peer | None = None, **fields: object) -> Later:
+        """Return the action that sets *fields* of the journal, or of a *peer* in it, and stores it."""
+
+        async def work() -> None:
+            for name, value in fields.items():
+                setattr(peer or self.journal, name, value)
+            await self.store()
+
+        return Later(work)
+
+    async def store(self) -> None:
         self.journal_version = await write_journal(
             self.cluster, self.istio.namespace, self.journal, self.journal_version
         )
 
-    async def until(self, obstacle: Callable[[], Awaitable[str]]) -> None:
-        """Wait until *obstacle* returns "". Raises NotDoneError with its last text."""
-        end = asyncio.get_running_loop().time() + self.options.patience
-        while text := await obstacle():
-            if asyncio.get_running_loop().time() >= end:
-                raise NotDoneError(f"{self.cluster}: {text}")
-            await asyncio.sleep(_LOOK_SECONDS)
+
+@dataclass(eq=False)
+class PeerFile:
+    """A cluster to which the command has no access."""
+
+    card: Card
+    roots: tuple[x509.Certificate, ...]
+    """Its own ones, without those that it merely trusts."""
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    def name(self) -> str:
+        return self.card.cluster
+
+    @property
+    def network(self) -> str:
+        return self.card.network
+
+    @property
+    def gateway_namespace(self) -> str:
+        return self.card.gateway.namespace
+
+
+Other = Site | PeerFile
 
 
 async def read_site(cluster: Cluster, options: Options) -> Site:
@@ -127,20 +162,6 @@ def manager_of(tree: Tree) -> str:
     return str(owner_of(tree) or "")
 
 
-class Step(Record, frozen=True):
-    """One change, and its `effect` on running calls. Running it twice does no harm.
-
-    Further lines of the `title` are details for the plan.
-    """
-
-    site: Site
-    title: str
-    effect: str
-    run: Callable[[], Awaitable[None]]
-    stale: tuple[Part, ...] = ()
-    """The parts that must restart afterwards."""
-
-
 @dataclass
 class Plan:
     """The steps may run only if there are no `problems`."""
@@ -149,24 +170,37 @@ class Plan:
     problems: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     new_roots: set[str] = field(default_factory=set)
+    made_at: str = field(default_factory=lambda: datetime.now(UTC).isoformat())
+    changed: dict[Site, set[Part]] = field(default_factory=dict)
+    """The clusters that have steps, with the parts that must restart after those."""
 
     def add(
-        self, site: Site, title: str, effect: str, run: Callable[[], Awaitable[None]], *stale: Part
+        self, site: Site, title: str, effect: str, *actions: Action, stale: tuple[Part, ...] = ()
     ) -> None:
-        self.steps.append(Step(site, title, effect, run, stale))
+        """Add a step, after which the parts *stale* must restart. Running it twice must do no harm."""
+
+        async def note() -> list[Action]:
+            return [site.note(stale=site.journal.stale.union(stale), changed_at=self.made_at)]
+
+        self.changed.setdefault(site, set()).update(stale)
+        self.steps.append(Step(title, (Later(note), *actions) if stale else actions, str(site), effect))
 
     def refuse(self, site: Site, problem: str) -> None:
         self.problems.append(f"{site.cluster}: {problem}")
 
     def stale(self, site: Site) -> set[Part]:
-        return site.journal.stale.union(*(step.stale for step in self.steps if step.site is site))
+        return site.journal.stale.union(self.changed.get(site, ()))
 
-    async def carry_out(self) -> None:
-        for site in dict.fromkeys(step.site for step in self.steps):
+    def changed_at(self, site: Site) -> str:
+        """Return the time of the last change that needs a restart."""
+        return self.made_at if self.changed.get(site) else site.journal.changed_at
+
+    async def carry_out(self, options: Options) -> None:
+        for site in self.changed:
             if site.journal_version:  # an outdated plan fails here, before its first change
-                await site.note()
-        for number, step in enumerate(self.steps, 1):
-            step.site.options.say(f"[{number}/{len(self.steps)}] {step.site}: {step.title.splitlines()[0]}")
-            if step.stale:
-                await step.site.note(*step.stale)
-            await step.run()
+                await site.store()
+        groups = alike(self.steps)
+        for number, group in enumerate(groups, 1):
+            for step in group:
+                options.say(f"[{number}/{len(groups)}] {step.context}: {step.title.splitlines()[0]}")
+                await carry_out(step, options.patience, options.say)

@@ -1,7 +1,7 @@
 """Clusters with a recorded installation of Istio, for `peerd join` and `peerd leave`.
 
 Rollouts end at once, and roots spread as in Istio: istiod reads them when it starts, and so does a ztunnel.
-Stand-ins replace helm, and the links and mirrors of running peerds. As in Istio, the first Secret with a
+Stand-ins replace helm, and the pages and mirrors of running peerds. As in Istio, the first Secret with a
 cluster id keeps it, and istiod looks at another Secret only when that changes.
 """
 
@@ -21,15 +21,17 @@ from click.testing import CliRunner
 from peerd.cli.main import main
 from peerd.identity import pem
 from peerd.identity.ca_create import make_cluster_ca, make_root
-from peerd.kube.base import ApiUnreachableError
+from peerd.kube.base import ApiUnreachableError, Response
 from peerd.kube.client import KubeClient
-from peerd.model.keys import ISSUER
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, MirrorView, mirror_secret
+from peerd.model.mode import RunMode
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import with_defaults
+from peerd.operate.overview import Certificate, Certificates, Entrance, GatewayPart
 from peerd.operate.trees import annotation, label
 from peerd.transport.tls import public_key_sha256
+from tests.support.builders import cards
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.fake_apiserver.storage import Definition
 
@@ -92,6 +94,7 @@ class IstioCluster(Cluster):
         self.context, self.system_namespaces, self.client = context, (), KubeClient(self)
         self.api, self._meshes = kinds.cluster(), meshes
         self.releases, self.restarts, self._templates = {}, [], {}
+        self.address = "203.0.113.1"  # of peerd's gateway
         self.problems, self.reads_mirrors = [], True
         self.registered, self._versions = {}, {}  # istiod's cluster ids, and the Secrets that it has seen
         self.dropped = set()  # the peers that istiod has lost at some time
@@ -111,6 +114,8 @@ class IstioCluster(Cluster):
     async def request(self, method, path, **options):
         if method == "GET":
             return await self.api.transport().request(method, path, **options)
+        if "dryRun" in options.get("query", ()) or b'"dryRun"' in options["body"]:
+            return Response(200, options["body"])
         self._meshes.before_write()
         answer = await self.api.transport().request(method, path.removesuffix("/scale"), **options)
         self._roll_out()
@@ -180,6 +185,7 @@ class IstioCluster(Cluster):
         if name.startswith("istiod"):
             data = (self.get("Secret", "cacerts") or self.get("Secret", "istio-ca-secret"))["data"]
             roots = base64.b64decode(data.get("root-cert.pem") or data["ca-cert.pem"]).decode()
+            self.issuer = public_key_sha256(pem.read_certificates(base64.b64decode(data["ca-cert.pem"]))[0])
             tree = tree_of("v1", "ConfigMap", "istio-ca-root-cert", self.namespace)
             self.api.put(tree | {"data": {"root-cert.pem": roots}})
         elif name == "ztunnel":
@@ -207,10 +213,13 @@ class Meshes:
         self.sync_status, self.names = "synced", []
         for name, value in {
             "cli.contexts.open_clusters": self._open,
+            "operate.install.preflight.Preflight.look_at": lambda *_: None,  # first: it imports `run`
             "operate.install.tools.run": self._helm,
-            "operate.install.readiness.wait": lambda *_: [],
-            "operate.install.preflight.Preflight.look_at": lambda *_: None,
-            "operate.join.linking.make_link": self._link,
+            "operate.install.readiness._look": lambda *_: [],
+            "operate.join.linking.read_overview": self._overview,
+            "operate.links.read_overview": self._overview,
+            "cli.card.read_overview": self._overview,
+            "operate.link.link_name": str,
             "operate.join.remote_secrets.read_from_pod": self._clusterz,
             "operate.join.replacement.names_of": self._names,
             "operate.join.mirrors.read_view": self._mirrors,
@@ -240,7 +249,9 @@ class Meshes:
     async def _open(self, _kubeconfig, contexts, _namespaces):
         yield tuple(self.clusters[each] for each in contexts)
 
-    def _helm(self, commands, _seconds=None):
+    def _helm(self, commands, _seconds=None, **_):
+        if "--dry-run" in commands:
+            return "{}"
         context, verb, name = re.search(
             r"--kube-context (\S+) (upgrade --install|uninstall|get values) (\w+)", commands
         ).groups()
@@ -252,20 +263,39 @@ class Meshes:
         self.before_write()
         if verb == "uninstall":
             cluster.releases.pop(name, None)
-            cluster.api.delete("Deployment", cluster.namespace, name)
+            cluster.api.delete("Deployment" if name == "peerd" else "Gateway", cluster.namespace, name)
             return ""
         values = yaml.safe_load(commands.split("END")[1].removeprefix("'"))
         reused = cluster.releases.get(name, {}) if "reuse-values" in commands else {}
         cluster.releases[name] = with_defaults(values, reused)
         if name == "peerd":
             cluster.api.put(peerd(values["mode"], values["clusterId"], cluster.namespace, values["revision"]))
+        else:
+            gateway = tree_of("gateway.networking.k8s.io/v1", "Gateway", name, cluster.namespace)
+            cluster.api.put(gateway | {"spec": {"gatewayClassName": "istio-eastwest"}})
         return ""
 
-    async def _link(self, site, other):
-        self.before_write()
-        link = kinds.remote_gateway(other.name, "203.0.113.1")
-        link["metadata"]["annotations"] = {ISSUER.name: public_key_sha256(other.ca.bundle.certificate)}
-        site.cluster.api.put(link)
+    async def _overview(self, cluster):
+        if "peerd" not in cluster.releases:
+            raise NotDoneError(f"{cluster}: no peerd runs")
+        values, text = (
+            cluster.releases["peerd"],
+            cluster.get("ConfigMap", "istio-ca-root-cert")["data"]["root-cert.pem"],
+        )
+        roots = (
+            Certificate(public_key_sha256(root), "cluster.local")
+            for root in pem.read_certificates(text.encode())
+        )
+        return cards.overview(
+            values["clusterId"],
+            network=values["network"],
+            mode=RunMode.ADDON,
+            ca_address="istiod:15012",
+            certificates=Certificates((Certificate(cluster.issuer),), tuple(roots), text),
+            gateway=GatewayPart(
+                cluster.namespace, "istio-eastwest", (Entrance("IPAddress", cluster.address, 15008, 15012),)
+            ),
+        )
 
     async def _mirrors(self, site):
         return site.cluster.mirrors()

@@ -34,7 +34,7 @@ def succeed(meshes, line):
 
 def steps(output, context="east"):
     """Return the first words of a cluster's steps in the plan."""
-    return re.findall(rf"^ *\d+\. {context}: (\w+ (?:the )?\w+)", output, re.MULTILINE)
+    return re.findall(rf"^ *\d+\. (?:\w+, )*{context}(?:, \w+)*: (\w+ (?:the )?\w+)", output, re.MULTILINE)
 
 
 def flags(cluster, name="istiod"):

@@ -9,6 +9,7 @@ from peerd.cli.main import main
 
 TOOL = """#!/bin/sh
 told="${0##*/} $*"
+case "$told" in *--dry-run=server*) echo "{}"; [ -z "$DENIED" ] && exit; echo "$DENIED" >&2; exit 1 ;; esac
 echo "$told" >> told
 case "$told" in *" -") while read -r line; do echo "  $line" >> told; done ;; esac
 case "$told" in
@@ -48,6 +49,7 @@ def install(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("given", "problem"),
     [
+        ({"DENIED": "webhook labels denied the request"}, "refuses release ztunnel"),
         ({"PATH": "/nowhere"}, "helm: is not on the PATH"),
         ({"FAIL": "*/version"}, "the cluster does not answer"),
         ({"KUBERNETES": "v1.27.3"}, "Kubernetes 1.27.3: is too old"),

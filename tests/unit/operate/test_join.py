@@ -309,7 +309,7 @@ def test_no_tenant_changes_the_plans_or_what_is_trusted(meshes, start, tenant, r
 def test_a_peer_gets_trust_only_for_the_root_that_it_signs_with_and_only_with_consent(meshes, roots, claimed):
     """West trusts more roots, and has a link and a remote secret of its own. Later it changes its CA."""
     apart(meshes)
-    usual = re.findall(r"\. east: .*", succeed(meshes, f"{JOIN} --dry-run"))
+    usual = re.findall(r"\. east(?:, west)?: (.*)", succeed(meshes, f"{JOIN} --dry-run"))
     east = meshes.clusters["east"]
     west = meshes.add(
         "west",
@@ -318,7 +318,7 @@ def test_a_peer_gets_trust_only_for_the_root_that_it_signs_with_and_only_with_co
         secret("remote", {claimed: b"evil"}, labels=REMOTE),
         kinds.remote_gateway(claimed, "203.0.113.9"),
     )
-    assert re.findall(r"\. east: .*", succeed(meshes, JOIN)) == usual
+    assert re.findall(r"\. east(?:, west)?: (.*)", succeed(meshes, JOIN)) == usual
     west.api.put(secret("cacerts", ca_files(roots[0]) | {"root-cert.pem": root_pem(*roots, "east")}))
     meshes.run(f"{JOIN} --yes")
     assert east.trusted == root_pem("east", "west")

@@ -5,15 +5,11 @@ import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 from copy import deepcopy
-from unittest.mock import AsyncMock
 
 import pytest
 
 from peerd.operate.control_plane import NoSuchPageError
-from peerd.operate.join.linking import make_link
-from peerd.operate.links import Side
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, SUCCEEDED
-from tests.support.builders.cards import card, overview
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.running_istio import (
     REMOTE,
@@ -343,16 +339,13 @@ def test_gateways_of_istioctl_and_daemon_sets_get_the_new_root_too(meshes):
     assert set(east.restarts) == {"istiod", "ztunnel", "waypoint", "ingress", "on-nodes"}
 
 
-def test_no_link_is_pinned_to_a_ca_that_the_peer_has_replaced(meshes, monkeypatch):
+def test_no_link_is_pinned_to_a_ca_that_the_peer_has_replaced(meshes):
     """The certificate of west's peerd has another issuer than west's `cacerts`."""
-    east, _ = with_secrets(meshes)
-    answers = {"describe": card("west"), "read_overview": None, "read_side": Side(east, overview(), ())}
-    for name, answer in answers.items():
-        monkeypatch.setattr(f"peerd.operate.join.linking.{name}", AsyncMock(return_value=answer))
-    monkeypatch.setattr("peerd.operate.join.linking.make_link", make_link)
-    before = set(east.api.objects("Gateway"))
+    east, west = with_secrets(meshes)
+    succeed(meshes, JOIN.replace("east,west", "west"))
+    west.issuer = "b" * 64
     assert "would pin the former CA" in meshes.run(JOIN).stderr
-    assert set(east.api.objects("Gateway")) == before
+    assert not east.get("Gateway", "west")
 
 
 def test_the_plans_say_what_our_proxy_config_disturbs(meshes):

@@ -1,0 +1,1 @@
+"""Plans of the commands that change clusters: steps as data, one executor, and printers."""

@@ -1,0 +1,133 @@
+"""Tries the steps of a plan on the API servers, and carries them out."""
+
+import asyncio
+import json
+import re
+from collections.abc import Callable, Iterable, Sequence
+
+from peerd.kube.base import NOT_FOUND, ApiError
+from peerd.kube.client import KubeClient
+from peerd.operate.apply import MANAGER
+from peerd.operate.errors import NotDoneError, explain
+from peerd.operate.install import tools
+from peerd.operate.plan import shell
+from peerd.operate.plan.steps import Action, Later, Pause, Shell, Step, Try, Upgrade, Wait, Write
+
+_REFUSAL = re.compile("denied (the )?request|is forbidden")
+
+
+async def dry_run(steps: Iterable[Step]) -> list[str]:
+    """Return what the API servers would refuse. Nothing changes.
+
+    They cannot judge an object whose namespace or kind an earlier step creates.
+    """
+    return [
+        _placed(step, refusal) for step in steps for action in step.actions for refusal in await _try(action)
+    ]
+
+
+async def _try(action: Action) -> list[str]:
+    match action:
+        case Write():
+            try:
+                await _write(action.cluster.client.dry_run(), action)
+            except ApiError as error:
+                return [] if error.status == NOT_FOUND else [explain(error)]
+        case Upgrade():
+            return await asyncio.to_thread(_try_release, action)
+        case Later(like=inner) | Try(actions=inner, goes_on=False):
+            return [refusal for part in inner for refusal in await _try(part)]
+    return []
+
+
+def _try_release(action: Upgrade) -> list[str]:
+    """Send a release's objects through admission, which Helm's own dry run does not do.
+
+    Only refusals count. Other errors may come from fields that Helm would remove, and an apply keeps.
+    """
+    render = shell.preamble([action]) + shell.helm_upgrade(action, " --dry-run=server --output json")
+    apply = f"{action.tools.kubectl} apply --server-side --force-conflicts --dry-run=server --filename -"
+    try:
+        printed = tools.run(render).strip().rpartition("\n")[2]  # a pull from a registry prints lines too
+        tools.run(apply, given=json.loads(printed).get("manifest", ""))
+    except (NotDoneError, json.JSONDecodeError) as error:
+        if _REFUSAL.search(str(error)):
+            name = action.release.name
+            return [f"the API server refuses release {name}; change its values, or this rule:\n{error}"]
+    return []
+
+
+async def carry_out(step: Step, patience: float, say: Callable[[str], None]) -> None:
+    """Run one step. Each wait may take *patience* seconds. Raises NotDoneError and the client's errors."""
+
+    async def run(actions: Iterable[Action]) -> None:
+        for action in actions:
+            match action:
+                case Later():
+                    await run(await action.work() or ())
+                case Try():
+                    try:
+                        await run(action.actions)
+                    except NotDoneError as error:
+                        if not action.goes_on:
+                            raise NotDoneError(f"{error}{action.advice}") from None
+                        say(f"  warning: {error}{action.advice}")
+                        await run(action.otherwise)
+                case _:
+                    if failure := await _do(action, patience):
+                        raise NotDoneError(_placed(step, failure))
+
+    await run(step.actions)
+
+
+async def carry_out_and_tell(steps: Sequence[Step], patience: float, say: Callable[[str], None]) -> None:
+    """Run a plan that was not shown: first the dry run, then each step, whose title says what it has done."""
+    if refusals := await dry_run(steps):
+        raise NotDoneError("; ".join(refusals))
+    for step in steps:
+        await carry_out(step, patience, say)
+        for line in step.title.splitlines():
+            say(line)
+
+
+async def _do(action: Write | Upgrade | Shell | Wait | Pause, patience: float) -> str:
+    """Return why the action failed, or ""."""
+    match action:
+        case Write():
+            try:
+                await _write(action.cluster.client, action)
+            except ApiError as error:
+                return explain(error)
+        case Upgrade() | Shell():
+            try:
+                await asyncio.to_thread(tools.run, shell.preamble([action]) + shell.commands(action))
+            except NotDoneError as error:
+                return str(error)
+        case Pause():
+            await asyncio.sleep(action.seconds)
+        case Wait():
+            now = asyncio.get_running_loop().time
+            end = now() + patience
+            while obstacle := await action.obstacle():
+                if now() >= end:
+                    return obstacle
+                await asyncio.sleep(action.pause)
+    return ""
+
+
+async def _write(client: KubeClient, write: Write) -> None:
+    metadata = write.tree["metadata"]
+    place = write.resource, metadata.get("namespace", ""), metadata["name"]
+    match write.verb:
+        case "create":
+            await client.create(write.resource, write.tree, manager=MANAGER)
+        case "apply":
+            await client.apply(write.resource, write.tree, manager=MANAGER)
+        case "patch":
+            await client.merge(*place, write.tree, manager=MANAGER)
+        case "delete":
+            await client.delete(*place, uid=metadata.get("uid", ""))
+
+
+def _placed(step: Step, text: str) -> str:
+    return f"context {step.context}: {text}" if step.context else text
