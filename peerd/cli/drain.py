@@ -6,8 +6,9 @@ from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.parameters import Duration, Percent
 from peerd.cli.terminal import fail, say
 from peerd.operate.clusters import has_context
-from peerd.operate.drain import gateways_of, report_connections, set_weight
+from peerd.operate.drain import gateways_of, plan_weight, report_connections, unmovable
 from peerd.operate.links import read_sides
+from peerd.operate.plan.executor import carry_out_and_tell
 
 _EXAMPLES = """\b
 Examples:
@@ -55,8 +56,10 @@ async def drain(
     where = source or cluster
     clusters = await session.open(contexts or ((where,) if has_context(session.kubeconfig, where) else ()))
     side, gateways = await gateways_of(await read_sides(clusters, session.attempt), cluster, source)
+    for line in await unmovable(side, cluster if source else side.name) if weight else ():
+        say(line, error=True)
     for gateway in gateways:
         with session.attempt():
-            say(await set_weight(side, gateway, weight, seconds))
+            await carry_out_and_tell([plan_weight(side, gateway, weight, seconds)], say)
     if weight == 100 and not source and not session.codes:
         await report_connections(side, gateways, seconds, say)

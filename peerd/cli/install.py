@@ -102,7 +102,7 @@ def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
     for step in steps:
         say(f"  {step.title}")
         try:
-            asyncio.run(carry_out(step, patience, say))
+            asyncio.run(carry_out(step, say, patience))
         except NotDoneError as error:
             is_taken = re.search("ownership|conflict", str(error)) and not wanted.takes_ownership
             force = " To take over objects that others installed, write `onConflict: Force`."

@@ -128,6 +128,7 @@ async def join(
         names=dict(each.rsplit("=", 1) for each in names),
         set_flags=set_istiod_flags,
         keep_secrets=keep_remote_secrets,
+        approved=frozenset(map(sha256, roots)),
     )
     clusters = await session.open(contexts)
     _check_contexts("--name", options.names, clusters)
@@ -139,7 +140,7 @@ async def join(
         if faults := await istio_faults(site):
             _say_lines("\n".join((f"Faults of the istiod in {site}:", *faults)))
     plan = await plan_join(sites)
-    unapproved = plan.new_roots - set(map(sha256, roots))
+    unapproved = plan.new_roots - options.approved
     if yes and unapproved:
         words = " ".join(f"--approve-root {each}" for each in sorted(unapproved))
         plan.problems.append(f"--yes: does not approve a new root; compare it, and add {words}")

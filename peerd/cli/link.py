@@ -18,7 +18,7 @@ from peerd.operate.card import Card, read_card
 from peerd.operate.files import files
 from peerd.operate.link import Wanted, plan_links, steps, wait
 from peerd.operate.links import read_side
-from peerd.operate.one_way import make_one_way
+from peerd.operate.one_way import plan_one_way
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Step
 from peerd.operate.trust import Consent
@@ -130,12 +130,11 @@ async def link(
     written = []
     for planned in links:
         with session.attempt():
-            if one_way:
-                await make_one_way(planned.side, await read_side(clusters[1]), say)
-            await carry_out_and_tell(await steps(planned), patience, say)
+            first = await plan_one_way(planned.side, await read_side(clusters[1])) if one_way else []
+            await carry_out_and_tell(first + await steps(planned), say)
             written.append(planned)
     if patience:
-        await carry_out_and_tell([Step("", [wait(written, say)])], patience, say)
+        await carry_out_and_tell([Step("", [wait(written, say)])], say, patience)
 
 
 def _read_cards(files: Iterable[IO[bytes]]) -> tuple[Card, ...]:

@@ -2,16 +2,17 @@
 
 import asyncio
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from peerd.kube.resources import GATEWAY, POD
 from peerd.model.gateway_config import BRIDGED_CLUSTERS, SIDECAR_CLUSTERS, STATS_PATH, STATS_PORT
 from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, GATEWAY_NAME
 from peerd.model.kube.gateway import entrance_classes
-from peerd.operate.apply import MANAGER, owner_of_annotation
-from peerd.operate.control_plane import PageError, read_from_pod
+from peerd.operate.apply import owner_of_annotation
+from peerd.operate.control_plane import PageError, read_from_pod, read_names, running_replicas
 from peerd.operate.errors import NotDoneError, refusals_of
 from peerd.operate.links import Side
+from peerd.operate.plan.steps import Step, patch
 from peerd.operate.trees import Tree, annotation, key_of
 
 _TUNNELS = re.compile(r'^envoy_http_downstream_rq_active\{.*"hbone".*\} (\d+)$', re.MULTILINE)
@@ -51,15 +52,36 @@ async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -
     return side, own
 
 
-async def set_weight(side: Side, tree: Tree, weight: int, grace: int = 0) -> str:
-    """Set the draining weight and the *grace* period of a Gateway, and return a message for the operator.
+def served_only_by(names: Iterable[Tree], clusters: Collection[str]) -> list[str]:
+    """Return the hosts of `/debug/names` that *clusters* serve, while no other has a healthy endpoint."""
+    return sorted(
+        name["host"]
+        for name in names
+        if any(row["cluster"] in clusters for row in name["clusters"])
+        and all(row["cluster"] in clusters or row["healthy"] == 0 for row in name["clusters"])
+    )
+
+
+async def unmovable(side: Side, cluster: str) -> list[str]:
+    """Return lines about the names whose calls a drain of *cluster* cannot move. No error stops the drain."""
+    try:
+        with refusals_of(f'cluster "{side.name}"'):
+            names = await read_names(side.cluster, (await running_replicas(side.cluster))[0])
+    except (PageError, NotDoneError) as error:
+        return [f'The names that only "{cluster}" serves cannot be listed: {error}']
+    hosts = [f"  {host}" for host in served_only_by(names, [cluster])]
+    return hosts and [f'As far as "{side.name}" knows, only "{cluster}" serves these names:', *hosts]
+
+
+def plan_weight(side: Side, tree: Tree, weight: int, grace: int = 0) -> Step:
+    """Return the step that sets the draining weight and the *grace* period of a Gateway.
 
     This uses a merge patch. A server-side apply would remove all other fields that earlier peerd commands
     wrote.
 
-    Raises NotDoneError if a deployment tool would undo the change, or if the API server refuses it.
+    Raises NotDoneError if a deployment tool would undo the change.
     """
-    metadata, name = tree["metadata"], f'Gateway {key_of(tree)} of cluster "{side.name}"'
+    name = f'Gateway {key_of(tree)} of cluster "{side.name}"'
     wanted = {DRAINING_WEIGHT.name: str(weight)}
     if grace:
         wanted[DRAIN_GRACE.name] = f"{grace}s"
@@ -67,22 +89,18 @@ async def set_weight(side: Side, tree: Tree, weight: int, grace: int = 0) -> str
         wanted[DRAIN_GRACE.name] = "0"  # the next drain must not end connections by surprise
     changed = {key: value for key, value in wanted.items() if value != (annotation(tree, key) or "0")}
     if not changed:
-        return f"{name} has draining weight {weight} already"
+        return Step(f"{name} has draining weight {weight} already")
     for key in changed:
         if owner := owner_of_annotation(tree, key):
             raise NotDoneError(
                 f"{name} gets its annotation {key} from {owner}, which would undo this; change or remove it"
                 " there (`annotations` in the values of the chart peering)"
             )
-    patch = {
-        "metadata": {"annotations": {key: None if each == "0" else each for key, each in changed.items()}}
-    }
-    with refusals_of(f'cluster "{side.name}"'):
-        await side.cluster.client.merge(
-            GATEWAY, metadata["namespace"], metadata["name"], patch, manager=MANAGER
-        )
+    annotations = {key: None if value == "0" else value for key, value in changed.items()}
+    write = patch(side.cluster, GATEWAY, tree, {"metadata": {"annotations": annotations}})
     ending = f"; open connections end after {grace} s" if grace else ""
-    return f"{name}: draining weight {annotation(tree, DRAINING_WEIGHT.name) or 0} -> {weight}{ending}"
+    title = f"{name}: draining weight {annotation(tree, DRAINING_WEIGHT.name) or 0} -> {weight}{ending}"
+    return Step(title, [write], side.cluster.context)
 
 
 async def report_connections(

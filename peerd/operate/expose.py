@@ -119,7 +119,7 @@ async def expose(
         return f"Gateway {key} has no address yet: {_why(gateway)}"
 
     steps = await plan_gateway(cluster, overview.cluster, trees, title)
-    await carry_out_and_tell([*steps, Step("", [Wait(obstacle)])] if patience else steps, patience, say)
+    await carry_out_and_tell([*steps, Step("", [Wait(obstacle)])] if patience else steps, say, patience)
 
 
 async def _addresses(cluster: Cluster, gateway: Tree) -> list[str]:

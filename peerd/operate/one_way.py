@@ -1,7 +1,5 @@
 """Make a link hold in one direction, with the annotation `importers` of both clusters' system Namespaces."""
 
-from collections.abc import Callable
-
 import msgspec
 
 from peerd.model.audience import EVERYBODY, NOBODY
@@ -10,25 +8,18 @@ from peerd.model.key_values import split_list
 from peerd.model.keys import IMPORTERS
 from peerd.model.kube.core import Namespace
 from peerd.model.problems.keys import KeyProblem
-from peerd.model.record import Record
-from peerd.operate.apply import MANAGER, owner_of
+from peerd.operate.apply import owner_of
 from peerd.operate.control_plane import read_page, running_replicas
-from peerd.operate.errors import NotDoneError, refusals_of
+from peerd.operate.errors import NotDoneError
 from peerd.operate.links import Side
+from peerd.operate.plan.steps import Step, patch
 from peerd.operate.trees import NAMESPACE, Tree, annotation
 
 
-class _Edit(Record, frozen=True):
-    side: Side
-    before: str
-    after: str
-    version: str  # of the Namespace
+async def plan_one_way(source: Side, target: Side) -> list[Step]:
+    """Return the steps that let *source* import from *target*, and forbid the reverse.
 
-
-async def make_one_way(source: Side, target: Side, say: Callable[[str], None]) -> None:
-    """Let *source* import from *target*, and forbid the reverse.
-
-    Raises NotDoneError. If either list cannot be changed, that happens before anything is written.
+    Raises NotDoneError if either list cannot be changed.
     """
     if source.overview.importers is None:
         raise NotDoneError(f'the peerd of cluster "{source.name}" is too old for --one-way; upgrade it')
@@ -36,14 +27,15 @@ async def make_one_way(source: Side, target: Side, say: Callable[[str], None]) -
     issuer = source.overview.certificates.chain[0].key_sha256 if source.overview.certificates.chain else ""
     if not issuer:
         raise NotDoneError(f'the peerd of cluster "{source.name}" has no certificate yet; try again')
-    edits = (
+    refused = (
+        Step(f'  Gateway {link} of cluster "{target.name}" is now refused; remove it with `unlink`')
+        for link in target.links_to(source.name)
+    )
+    return [
         _edit(source, own, await _closed(source, _entries(own), target.name)),
         _edit(target, other, [*_without(_entries(other), source.name), f"{source.name}={issuer}"]),
-    )
-    for edit in edits:
-        say(await _write(edit))
-    for link in target.links_to(source.name):
-        say(f'  Gateway {link} of cluster "{target.name}" is now refused; remove it with `unlink`')
+        *refused,
+    ]
 
 
 async def _namespace(side: Side) -> Tree:
@@ -93,24 +85,18 @@ async def _closed(side: Side, entries: list[str], cluster: str) -> list[str]:
     return kept
 
 
-def _edit(side: Side, namespace: Tree, entries: list[str]) -> _Edit:
+def _edit(side: Side, namespace: Tree, entries: list[str]) -> Step:
     before = annotation(namespace, IMPORTERS.name)
     after = before if before and set(entries) == set(_entries(namespace)) else ",".join(entries) or NOBODY
-    if after != before and (owner := owner_of(namespace)) is not None:
-        raise NotDoneError(
-            f'Namespace {side.overview.system_namespace} of cluster "{side.name}" belongs to {owner};'
-            f" set its annotation there: {IMPORTERS}: '{after}'"
-        )
-    return _Edit(side, before, after, namespace["metadata"]["resourceVersion"])
-
-
-async def _write(edit: _Edit) -> str:
-    side, name = edit.side, edit.side.overview.system_namespace
-    where = f'Namespace {name} of cluster "{side.name}"'
-    if edit.after == edit.before:
-        return f"{where} has importers {edit.after} already"
+    where = f'Namespace {side.overview.system_namespace} of cluster "{side.name}"'
+    if after == before:
+        return Step(f"{where} has importers {after} already")
+    if owner := owner_of(namespace):
+        raise NotDoneError(f"{where} belongs to {owner}; set its annotation there: {IMPORTERS}: '{after}'")
     # With the version, the API server refuses the patch if somebody else has changed the list meanwhile.
-    patch = {"metadata": {"resourceVersion": edit.version, "annotations": {IMPORTERS.name: edit.after}}}
-    with refusals_of(f'cluster "{side.name}"'):
-        await side.cluster.client.merge(NAMESPACE, "", name, patch, manager=MANAGER)
-    return f"{where}: importers {edit.before or EVERYBODY} -> {edit.after}"
+    metadata = {
+        "resourceVersion": namespace["metadata"]["resourceVersion"],
+        "annotations": {IMPORTERS.name: after},
+    }
+    write = patch(side.cluster, NAMESPACE, namespace, {"metadata": metadata})
+    return Step(f"{where}: importers {before or EVERYBODY} -> {after}", [write], side.cluster.context)

@@ -12,9 +12,11 @@ from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, IMPORTERS, TRUST_DOM
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.control_plane import read_names, running_replicas
-from peerd.operate.drain import set_weight
-from peerd.operate.errors import Attempt, NotDoneError, refusals_of
+from peerd.operate.drain import plan_weight
+from peerd.operate.errors import Attempt, NotDoneError
 from peerd.operate.links import Link, Side
+from peerd.operate.plan.executor import carry_out_and_tell
+from peerd.operate.plan.steps import Step, Write
 from peerd.operate.trees import annotation
 
 
@@ -137,20 +139,23 @@ async def delete_all(
     if drain_seconds:
         for side, link in flat:
             with attempt():
-                say(await set_weight(side, link.tree, 100))
+                await carry_out_and_tell([plan_weight(side, link.tree, 100)], say)
         await asyncio.sleep(drain_seconds)
     for side, link in flat:
-        with attempt(), refusals_of(f'cluster "{side.name}"'):
-            uid = link.tree["metadata"]["uid"]
-            await side.cluster.client.delete(GATEWAY, link.namespace, link.name, uid=uid)
-            say(f'Gateway {link} deleted in cluster "{side.name}"')
-            importers = side.overview.importers
-            if importers is None or {EVERYBODY, link.cluster}.intersection(importers):
-                say(
-                    f'  "{link.cluster}" may still call "{side.name}", and keeps its open connections. To end'
-                    f" that, list only other clusters, or none, in the annotation {IMPORTERS} of Namespace"
-                    f" {side.overview.system_namespace}"
-                )
-            domain = annotation(link.tree, TRUST_DOMAIN.name) or side.overview.trust_domain
-            if any(each.name == domain for each in side.overview.trusted_domains or ()):
-                say(f"  {domain} stays trusted until you delete its ConfigMap with the label {DOMAIN_LABEL}")
+        with attempt():
+            await carry_out_and_tell([_plan_deletion(side, link)], say)
+
+
+def _plan_deletion(side: Side, link: Link) -> Step:
+    lines = [f'Gateway {link} deleted in cluster "{side.name}"']
+    importers = side.overview.importers
+    if importers is None or {EVERYBODY, link.cluster}.intersection(importers):
+        lines.append(
+            f'"{link.cluster}" may still call "{side.name}", and keeps its open connections. To end'
+            f" that, list only other clusters, or none, in the annotation {IMPORTERS} of Namespace"
+            f" {side.overview.system_namespace}"
+        )
+    domain = annotation(link.tree, TRUST_DOMAIN.name) or side.overview.trust_domain
+    if any(trusted.name == domain for trusted in side.overview.trusted_domains or ()):
+        lines.append(f"{domain} stays trusted until you delete its ConfigMap with the label {DOMAIN_LABEL}")
+    return Step("\n  ".join(lines), [Write(side.cluster, "delete", GATEWAY, link.tree)], side.cluster.context)

@@ -2,12 +2,11 @@
 
 import os
 
-import pytest
-
 from peerd.kube.resources import SECRET
 from peerd.operate.clusters import open_clusters
 from peerd.operate.plan.executor import dry_run
 from peerd.operate.plan.steps import Step, Write, delete, patch
+from tests.support.apiserver.client import ApiFailure
 from tests.support.fakes.running_istio import SYSTEM, recorded, root_pem, self_signed, tree_of
 from tests.support.helm import helm
 from tests.support.helm.build import built
@@ -30,12 +29,8 @@ PROXY_CONFIGS = {
 }
 
 
-@pytest.fixture
-def config(api_server, tmp_path, monkeypatch):
-    """The kubeconfig of a cluster with the objects of a default Istio."""
-    helm("version")  # skips the test if there is none
-    monkeypatch.setenv("PATH", str(built()), prepend=os.pathsep)
-    monkeypatch.setenv("HOME", str(tmp_path))
+def add_istio(api_server, tmp_path):
+    """Create the objects of a default Istio, and return a kubeconfig."""
     roots = tree_of("v1", "ConfigMap", "istio-ca-root-cert") | {
         "data": {"root-cert.pem": root_pem("east").decode()}
     }
@@ -57,29 +52,38 @@ def forbid(admin, *resources):
         admin.create({"apiVersion": ADMISSION, "kind": kind, "metadata": {"name": "costs"}, "spec": spec})
 
 
-async def test_a_refusal_of_a_late_step_comes_before_the_first_change(api_server, config):
+async def test_a_refusal_of_a_late_step_comes_before_the_first_change(new_api_server, tmp_path, monkeypatch):
+    helm("version")  # skips the test if there is none
+    monkeypatch.setenv("PATH", str(built()), prepend=os.pathsep)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    api_server = new_api_server(with_policies=True)
+    config = add_istio(api_server, tmp_path)
     admin = api_server.admin
 
     def state():
         return admin.items("v1", "Secret", SYSTEM), admin.items("apps/v1", "Deployment", SYSTEM)
 
-    async def refusals():
-        errors = (await peerd(*JOIN, "--dry-run", config=config, code=None)).stderr
-        return errors.count("needs a cost center") == 2
+    def is_enforced():
+        tree = tree_of("policy/v1", "PodDisruptionBudget", "any")
+        try:
+            admin.request("POST", f"{admin.path(tree, collection=True)}?dryRun=All", tree)
+        except ApiFailure as error:
+            return "cost center" in str(error)
 
     admin.create(PROXY_CONFIGS)
     await until(lambda: "InitialNamesAccepted" in str(admin.get(PROXY_CONFIGS)))
     before = state()
     await peerd(*JOIN, "--dry-run", config=config)
     forbid(admin, "proxyconfigs", "poddisruptionbudgets")
-    await until(refusals, seconds=60)
+    await until(is_enforced, pause=0.2)
     errors = (await peerd(*JOIN, config=config, code=1)).stderr
     assert "apply ProxyConfig istio-system/peerd-join" in errors
     assert "refuses release peerd" in errors
     assert state() == before
 
 
-async def test_no_kind_of_write_is_stored_by_a_dry_run(api_server, config):
+async def test_no_kind_of_write_is_stored_by_a_dry_run(api_server, tmp_path):
+    config = add_istio(api_server, tmp_path)
     (ca,) = api_server.admin.items("v1", "Secret", SYSTEM)
     async with open_clusters(str(config), ["east"]) as (east,):
         writes = [

@@ -27,7 +27,7 @@ def site_of(cluster):
 
 
 def run(*actions):
-    return carry_out(Step("", actions), 90, print)
+    return carry_out(Step("", actions), print, 90)
 
 
 @pytest.mark.timeout(400)

@@ -110,7 +110,10 @@ async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
 
     drained = await run("drain", "west", "--from=east", "--weight=75")
     assert drained == [
-        'Gateway istio-system/istio-remote-peer-west of cluster "east": draining weight 0 -> 75'
+        'Gateway istio-system/istio-remote-peer-west of cluster "east": draining weight 0 -> 75',
+        'As far as "east" knows, only "west" serves these names:',
+        "  idle.shop.mesh.internal",
+        "  reviews.shop.mesh.internal",
     ]
     await run("link", "--from=east", "--to=west")
     (link,) = [tree for tree in gateways(east) if tree["spec"]["gatewayClassName"] == "istio-remote"]

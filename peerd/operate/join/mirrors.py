@@ -9,12 +9,11 @@ from functools import partial
 import msgspec
 
 from peerd.kube.resources import DEPLOYMENT, SECRET
-from peerd.model import keys
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, mirror_secret
 from peerd.operate.control_plane import NoSuchPageError, PageError, read_page, running_replicas
-from peerd.operate.join.site import NO_EFFECT, PEERDS, Plan, Site
+from peerd.operate.join.site import NO_EFFECT, PEERDS, Plan, Site, revision_of
 from peerd.operate.plan.steps import Action, Later, Wait, Write, delete, patch
-from peerd.operate.trees import Tree, annotation, label
+from peerd.operate.trees import Tree, annotation
 
 _ALL = "*"
 
@@ -56,18 +55,13 @@ async def _asked(site: Site) -> set[str]:
     return {name for secret in await _secrets(site) for name in _second_ids(secret)}
 
 
-def _secret_of(peerd: Tree) -> str:
-    revision = label(peerd, keys.REVISION)
-    return mirror_secret("" if revision == "default" else revision)
-
-
 async def plan_second_ids(plan: Plan, site: Site, peers: Collection[str]) -> None:
     """This comes before peerd starts. Otherwise a new istiod could take an empty mirror for the cluster."""
     asked = await _asked(site)
     missing = sorted(_in_use(site, peers) - asked)
     if not missing or _ALL in asked:
         return
-    name = _secret_of(site.peerd) if site.peerd else mirror_secret(site.istio.revision)
+    name = mirror_secret(site.revision)
     metadata = {"name": name, "namespace": site.istio.namespace, "labels": {MIRRORS_LABEL: "true"}}
     create = [] if await _secrets(site) else [Write(site.cluster, "apply", SECRET, {"metadata": metadata})]
     title = f"Ask peerd in Secret {name} to show {', '.join(missing)} to istiod under a second id"
@@ -100,7 +94,8 @@ async def plan_wait(plan: Plan, site: Site, peers: Sequence[str]) -> None:
 async def _delete_former_secrets(site: Site) -> list[Action]:
     """After a change of revision, the old Secret would keep istiod at its last view of the peers."""
     peerds = await site.cluster.client.list(DEPLOYMENT, site.istio.namespace, labels=PEERDS)
-    former = {secret["metadata"]["name"] for secret in await _secrets(site)} - set(map(_secret_of, peerds))
+    former = {secret["metadata"]["name"] for secret in await _secrets(site)}
+    former -= {mirror_secret(revision_of(peerd)) for peerd in peerds}
 
     async def deletions() -> list[Write]:
         unused = former - {(await read_view(site)).secret}

@@ -117,7 +117,7 @@ def _install_file(site: Site, own: Values) -> InstallFile:
         mode=RunMode.ADDON,
         namespace=istio.namespace,
         ztunnel_namespace=next((tree["metadata"]["namespace"] for tree in istio.ztunnels), ""),
-        revision=istio.revision,
+        revision=site.revision,
         image=journal.image,
         ca_address=istio.ca_address,
         platform="openshift" if istio.is_openshift else "",

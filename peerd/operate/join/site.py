@@ -39,6 +39,8 @@ class Options(Record, frozen=True):
     names: dict[str, str] = {}
     set_flags: bool = False
     keep_secrets: tuple[str, ...] = ()
+    approved: frozenset[str] = frozenset()
+    """The keys of --approve-root."""
 
 
 @dataclass(eq=False)
@@ -79,6 +81,11 @@ class Site:
     @property
     def remote_clusters(self) -> set[str]:
         return {name for tree in self.remote_secrets for name in tree.get("data", ())}
+
+    @property
+    def revision(self) -> str:
+        """That of peerd, which is part of its objects' names. It stays when istiod gets another one."""
+        return revision_of(self.peerd) if self.peerd else self.istio.revision
 
     @property
     def network(self) -> str:
@@ -153,6 +160,10 @@ async def read_site(cluster: Cluster, options: Options) -> Site:
     )
 
 
+def revision_of(peerd: Tree) -> str:
+    return str(peerd["metadata"]["name"]).partition("-")[2]
+
+
 def manager_of(tree: Tree) -> str:
     """Return the tool or controller that writes an object, or "" if that is done by hand."""
     for each in tree["metadata"].get("ownerReferences") or ():
@@ -203,4 +214,4 @@ class Plan:
         for number, group in enumerate(groups, 1):
             for step in group:
                 options.say(f"[{number}/{len(groups)}] {step.context}: {step.title.splitlines()[0]}")
-                await carry_out(step, options.patience, options.say)
+                await carry_out(step, options.say, options.patience)

@@ -57,7 +57,7 @@ def _try_release(action: Upgrade) -> list[str]:
     return []
 
 
-async def carry_out(step: Step, patience: float, say: Callable[[str], None]) -> None:
+async def carry_out(step: Step, say: Callable[[str], None], patience: float) -> None:
     """Run one step. Each wait may take *patience* seconds. Raises NotDoneError and the client's errors."""
 
     async def run(actions: Iterable[Action]) -> None:
@@ -80,12 +80,12 @@ async def carry_out(step: Step, patience: float, say: Callable[[str], None]) -> 
     await run(step.actions)
 
 
-async def carry_out_and_tell(steps: Sequence[Step], patience: float, say: Callable[[str], None]) -> None:
+async def carry_out_and_tell(steps: Sequence[Step], say: Callable[[str], None], patience: float = 0) -> None:
     """Run a plan that was not shown: first the dry run, then each step, whose title says what it has done."""
     if refusals := await dry_run(steps):
         raise NotDoneError("; ".join(refusals))
     for step in steps:
-        await carry_out(step, patience, say)
+        await carry_out(step, say, patience)
         for line in step.title.splitlines():
             say(line)
 

@@ -110,7 +110,7 @@ def test_only_force_takes_the_id_from_a_peerd_that_does_not_run(meshes):
     assert east.registered == {"west": "remote"}
 
 
-def test_a_new_revision_needs_flags_only_when_ztunnels_use_it_and_then_takes_over_the_mirrors(meshes):
+def test_a_new_revision_needs_flags_only_when_ztunnels_use_it_and_peerd_keeps_its_names(meshes):
     east, _ = apart(meshes)
     succeed(meshes, JOIN)
     ztunnel = east.get("DaemonSet", "ztunnel") | {"apiVersion": "apps/v1", "kind": "DaemonSet"}
@@ -120,8 +120,10 @@ def test_a_new_revision_needs_flags_only_when_ztunnels_use_it_and_then_takes_ove
     assert "the proxies of istiod-blue, if any" in succeed(meshes, AGAIN)
     east.api.put(json.loads(json.dumps(ztunnel).replace("istiod.", "istiod-blue.")))
     assert "istiod-blue lacks flags" in refusal(meshes, AGAIN)
-    succeed(meshes, JOIN)
-    assert (east.registered, east.dropped) == ({"west": "peerd-mirrors-blue"}, set())
+    east.api.put(secret("peerd-mirrors-former", {}, labels={"peerd.io/mirrors": "true"}))
+    assert "Upgrade peerd" not in steps(succeed(meshes, JOIN))
+    assert (east.registered, east.dropped) == ({"west": "peerd-mirrors"}, set())
+    assert not east.get("Secret", "peerd-mirrors-former")
 
 
 def test_the_flag_is_not_set_over_sidecars_that_use_a_remote_secret(meshes):

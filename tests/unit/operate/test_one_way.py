@@ -7,7 +7,8 @@ import pytest
 from peerd.model.keys import IMPORTERS
 from peerd.operate.errors import NotDoneError
 from peerd.operate.links import Side
-from peerd.operate.one_way import make_one_way
+from peerd.operate.one_way import plan_one_way
+from peerd.operate.plan.executor import carry_out
 from tests.support.builders.audiences import key_of
 from tests.support.builders.kube_objects import kube_object
 
@@ -35,7 +36,12 @@ def side(name, importers=None, *, labels=None, is_old=False):
         importers=None if is_old else ("*",),
         certificates=SimpleNamespace(chain=[SimpleNamespace(key_sha256=key_of(name))]),
     )
-    return Side(SimpleNamespace(client=Api(importers, labels)), overview, ())
+    return Side(SimpleNamespace(context=name, client=Api(importers, labels)), overview, ())
+
+
+async def make_one_way(source, target):
+    for step in await plan_one_way(source, target):
+        await carry_out(step, print, 0)
 
 
 @pytest.fixture(autouse=True)
@@ -63,7 +69,7 @@ def _south_and_west_are_connected(monkeypatch):
 )
 async def test_other_entries_stay(before, after):
     east, west = side("east", before[0]), side("west", before[1])
-    await make_one_way(east, west, print)
+    await make_one_way(east, west)
     assert (east.cluster.client.importers, west.cluster.client.importers) == after
 
 
@@ -82,5 +88,5 @@ async def test_other_entries_stay(before, after):
 async def test_nothing_is_written_unless_both_lists_can_be(east, west, reason):
     before = east.cluster.client.importers
     with pytest.raises(NotDoneError, match=reason):
-        await make_one_way(east, west, print)
+        await make_one_way(east, west)
     assert (east.cluster.client.importers, west.cluster.client.importers) == (before, None)
