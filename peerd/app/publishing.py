@@ -150,6 +150,9 @@ class Publishing:
         for _, issuer in commit.issuer:
             if self._gateways is not None:
                 self._gateways.record_issuer(issuer or "")
+        for gateway, ports in commit.hop_services:
+            if self._gateways is not None:
+                self._gateways.lead_to_hop(gateway, ports)
         if commit.federation:
             self._changed.set()
 

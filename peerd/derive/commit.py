@@ -112,6 +112,8 @@ class Commit(Record, frozen=True):
     # -- for the local hop -------------------------------------------------------------------------------
 
     hop_listeners: tuple[tuple[str, GatewayListener | None], ...] = ()
+    # The ports of the hop's Service, by the key of its Gateway.
+    hop_services: tuple[tuple[str, tuple[int, ...] | None], ...] = ()
     # By the link's key.
     hop_targets: tuple[tuple[str, HopTarget | None], ...] = ()
     # By `<host>:<port>`.

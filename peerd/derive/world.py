@@ -68,6 +68,7 @@ from peerd.derive.problems import fault, keyed
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.hop_routes import HopRoutes
+from peerd.derive.routing.istiod_hop_routes import IstiodHopRoutes
 from peerd.derive.routing.istiod_routes import IstiodRoutes
 from peerd.derive.routing.name_status import NameStatus
 from peerd.derive.routing.probe_targets import ProbeTargets
@@ -111,7 +112,9 @@ class World:
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics)
         offers = self._choose_probes(given, calls.drained.offers)
-        past = PastWaypoints(self.engine, given, exports) if settings.mode.has_mirrors else None
+        past = (
+            PastWaypoints(self.engine, given, exports, calls.hop.links) if settings.mode.has_mirrors else None
+        )
         differences = self._compare_policies(given, calls, offers, past)
         self._configure_gateways(given, exports)
         istiod = None
@@ -120,6 +123,10 @@ class World:
             self._commit_as("federation", NameStatus(self.engine, given, calls, obstacles, istiod).table)
         else:
             self._commit_as("takeovers", self.global_services.takeovers)
+        if istiod is not None and past is not None:
+            hop = IstiodHopRoutes(self.engine, given, calls, istiod.shares, past)
+            self._commit_as("hop_routes", hop.table)
+            self._report(calls.hop_names.diagnostics)
         routes = calls.unusual.table if istiod is None else istiod.table
         self._commit_as("routes", routes)
         self._commit_as("affected", affected_by_links(self.engine, routes))
@@ -247,25 +254,26 @@ class World:
         self._report(bridges.diagnostics, *audiences.diagnostics)
         return Summaries(self.engine, given, audiences, bridges)
 
-    def _offer_hop(self, given: GivenWorkloads) -> tuple[HopLinks, Targets]:
+    def _offer_hop(self, given: GivenWorkloads) -> Targets:
         links = HopLinks(self.engine, given)
         replicas = Replicas(self.engine, given, links=links)
         targets = Targets(self.engine, given, links, replicas)
         self._commit_as("addresses", targets.addresses)
         self._commit_as("hop_listeners", links.listeners)
+        self._commit_as("hop_services", links.services)
         self._commit_as("hop_callers", links.callers)
         self._commit_as("hop_replicas", replicas.probed)
         self._commit_as("hop_targets", targets.table)
         self._commit_as("hop_relay", targets.relay)
         self._commit_as("issuer", self.inputs.own_issuer)
         self._report(*links.diagnostics, replicas.diagnostics)
-        return links, targets
+        return targets
 
     def _route(self, given: GivenWorkloads, exports: Summaries) -> Calls:
         engine, cluster, names = self.engine, given.settings.cluster_id, self.global_services
-        hop_links, hop_targets = self._offer_hop(given)
+        hop_targets = self._offer_hop(given)
         self._placement = Placement(engine, given)
-        calls = Calls(engine, given, exports, hop_links, self._placement.selects_ours)
+        calls = Calls(engine, given, exports, hop_targets, self._placement.selects_ours)
         self.flat = flat = FlatEndpoints(engine, given, calls.routing)
         services = engine.union(
             "all services", calls.detours.services, names.local_wire, calls.for_machines, names.wire
@@ -275,9 +283,12 @@ class World:
         self._weights = weights = Weights(
             engine, cluster=cluster, plans=calls.routing.plans, services=services, workloads=workloads
         )
-        hop = HopRoutes(engine, given, calls, hop_targets, weights)
-        self._commit_as("hop_routes", hop.table)
-        services = engine.union("services as ztunnels get them", hop.services, weights.services, services)
+        replaced = [weights.services]
+        if given.settings.mode.serves_ztunnels:
+            hop = HopRoutes(engine, given, calls, weights)
+            self._commit_as("hop_routes", hop.table)
+            replaced.insert(0, hop.services)
+        services = engine.union("services as ztunnels get them", *replaced, services)
         self._commit_as("addresses", services, gateways, *workloads, weights.copies)
         self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
         self._report(*calls.steering.diagnostics, *calls.routing.diagnostics, calls.conflicts.diagnostics)

@@ -76,10 +76,13 @@ def _local_hop(endpoint: Workload, caller: Workload, home: View) -> str:
     replicas, behind = home.records.hop(endpoint)
     if not behind:
         return ""
-    if not behind_ztunnel(caller):
-        return "; it takes no local hop, because istiod configures the caller"
+    is_addon = home.served.mode.has_mirrors
+    obstacle = home.served.hop_obstacle if is_addon else "istiod configures the caller"
+    if obstacle and not behind_ztunnel(caller):
+        return f"; it takes no local hop, because {obstacle}"
     if not replicas:
-        return "; it goes directly, because the local hop has no replica that answers"
+        lacks = "Service that works" if is_addon else "replica that answers"
+        return f"; it goes directly, because the local hop has no {lacks}"
     return f"; it takes the local hop at {listed(replicas)}, which retries if that fails"
 
 

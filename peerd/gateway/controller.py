@@ -16,7 +16,7 @@ import structlog
 from peerd.derive.gateways.gateway_config import is_own
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.gateway.issuers import with_issuer
-from peerd.gateway.manifests import RESOURCES, Installation, ParameterError, workloads
+from peerd.gateway.manifests import RESOURCES, Installation, ParameterError, service_of_hop, workloads
 from peerd.gateway.parameters import read
 from peerd.identity.trusted_domains import Entry
 from peerd.kube.base import ApiError, ApiUnreachableError
@@ -69,6 +69,7 @@ class GatewayController:
         self._other_roots = other_roots
         self._now = now
         self._issuer = ""
+        self._hop_ports: dict[str, tuple[int, ...]] = {}
         self._listed: tuple[Entry, ...] = ()
         self._gateways: dict[ObjectKey, Gateway] = {}
         self._wanted: dict[ObjectKey, frozenset[Ref]] = {}
@@ -103,6 +104,13 @@ class GatewayController:
     def record_issuer(self, issuer: str) -> None:
         """Receive the key of our CA."""
         self._issuer = issuer
+        self._wake.set()
+
+    def lead_to_hop(self, gateway: str, ports: tuple[int, ...] | None) -> None:
+        """Receive the ports of the Service in front of a Gateway's local hop; None if it needs none."""
+        self._hop_ports.pop(gateway, None)
+        if ports:
+            self._hop_ports[gateway] = ports
         self._wake.set()
 
     def settle(self) -> None:
@@ -226,6 +234,8 @@ class GatewayController:
             listed=self._listed,
             issuers=issuers,
         )
+        if ports := self._hop_ports.get(str(key)):
+            manifests |= service_of_hop(gateway, ports)
         for ref, manifest in manifests.items():
             self._writer.ensure(ref, manifest, order=RESOURCES.index(ref.resource), exact=False)
         for ref in self._wanted.get(key, frozenset()) - manifests.keys():

@@ -13,6 +13,7 @@ from google.protobuf.wrappers_pb2 import UInt32Value
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.envoy_packing import resource
 from peerd.gateway.envoy_routes import (
+    CALLER_HEADER,
     CLUSTER_HEADER,
     LUA_FILTER,
     OTHER_NAMES,
@@ -32,9 +33,17 @@ RELAY_CLUSTER = "hop-relay"
 # Names of routes, for the access log.
 IMPORTED, NOT_IMPORTED, OTHER_CLUSTER, PEERD = "imported", "not-imported", "caller-of-other-cluster", "peerd"
 
-_CALLER, _BAGGAGE = "x-peerd-caller", "x-peerd-baggage"
-HEADERS = {CLUSTER_HEADER: "unchecked", _CALLER: "%DOWNSTREAM_PEER_URI_SAN%,", _BAGGAGE: ",%REQ(baggage)%,"}
+_BAGGAGE = "x-peerd-baggage"
+HEADERS = {
+    CLUSTER_HEADER: "unchecked",
+    CALLER_HEADER: "%DOWNSTREAM_PEER_URI_SAN%,",
+    _BAGGAGE: ",%REQ(baggage)%,",
+}
 """The listener sets these headers, whatever the caller has sent."""
+
+_FROM_ENVOY = pb.HeaderMatcher(
+    name="x-istio-source", string_match=pb.StringMatcher(safe_regex=pb.RegexMatcher(regex=".+"))
+)
 
 
 def attempts_cluster(keys: Sequence[str]) -> str:
@@ -58,7 +67,9 @@ def encode_routes(
     routes = pb.RouteConfiguration(
         name=ROUTE_NAME,
         vhost_header=CLUSTER_HEADER,
-        request_headers_to_remove=HEADERS,
+        request_headers_to_remove=[
+            name for name in HEADERS if name != CALLER_HEADER or not callers.are_named
+        ],
         virtual_hosts=[
             pb.VirtualHost(name="unchecked", domains=["*"], routes=unchecked),
             pb.VirtualHost(name="unknown", domains=[f"{CHOSEN_CLUSTERS}*"], routes=unknown),
@@ -70,16 +81,17 @@ def encode_routes(
 
 def virtual_host(route: HopRoute, authorities: Iterable[str]) -> pb.VirtualHost:
     near = [_forward(choices, *_from_place(place)) for place, choices in route.by_place]
+    of_envoys = [] if route.of_envoys is None else [_forward(route.of_envoys, _FROM_ENVOY)]
     return pb.VirtualHost(
         name=IMPORTED,
         domains=sorted(CHOSEN_CLUSTERS + each for each in authorities),
-        routes=[*near, _forward(route.choices)],
+        routes=[*of_envoys, *near, _forward(route.choices)],
     )
 
 
 def _from(prefix: str) -> pb.RouteMatch:
     """Only the first URI is the caller's identity. Placeholders follow it (D63)."""
-    return connect(pb.HeaderMatcher(name=_CALLER, string_match=pb.StringMatcher(prefix=prefix)))
+    return connect(pb.HeaderMatcher(name=CALLER_HEADER, string_match=pb.StringMatcher(prefix=prefix)))
 
 
 def _from_place(place: Sequence[str]) -> Iterator[pb.HeaderMatcher]:
@@ -90,6 +102,8 @@ def _from_place(place: Sequence[str]) -> Iterator[pb.HeaderMatcher]:
 
 
 def _forward(choices: Sequence[HopChoice], *headers: pb.HeaderMatcher) -> pb.Route:
+    if not choices:
+        return refusal(NOT_IMPORTED, 503, connect(*headers))
     clusters = [
         pb.WeightedCluster.Entry(name=attempts_cluster(each.attempts), weight=UInt32Value(value=each.weight))
         for each in choices

@@ -33,6 +33,9 @@ SERIALS_HEADER = "x-peerd-serials"
 
 SERIALS = ",%DOWNSTREAM_PEER_CHAIN_SERIALS%,"
 
+CALLER_HEADER = "x-peerd-caller"
+"""A local hop puts the URIs of its caller here. The hops of older versions remove it."""
+
 LUA_FILTER = "envoy.filters.http.lua"
 METADATA = "peerd"
 """The script puts its result into dynamic metadata of this name. Unlike a header, no caller can set that."""
@@ -137,6 +140,7 @@ def issuer_script() -> pb.InlineString:
 def script(*files: str, **more: str) -> pb.InlineString:
     """Join Lua files of this package, and define their constants. *more* has further ones, in ASCII."""
     constants = {
+        "CALLER_HEADER": CALLER_HEADER,
         "CHOSEN_CLUSTERS": CHOSEN_CLUSTERS,
         "CLUSTER_HEADER": CLUSTER_HEADER,
         "NAMESPACE": METADATA,

@@ -25,7 +25,7 @@ from peerd.limits import GATEWAY_TRUST_BYTES, hit
 from peerd.model import keys
 from peerd.model.gateway_config import HEALTH_PORT, READY_PATH, STATS_PORT, envoy_command
 from peerd.model.generated import GENERATED_VALUE
-from peerd.model.hop import HOP_PORT, HOP_PORT_NAME
+from peerd.model.hop import HOP_PORT, HOP_PORT_NAME, hop_service
 from peerd.model.keys import GENERATED_LABEL, ISSUERS, REPLICAS_LEFT, SERVICE_TYPE
 from peerd.model.kube.gateway import Gateway
 from peerd.model.record import Record
@@ -157,6 +157,20 @@ def workloads(
         # Do this last, so that no parameter can remove the labels that mark the object as ours.
         objects[ref] = merge(tree, {"metadata": _metadata(gateway, name)})
     return objects
+
+
+def service_of_hop(gateway: Gateway, ports: Sequence[int]) -> dict[Ref, dict[str, Any]]:
+    """Return the Service that leads *ports* to the local hop. Pods without the hop are left out."""
+    name = hop_service(gateway.metadata.name)
+    # Envoys need no cluster for it.
+    metadata = _metadata(gateway, name) | {"annotations": {keys.ISTIO_EXPORT_TO.name: "~"}}
+    del metadata["labels"][keys.GATEWAY_NAME]  # that label marks the Service which peers call
+    entries = [
+        {"name": f"tcp-{port}", "port": port, "targetPort": HOP_PORT_NAME, "protocol": "TCP"}
+        for port in ports
+    ]
+    tree = {"metadata": metadata, "spec": {"selector": _selector(gateway), "ports": entries}}
+    return {Ref(resources.SERVICE, gateway.metadata.namespace, name): tree}
 
 
 def merge(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:
@@ -327,7 +341,7 @@ def _deployment(
     }
     arguments = ["gateway", *_arguments(gateway, installation, settings)]
     token = {"audience": "istio-ca", "expirationSeconds": 43_200, "path": "istio-token"}
-    # The Service lacks this port, because only our own ztunnels call it.
+    # The Service lacks this port, because only our own proxies call it.
     hop = {HOP_PORT_NAME: HOP_PORT} if wants_hop(gateway) else {}
     envoy = {
         "name": "envoy",

@@ -71,6 +71,7 @@ def encode_rules(
     for cluster in past_waypoints:
         issuers = ",".join((cluster.audience or Audience()).issuers)
         rules |= {f"{cluster.authority}/{identity}": issuers for identity in cluster.waypoints if issuers}
+        rules |= {f"hop/{identity}/{issuer}": "" for identity, issuer in cluster.hops}
         for caller in cluster.refused:
             rules.setdefault(f"{cluster.authority}/{caller.identity}", "")
             cause = "hides" if caller.hides_callers else "circle"

@@ -6,13 +6,15 @@
 local BAD_RECORD = ("\0"):rep(2 ^ 15) -- longer than the rest of any record that has begun
 
 -- What happens to a tunnel of a peer's waypoint, by its identity and its CA (past_waypoints.py).
+-- A local hop shows its own certificate, and names the waypoint. Nobody else may name one.
 local PASSES, ENTERS, HIDES_CALLERS, MAY_CIRCLE = 1, 2, 3, 4
-local function way_of(handle, rules, authority, now)
+local function way_of(handle, rules, tunnel, now)
   local identity = handle:streamInfo():downstreamSslConnection():uriSanPeerCertificate()[1] or ""
-  local key = PAST_WAYPOINT .. authority .. "/" .. identity
+  local key = PAST_WAYPOINT .. tunnel.authority .. "/" .. (tunnel.named or identity)
   if not rules[key] then return ENTERS end
   local is_known, issuer = pcall(issuer_of, handle)
   if not is_known then return HIDES_CALLERS end
+  if tunnel.named and not rules["hop/" .. identity .. "/" .. issuer] then return HIDES_CALLERS end
   if rules[key]:find(issuer, 1, true) then return PASSES end
   if rules["hides/" .. key .. "/" .. issuer] then return HIDES_CALLERS end
   local from = tonumber(rules["circle/" .. key .. "/" .. issuer])
@@ -21,7 +23,7 @@ end
 
 -- A waypoint reuses its tunnel, so the old way would last. But a fail-over may finish its requests.
 local function has_other_way(handle, rules, tunnel, now)
-  local way = way_of(handle, rules, tunnel.authority, now)
+  local way = way_of(handle, rules, tunnel, now)
   return way ~= tunnel.way and not (way == MAY_CIRCLE and tunnel.way == ENTERS)
 end
 
@@ -48,7 +50,8 @@ function envoy_on_request(handle)
     headers:replace("x-envoy-upstream-stream-duration-ms", ("%.0f"):format(age * math.random(800, 1000)))
   end
   if DIRECTION == "inbound" and headers:get("x-istio-source") == "waypoint" then
-    tunnel.way = way_of(handle, current_rules(opened, true), tunnel.authority, opened)
+    tunnel.named = (headers:get(CALLER_HEADER) or ""):match("^[^,]+")
+    tunnel.way = way_of(handle, current_rules(opened, true), tunnel, opened)
   end
   if tunnel.way and tunnel.way ~= ENTERS then
     local verdict = tunnel.way == PASSES and "past_waypoint" or "waypoint_refused"

@@ -25,13 +25,29 @@ def hop_host(link: str) -> NamespacedHostname:
     return NamespacedHostname(namespace, f"{_PREFIX}{digest}.{namespace}.internal")
 
 
+def hop_service(gateway: str) -> str:
+    """Return the name of the Service that leads the proxies of an istiod to the hop of a *gateway*.
+
+    They dial port 15008 of any gateway, whatever port it lists. So they cannot call the replicas directly.
+    """
+    return f"{gateway[:59]}-hop"
+
+
+def port_of_link(link: str) -> int:
+    """Return the port of that Service which Envoys get for a *link*.
+
+    Envoy keeps only the first of two equal addresses, so with one port other peers would lose their weight.
+    """
+    return 20_000 + xxhash.xxh32_intdigest(link.encode()) % 40_000
+
+
 def is_hop(gateway: GatewayAddress) -> bool:
     destination = gateway.destination
     return isinstance(destination, NamespacedHostname) and destination.hostname.startswith(_PREFIX)
 
 
 class HopAddress(GatewayAddress, frozen=True):
-    """What ztunnels get in place of the address `direct`. Istiod's proxies still call that one."""
+    """What ztunnels get in place of the address `direct`. In mode split, Envoys still call that one."""
 
     direct: GatewayAddress
 
@@ -41,6 +57,7 @@ class HopCallers(Record, frozen=True):
 
     trust_domain: str
     issuers: tuple[str, ...]  # SHA-256 (hex) of the CAs' public keys
+    are_named: bool = False  # the hop tells the peer's gateway who calls, which matters for waypoints
 
 
 class HopRelay(Record, frozen=True):
@@ -70,9 +87,11 @@ class HopRoute(Record, frozen=True, cache_hash=True):
     choices: tuple[HopChoice, ...]
     # For callers in a region, or in a region and zone, if the name prefers these. The first match counts.
     by_place: tuple[tuple[tuple[str, ...], tuple[HopChoice, ...]], ...] = ()
+    # For waypoints and ingress gateways, if they differ from ztunnels. Without a choice, a caller is refused.
+    of_envoys: tuple[HopChoice, ...] | None = None
 
     @property
     def attempts(self) -> set[tuple[str, ...]]:
         """All sequences of attempts that the route needs."""
         near = (choice for _, choices in self.by_place for choice in choices)
-        return {choice.attempts for choice in (*self.choices, *near)}
+        return {choice.attempts for choice in (*self.choices, *near, *(self.of_envoys or ()))}

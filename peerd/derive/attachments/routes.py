@@ -57,6 +57,7 @@ class TrafficObject(Record, frozen=True):
     rules: tuple[RouteRule, ...] = ()
     leaves_ready_pods: bool = False  # it can move requests away from Pods that are ready
     subsets_by_place: tuple[str, ...] = ()  # the subsets that ask only where a Pod runs
+    chooses_cluster: bool = False  # it needs Envoy's own choice of an endpoint to hold
 
     @property
     def backends(self) -> tuple[Backend, ...]:
@@ -71,15 +72,22 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
     head = kind, str(obj.key), obj.metadata.creation_timestamp
     if kind == "DestinationRule":
         policy = spec.get("trafficPolicy", {})
+        policies = (policy, *policy.get("portLevelSettings", ()))
         leaves = any(
             "outlierDetection" in each or "localityLbSetting" in each.get("loadBalancer", ())
-            for each in (policy, *policy.get("portLevelSettings", ()))
+            for each in policies
         )
         target = Place(HOSTNAME, namespace, _full(spec.get("host", ""), namespace, domain))
         subsets = spec.get("subsets", ())
         by_place = tuple(s.get("name", "") for s in subsets if _PLACES.issuperset(s.get("labels", ())))
+        is_sticky = any("consistentHash" in settings.get("loadBalancer", ()) for settings in policies)
         return TrafficObject(
-            *head, "spec.host", (target,), leaves_ready_pods=leaves, subsets_by_place=by_place
+            *head,
+            "spec.host",
+            (target,),
+            leaves_ready_pods=leaves,
+            subsets_by_place=by_place,
+            chooses_cluster=leaves or is_sticky or bool(by_place),
         )
     if kind == "VirtualService":
         hosts = spec.get("hosts", ()) if "mesh" in (spec.get("gateways") or ["mesh"]) else ()

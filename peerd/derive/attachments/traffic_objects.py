@@ -29,6 +29,11 @@ class TrafficObjects:
         self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
         # The routes that lead to subsets of a host, also those of ingress gateways.
         self.to_subsets = engine.index("routes by host of their subsets", objects, _hosts_of_subsets)
+        self._choosing = engine.index(
+            "rules that choose the cluster",
+            objects,
+            lambda _key, rule: [rule.targets[0].name] if rule.chooses_cluster else [],
+        )
         self.diagnostics = engine.derive_many("routes that global names lack", scoped, self._check)
 
     def of(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
@@ -41,6 +46,17 @@ class TrafficObjects:
         namespaces = dict.fromkeys((namespace, *of_waypoints, self._mesh.of(ctx).config.root_namespace))
         targets = (own, *(target for each in namespaces for target in host_targets(host, each)))
         return list(dict.fromkeys(each for target in targets for each in ctx.find(self._by_target, target)))
+
+    def that_chooses_cluster(self, ctx: Context, namespace: str, host: str) -> TrafficObject | None:
+        """Return such a DestinationRule. One for exactly this *host* may be beside any ingress gateway."""
+        namespaces = namespace, self._mesh.of(ctx).config.root_namespace
+        rules = (
+            rule
+            for target in host_targets(host, namespace)
+            for rule in ctx.find(self._choosing, target.name)
+            if target.name == host or rule.targets[0].namespace in namespaces
+        )
+        return next(rules, None)
 
     def _read(self, _ctx: Context, name: str, obj: Attached) -> TrafficObject | None:
         kind = name.partition("/")[0]

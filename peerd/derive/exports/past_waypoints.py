@@ -8,6 +8,9 @@ their requests (peer_waypoints.py).
 Waypoints and gateways learn of a grant at different times. A waypoint that spreads without one enters ours,
 which may send the request back. Each such circle has a step from a greater cluster id to a smaller one, so
 the gateway refuses those steps alone. That rule holds before and after a grant, and needs no order of events.
+
+A waypoint that comes through a local hop is judged in the same way: that cluster's gateway names it. Our own
+waypoint comes back through our hop when a peer fails, and passes too.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,6 +21,7 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.gateways.gateway_endpoints import Member, places
+from peerd.derive.hop.links import HopLinks
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -27,7 +31,7 @@ from peerd.derive.workloads.endpoints import takes_names
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.audience import Audience
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import FederatedService, count_healthy
+from peerd.model.federation import FederatedService, PeerInfo, PeerView, count_healthy
 from peerd.model.gateway_config import PAST_WAYPOINT, GatewayCluster, GatewayEndpoints, RefusedWaypoint
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.protection import grant_for
@@ -39,24 +43,34 @@ class _Passage(Record, frozen=True):
     endpoints: dict[str, GatewayEndpoints]
     problems: dict[str, Diagnostic]
     grants: dict[str, tuple[int, ...]]  # by `<namespace>/<name>`
+    returns: dict[str, bool]  # likewise
 
 
 class PastWaypoints:
-    """Envoy clusters and endpoints, by name, for the services that have a waypoint here and in a peer."""
+    """Envoy clusters and endpoints, by name, for the services that have a waypoint here and in a peer.
 
-    def __init__(self, engine: Engine, given: GivenWorkloads, exports: Summaries) -> None:
+    With a local hop, one here is enough. `returns` has the services whose own waypoint may pass then.
+    """
+
+    def __init__(self, engine: Engine, given: GivenWorkloads, exports: Summaries, hop: HopLinks) -> None:
         self._mesh = given.mesh
         self._cluster = given.settings.cluster_id
         self._names = names = given.global_services
         self._exports = exports
+        self._info = given.info.table
         self._imports = engine.index("imports behind a waypoint", names.imports, _if_behind_waypoint)
-        guarded = engine.derive_many("services with two waypoints", self._imports, self._own)
+        self._gateways = engine.derive("identities of peers' gateways", given.inputs.views, _gateway_of_peer)
+        self._our_hop = engine.derive("identity of our hop", hop.table, self._own_gateway)
+        guarded = engine.derive_many(
+            "services with a way past", names.scoped, self._own, joined=(self._imports,)
+        )
         self._pods = engine.index_of("Pods behind two waypoints", given.workloads, _names_of, wanted=guarded)
         table = engine.derive("ways past waypoints", guarded, self._passage)
         self.clusters = engine.derive_many("clusters past waypoints", table, lambda _c, _k, way: way.clusters)
         self.endpoints = engine.derive_many("Pods past waypoints", table, lambda _c, _k, way: way.endpoints)
         self.diagnostics = engine.derive_many("waypoints in series", table, lambda _c, _k, way: way.problems)
         self._grants = engine.derive_many("grants to waypoints", table, lambda _c, _k, way: way.grants)
+        self.returns = engine.derive_many("ways back from the hop", table, lambda _c, _k, way: way.returns)
 
     def add_to(
         self, engine: Engine, offers: Collection[str, FederatedService]
@@ -72,9 +86,12 @@ class PastWaypoints:
         told = replace(offer.protection, spreads=True, grants=grants, restricted=audience is not None)
         return replace(offer, protection=told)
 
-    def _own(self, ctx: Context, service: str, _imports: object) -> dict[str, ScopedService]:
-        scoped = ctx.get(self._names.scoped, service)
-        return {scoped.info.key: scoped} if scoped is not None and scoped.waypoint else {}
+    def _own_gateway(self, ctx: Context, _key: str, _links: object) -> str | None:
+        return _gateway_of(ctx.get(self._info, ONLY))
+
+    def _own(self, ctx: Context, _service: str, scoped: ScopedService) -> dict[str, ScopedService]:
+        is_needed = scoped.waypoint and (ctx.same(self._imports) or ctx.get(self._our_hop, ONLY))
+        return {scoped.info.key: scoped} if is_needed else {}
 
     def _passage(self, ctx: Context, key: str, scoped: ScopedService) -> _Passage | None:
         export = ctx.get(self._exports.table, str(scoped.info.object))
@@ -105,9 +122,16 @@ class PastWaypoints:
         ]
         if len(reached) < len(served):
             alike.clear()  # only our waypoint reaches all endpoints
-        audience = Audience(self._exports.audiences.among(ctx, alike).clusters)
+        audience, our_hop = self._exports.audiences.among(ctx, alike), ctx.get(self._our_hop, ONLY)
+        hops = set(self._hops(ctx, imports))
+        if our_hop and audience.own_issuer and waypoints and len(reached) == len(served):
+            hops.add((our_hop, audience.own_issuer))
+        else:
+            audience = Audience(audience.clusters)
         grants = sorted(grant_for(cluster, identity) for cluster in audience.names for identity in waypoints)
-        way = _Passage({}, {}, {}, {export.resource_name: tuple(grants)})
+        way = _Passage({}, {}, {}, {export.resource_name: tuple(grants)}, {})
+        if audience.own_issuer:
+            way.returns[export.resource_name] = True
         ungranted = [imported for imported in imports if imported.origin.cluster not in audience.names]
         refused = sorted(self._refused(ctx, export, ungranted, digest))
         if others := tuple(sorted({imported.origin.cluster for imported in ungranted})):
@@ -131,11 +155,19 @@ class PastWaypoints:
                     name,
                     audience,
                     waypoints=tuple(sorted(waypoints)),
+                    hops=tuple(sorted(hops)),
                     refused=tuple(
                         caller for caller in refused if caller.hides_callers or host == export.local_host
                     ),
                 )
         return way
+
+    def _hops(self, ctx: Context, imports: list[Import]) -> Iterator[tuple[str, str]]:
+        """Yield the identity and the CA of the gateways of *imports*."""
+        links = {imported.origin.cluster: imported.origin.peer for imported in imports}
+        for peer in self._exports.audiences.among(ctx, set(links)).clusters:
+            if identity := ctx.get(self._gateways, links[peer.cluster]):
+                yield identity, peer.issuer
 
     def _refused(
         self, ctx: Context, export: FederatedService, imports: list[Import], digest: int
@@ -158,6 +190,16 @@ class PastWaypoints:
                     for issuer in issuers
                     for uri in theirs.identities
                 )
+
+
+def _gateway_of_peer(_ctx: Context, _link: str, view: PeerView) -> str | None:
+    return _gateway_of(view.info)
+
+
+def _gateway_of(info: PeerInfo | None) -> str | None:
+    if info is None or not info.gateway_service_account:
+        return None
+    return f"spiffe://{info.trust_domain}/ns/{info.gateway_namespace}/sa/{info.gateway_service_account}"
 
 
 def _if_behind_waypoint(key: tuple[str, str], imported: Import) -> Iterable[str]:

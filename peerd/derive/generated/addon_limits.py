@@ -44,6 +44,7 @@ class AddonLimits:
         self._steering = calls.steering.table
         self._scope = IstiodScope(given)
         self._gateways = given.gateways
+        self._hops = calls.hop.entrances
         labelled = engine.filter(
             "Services with the label for ingress",
             (given.inputs.services,),
@@ -74,7 +75,7 @@ class AddonLimits:
         """Report dead addresses if ztunnels use the link, and not the gateway in the mirror (networks.py)."""
         gateways = self._gateways.present(ctx, key, remote_network(link, ctx.get(self._inputs.views, key)))
         best = healthiest(gateways)
-        if all(gateway.address.hbone_mtls_port == HBONE_PORT for gateway in best):
+        if ctx.get(self._hops, key) or all(gateway.address.hbone_mtls_port == HBONE_PORT for gateway in best):
             return {}
         dead = {way.value for way in gateways if way.health is Health.FAILING and way not in best}
         dead &= {address.value for address in link.spec.addresses}

@@ -2,7 +2,7 @@
 
 istiod gives a ServiceEntry no endpoints of a mirror, so these become WorkloadEntries. While another peer has
 the name too, an entry is in a network whose gateway leaves the mirror when the peer fails. The entry then
-stays as it is, so a fail-over needs no write.
+stays as it is, so a fail-over needs no write. Behind a local hop, not even the gateway changes.
 """
 
 from collections.abc import Sequence
@@ -36,6 +36,7 @@ class PeerEntries:
         self._gateways = given.gateways
         self._routing = calls.routing
         self._behind = calls.nearness.behind
+        self._hop = calls.hop_names.table
         self._switched_off = switched_off
         self._with_rivals = engine.derive(
             "names in several peers",
@@ -70,9 +71,15 @@ class PeerEntries:
     def _workload(self, ctx: Context, imported: Import, name: ServicePorts) -> Workload:
         origin, key = imported.origin, name.service
         weight, is_steered = self._weight(ctx, imported, key)
-        is_switched = ctx.get(self._with_rivals, key) is not None
+        hop = ctx.get(self._hop, key)
+        if hop is not None and origin.peer in hop.links:
+            is_switched = bool(hop.obstacle)  # only the private network leads to the hop
+        else:
+            hop, is_switched = None, ctx.get(self._with_rivals, key) is not None
         is_off = is_switched and ctx.get(self._switched_off, origin.cluster) is not None
-        if is_off and weight:
+        if hop is not None and hop.is_steady:
+            weight, is_steered = 1, True
+        elif is_off and weight:
             is_switched = False  # no healthier peer takes the calls of this name
         elif is_off or self._routing.own(ctx, imported.service.resource_name, key) is Reason.SERVING:
             # No call uses the entry now, so it need not follow the peer's health.

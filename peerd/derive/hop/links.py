@@ -9,12 +9,13 @@ from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.problems import keyed
 from peerd.limits import HOP_LINKS, hit
 from peerd.model.address import NamespacedHostname
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.gateway_config import GatewayListener, ListenerKind, is_older_envoy
-from peerd.model.hop import HOP_PORT, HOP_PORT_NAME, HopCallers, hop_host
+from peerd.model.hop import HOP_PORT, HOP_PORT_NAME, HopCallers, hop_host, port_of_link
 from peerd.model.keys import GATEWAY_NAME, ISSUERS, LOCAL_HOP
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
@@ -41,7 +42,8 @@ def wants_hop(gateway: Gateway) -> bool:
 class HopLinks:
     """`gateways` has our Gateways that listen on the hop's port.
 
-    While there is one, `table` and `callers` have a record under `ONLY`.
+    While there is one, `table` and `callers` have a record under `ONLY`. In mode addon, `services` has the
+    ports of its Service.
     """
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
@@ -56,6 +58,7 @@ class HopLinks:
         self.table.common = True  # every import reads it
         self.callers = engine.derive("callers of the hop", self._all, self._callers)
         self.listeners = engine.derive_many("listeners of the hop", self.gateways, _listeners)
+        self.services = engine.derive("Services of the hop", self.gateways, self._ports)
         self.diagnostics = (
             engine.derive_many("gateways that get no hop", given.info.gateways, self._check_gateways),
             engine.derive_many(
@@ -76,13 +79,18 @@ class HopLinks:
         return {
             str(each.key): each
             for each in gateways
-            if is_own(each) and (_asks(each) or self.pods(ctx, each)) and self._refusal(each) is None
+            if is_own(each)
+            and (_asks(each) or self.pods(ctx, each))
+            and self._refusal(each, gateways[0]) is None
         }
 
-    def _refusal(self, gateway: Gateway) -> Diagnostic | None:
+    def _refusal(self, gateway: Gateway, first: Gateway) -> Diagnostic | None:
         where = f"Gateway/{gateway.key}", LOCAL_HOP.field
-        if not self._settings.mode.serves_ztunnels:
+        mode = self._settings.mode
+        if not (mode.serves_ztunnels or mode.has_mirrors):
             return HopProblem.HopBesideIstiod(*where)
+        if mode.has_mirrors and gateway.key != first.key:
+            return HopProblem.HopOnOtherGateway(*where, str(first.key))
         if is_older_envoy(self._settings.envoy_image, _OLDEST_ENVOY):
             return HopProblem.HopEnvoyTooOld(*where, _OLDEST_ENVOY)
         return HopProblem.HopPortTaken(*where, HOP_PORT) if _has_port(gateway) else None
@@ -103,11 +111,16 @@ class HopLinks:
         for gateway in gateways:
             if service := ctx.get(self._inputs.services, str(gateway.key)):
                 issuers.update(ISSUERS.read(service.metadata))
-        return HopCallers(self._mesh.of(ctx).identity_domain, tuple(sorted(issuers - {""})))
+        domain = self._mesh.of(ctx).identity_domain
+        return HopCallers(domain, tuple(sorted(issuers - {""})), are_named=self._settings.mode.has_mirrors)
+
+    def _ports(self, ctx: Context, _key: str, _gateway: Gateway) -> tuple[int, ...] | None:
+        links = ctx.get(self.table, ONLY) if self._settings.mode.has_mirrors else None
+        return None if links is None else (HBONE_PORT, *sorted(set(map(port_of_link, links.known))))
 
     def _check_gateways(self, ctx: Context, _key: str, own: tuple[Gateway, ...]) -> dict[str, Diagnostic]:
         links, asking = ctx.get(self.table, ONLY), list(filter(_asks, own))
-        problems = list(filter(None, map(self._refusal, asking)))
+        problems = [problem for gateway in asking if (problem := self._refusal(gateway, own[0]))]
         if links is not None and links.too_many:
             where = f"Gateway/{asking[0].key}"
             problems.append(HopProblem.HopTooManyLinks(where, LOCAL_HOP.field, HOP_LINKS.value))

@@ -1,4 +1,4 @@
-"""The Pods that run the local hop."""
+"""The Pods that run the local hop, and in mode addon the Service in front of them."""
 
 import msgspec
 
@@ -6,13 +6,15 @@ from peerd.derive.given import Given
 from peerd.derive.hop.links import HopLinks, wants_hop
 from peerd.derive.imports.entrances import hbone_port
 from peerd.derive.imports.health import address_text
+from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.problems import keyed
-from peerd.model.address import GatewayAddress, Locality, NetworkAddress, ip_text
+from peerd.model.address import GatewayAddress, Locality, NetworkAddress, ip_text, parse_ip
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
-from peerd.model.hop import HOP_PORT
+from peerd.model.hop import HOP_PORT, HOP_PORT_NAME, hop_service
 from peerd.model.keys import LOCAL_HOP
 from peerd.model.kube.gateway import Gateway
 from peerd.model.printable import some
@@ -30,61 +32,111 @@ class Replica(Record, frozen=True):
     hbone_port: int
 
 
+class _Hop(Record, frozen=True):
+    replicas: tuple[Replica, ...]
+    service: NetworkGateway | None
+
+    @property
+    def silent(self) -> list[str]:
+        return [replica.pod for replica in self.replicas if replica.gateway.health is Health.FAILING]
+
+    @property
+    def fault_of_service(self) -> str:
+        """Only Kubernetes can take a replica out of the Service. Until then, no call may use that."""
+        if self.service is None:
+            return f"is missing, or does not lead port {HBONE_PORT} to the gateway's port {HOP_PORT_NAME}"
+        if self.silent:
+            return f"includes {some(self.silent)}, where probes get no answer"
+        return "does not answer probes" if self.service.health is Health.FAILING else ""
+
+
 class Replicas:
-    """`usable` has, under `ONLY`, the replicas that get calls. `probed` has the form of `Commit.paths`."""
+    """`probed` has the form of `Commit.paths`.
+
+    Under `ONLY`, `usable` has the replicas that get calls, and `service` has their Service while that works.
+    """
 
     def __init__(self, engine: Engine, given: Given, *, links: HopLinks) -> None:
         self._mesh = given.mesh
         self._inputs = given.inputs
         self._links = links
+        self._needs_service = given.settings.mode.has_mirrors
         ready = engine.derive(
             "ready replicas of hops", links.gateways, self._ready, joined=(given.inputs.probes,)
         )
         self.probed = engine.derive_many("probed replicas of hops", ready, _probed)
-        every = engine.index("all replicas of hops", ready, lambda _key, _replicas: (ONLY,))
+        every = engine.index("all replicas of hops", ready, lambda _key, _hop: (ONLY,))
         self.usable = engine.derive("usable replicas of hops", every, _usable)
-        self.diagnostics = engine.derive_many("hops without replicas", ready, _check)
+        self.service = engine.derive("usable Service of the hop", every, _usable_service)
+        self.diagnostics = engine.derive_many("hops without replicas", ready, self._check)
 
-    def _ready(self, ctx: Context, _key: str, gateway: Gateway) -> tuple[Replica, ...] | None:
+    def _ready(self, ctx: Context, _key: str, gateway: Gateway) -> _Hop | None:
         if not wants_hop(gateway):
             return None
+        replicas = tuple(
+            Replica(
+                pod.name,
+                self._entrance(ctx, gateway, pod.addresses[0], HOP_PORT),
+                ctx.get(self._inputs.localities, pod.node),
+                hbone_port(gateway),
+            )
+            for pod in self._links.pods(ctx, gateway)
+            if pod.healthy and not pod.terminating
+        )
+        return _Hop(replicas, self._service(ctx, gateway) if self._needs_service else None)
+
+    def _service(self, ctx: Context, gateway: Gateway) -> NetworkGateway | None:
+        meta = gateway.metadata
+        service = ctx.get(self._inputs.services, f"{meta.namespace}/{hop_service(meta.name)}")
+        if service is None or (address := parse_ip(service.spec.cluster_ip)) is None:
+            return None
+        if all((port.port, port.target_port) != (HBONE_PORT, HOP_PORT_NAME) for port in service.spec.ports):
+            return None
+        return self._entrance(ctx, gateway, address, HBONE_PORT)
+
+    def _entrance(self, ctx: Context, gateway: Gateway, address: bytes, port: int) -> NetworkGateway:
         mesh, probed = self._mesh.of(ctx), ctx.same(self._inputs.probes) or Probed()
-        health = {each.address: each.health for each in probed.addresses}
-        replicas = []
-        for pod in self._links.pods(ctx, gateway):
-            if pod.healthy and not pod.terminating:
-                hop = NetworkGateway(
-                    network=mesh.network,
-                    address=GatewayAddress(NetworkAddress(mesh.network, pod.addresses[0]), HOP_PORT),
-                    namespace=pod.shape.namespace,
-                    service_account=pod.service_account,
-                    trust_domain="" if mesh.identity_domain == "cluster.local" else mesh.identity_domain,
-                    gateway=gateway.key,
-                    value=ip_text(pod.addresses[0]),
-                )
-                hop = msgspec.structs.replace(hop, health=health.get(address_text(hop), Health.GOOD))
-                locality = ctx.get(self._inputs.localities, pod.node)
-                replicas.append(Replica(pod.name, hop, locality, hbone_port(gateway)))
-        return tuple(replicas)
+        hop = NetworkGateway(
+            network=mesh.network,
+            address=GatewayAddress(NetworkAddress(mesh.network, address), port),
+            namespace=gateway.metadata.namespace,
+            service_account=gateway_service_account(gateway),
+            trust_domain="" if mesh.identity_domain == "cluster.local" else mesh.identity_domain,
+            gateway=gateway.key,
+            value=ip_text(address),
+        )
+        health = {result.address: result.health for result in probed.addresses}
+        return msgspec.structs.replace(hop, health=health.get(address_text(hop), Health.GOOD))
+
+    def _check(self, _ctx: Context, key: str, hop: _Hop) -> dict[str, Diagnostic]:
+        where = f"Gateway/{key}", LOCAL_HOP.field
+        if not hop.replicas:
+            problem = HopProblem.HopHasNoReplica(*where, HOP_PORT)
+        elif self._needs_service and hop.fault_of_service:
+            name = hop_service(key.partition("/")[2])
+            problem = HopProblem.HopServiceUnusable(*where, name, hop.fault_of_service)
+        elif hop.silent:
+            problem = HopProblem.HopReplicaSilent(*where, some(hop.silent), HOP_PORT)
+        else:
+            return {}
+        return keyed((problem,), "hop replicas")
 
 
-def _probed(
-    _ctx: Context, key: str, replicas: tuple[Replica, ...]
-) -> dict[tuple[str, str, str], NetworkGateway]:
+def _probed(_ctx: Context, key: str, hop: _Hop) -> dict[tuple[str, str, str], NetworkGateway]:
     namespace, _, name = key.partition("/")
-    return {(namespace, name, address_text(each.gateway)): each.gateway for each in replicas}
+    entrances = filter(None, (hop.service, *(replica.gateway for replica in hop.replicas)))
+    return {(namespace, name, address_text(entrance)): entrance for entrance in entrances}
 
 
-def _usable(_ctx: Context, _key: str, by_gateway: tuple[tuple[Replica, ...], ...]) -> tuple[Replica, ...]:
-    replicas = [each for group in by_gateway for each in group]
-    best = min([Health.RECOVERING, *(each.gateway.health for each in replicas)])
-    return tuple(each for each in replicas if each.gateway.health is best)
+def _usable(_ctx: Context, _key: str, hops: tuple[_Hop, ...]) -> tuple[Replica, ...]:
+    replicas = [replica for hop in hops for replica in hop.replicas]
+    best = min([Health.RECOVERING, *(replica.gateway.health for replica in replicas)])
+    return tuple(replica for replica in replicas if replica.gateway.health is best)
 
 
-def _check(_ctx: Context, key: str, replicas: tuple[Replica, ...]) -> dict[str, Diagnostic]:
-    where = f"Gateway/{key}", LOCAL_HOP.field
-    if not replicas:
-        return keyed((HopProblem.HopHasNoReplica(*where, HOP_PORT),), "hop replicas")
-    if silent := [each.pod for each in replicas if each.gateway.health is Health.FAILING]:
-        return keyed((HopProblem.HopReplicaSilent(*where, some(silent), HOP_PORT),), "hop replicas")
-    return {}
+def _usable_service(_ctx: Context, _key: str, hops: tuple[_Hop, ...]) -> NetworkGateway | None:
+    """Health is left out, so that the end of a recovery does not derive all names again."""
+    service = hops[0].service
+    if service is None or not hops[0].replicas or hops[0].fault_of_service:
+        return None
+    return msgspec.structs.replace(service, health=Health.GOOD)

@@ -17,6 +17,7 @@ from peerd.derive.imports.network_gateways import gateway_workload, remote_netwo
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SAME_ZONE
+from peerd.derive.names.global_names import GlobalName
 from peerd.model.address import NetworkMode, Port, Service, ServicePorts, Workload
 from peerd.model.federation import NetworkGateway
 from peerd.model.hop import HOP_PORT, OWN_CLUSTER, HopRelay, HopTarget, hop_host
@@ -29,12 +30,14 @@ _HEAVY = 4_000_000_000  # so that a caller in another network does not choose a 
 class Targets:
     """`table` has the hop's targets, by the key of their link. `addresses` are for ztunnels.
 
-    `relay` is for peerd itself, and has at most one record.
+    `relay` is for peerd itself, and has at most one record. `known` has the keys of `table`, and `names` the
+    names that need a route. In mode addon, `entrances` has the hop's Service for each link that uses it now.
     """
 
     def __init__(self, engine: Engine, given: GivenNames, links: HopLinks, replicas: Replicas) -> None:
         self._cluster = given.settings.cluster_id
-        self._links = links
+        self._needs_service = given.settings.mode.has_mirrors
+        self.links = links
         self._replicas = replicas
         self._gateways = given.gateways
         self._views = given.inputs.views
@@ -51,6 +54,18 @@ class Targets:
             "the hop for ztunnels", remote, self._addresses, joined=(given.inputs.views,)
         )
         self.relay = engine.derive("the hop for peerd", links.table, self._relay)
+        self.known = engine.derive("which targets the hop has", self.table, lambda _ctx, _key, _target: True)
+        self.names = engine.derive("names of the hop", given.global_services.names, self._imported)
+        self.entrances = engine.derive(
+            "the hop for istiod", remote, self._entrance, joined=(given.inputs.views,)
+        )
+
+    def _imported(self, ctx: Context, _key: str, name: GlobalName) -> GlobalName | None:
+        return name if name.peers and ctx.get(self.links.table, ONLY) is not None else None
+
+    def _entrance(self, ctx: Context, link: str, _gateways: object) -> NetworkGateway | None:
+        is_used = self.links.host(ctx, link) and self._serving(ctx)
+        return ctx.get(self._replicas.service, ONLY) if is_used else None
 
     def _relay(self, ctx: Context, _key: str, links: Links) -> HopRelay:
         hosts: set[str] = set()
@@ -63,7 +78,7 @@ class Targets:
         return HopRelay({(each.value, HOP_PORT): str(each.identity) for each in hops}, tuple(sorted(hosts)))
 
     def _remote(self, ctx: Context, key: str, link: Gateway) -> tuple[NetworkGateway, ...] | None:
-        links = ctx.get(self._links.table, ONLY)
+        links = ctx.get(self.links.table, ONLY)
         if links is None or key not in links.known:
             return None
         network = remote_network(link, ctx.same(self._views))
@@ -105,8 +120,10 @@ class Targets:
 
     def _serving(self, ctx: Context) -> tuple[Replica, ...]:
         """A new peerd may not know a peer's services yet. Ztunnels keep them, but the hop does not (D13)."""
-        view, callers = ctx.same(self._views), ctx.get(self._links.callers, ONLY)
+        view, callers = ctx.same(self._views), ctx.get(self.links.callers, ONLY)
         if view is None or view.info is None or callers is None or not callers.issuers:
+            return ()
+        if self._needs_service and ctx.get(self._replicas.service, ONLY) is None:
             return ()
         return ctx.get(self._replicas.usable, ONLY) or ()
 

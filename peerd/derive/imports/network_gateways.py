@@ -9,10 +9,11 @@ import msgspec
 
 from peerd.derive.addresses import parse_address
 from peerd.derive.given import Given
-from peerd.derive.imports.entrances import Entrances, find_entrances, is_automatic
+from peerd.derive.imports.entrances import Entrances, find_entrances, hbone_port, is_automatic
 from peerd.derive.imports.health import LinkHealth, address_text, link_health, with_health
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY, MeshFacts
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.address import GatewayAddress, NamespacedHostname, NetworkAddress, Workload, WorkloadType
@@ -251,11 +252,13 @@ class NetworkGateways:
         )
 
     def _find_gateways(self, ctx: Context, gateway: Gateway, *, spare: bool) -> tuple[NetworkGateway, ...]:
-        # Istiod knows only the Gateway, not the data from its peer.
-        view = None if self._beside_istiod else ctx.same(self._views)
-        entrances = ctx.same(self.entrances)
+        view, entrances = ctx.same(self._views), ctx.same(self.entrances)
         if entrances is None:
             return ()
+        # Istiod knows only the Gateway, not the data from its peer. But on port 15008, a mirror replaces it.
+        is_replaced = self._settings.mode.has_mirrors and hbone_port(gateway) == HBONE_PORT
+        if self._beside_istiod and (gateway.metadata.labels.get(keys.NETWORK) or not is_replaced):
+            view = None
         return network_gateways(gateway, view, self._mesh.of(ctx), entrances, spare=spare)
 
     def _gateways(

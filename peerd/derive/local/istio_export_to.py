@@ -5,11 +5,13 @@ from collections.abc import Sequence
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.key import Metadata
 from peerd.model.key_values import split_list
-from peerd.model.keys import ISTIO_EXPORT_TO
+from peerd.model.keys import GENERATED_LABEL, ISTIO_EXPORT_TO
 from peerd.model.problems.services import ServiceProblem
 
 
 def check_annotation(where: str, meta: Metadata) -> tuple[Diagnostic, ...]:
+    if GENERATED_LABEL in meta.labels:
+        return ()
     namespaces = split_list(ISTIO_EXPORT_TO.text(meta))
     return check_export_to(where, ISTIO_EXPORT_TO.field, namespaces)
 

@@ -51,7 +51,7 @@ class Mirrors:
         self._mesh = given.mesh
         self._flags = given.inputs.istiod
         self._exports = calls.exports
-        self.networks = networks = MirrorNetworks(engine, given)
+        self.networks = networks = MirrorNetworks(engine, given, calls)
         targets = Targets(engine, given, detours).table
         portions = Portions(engine, given, calls, targets=targets, workloads=workloads)
         near = NearPods(engine, given, portions.table)
@@ -77,7 +77,7 @@ class Mirrors:
         target, service = portion.target, portion.target.service
         key = portion.cluster, "services", target.namespace, target.name
         if not portion.is_direct:
-            return {key: service, **FarPods(portion, self._mesh.of(ctx).network).objects}
+            return {key: service, **FarPods(portion.shown, self._mesh.of(ctx).network).objects}
         ports = tuple(replace(port, target=port_name(port.number)) for port in service.ports)
         return {key: replace(service, ports=ports)}
 

@@ -1,7 +1,8 @@
 """The networks and gateways of each mirror. Only addresses that answer probes are in it.
 
 A link is a gateway for istiod too, but with all its addresses, and for all clusters of its network. So a peer
-gets network names of its own wherever istiod would otherwise use the link.
+gets network names of its own wherever istiod would otherwise use the link. With a local hop, the gateway of
+`private_network` is the hop's Service.
 """
 
 from collections.abc import Iterator, Sequence
@@ -11,12 +12,15 @@ from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.health import LinkHealth, healthiest
 from peerd.derive.imports.network_gateways import remote_network
 from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.generated_names import label_value
 from peerd.derive.problems import keyed, some_of
+from peerd.derive.routing.calls import Calls
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
+from peerd.model.hop import port_of_link
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mirror import ENVOYS, SIDECARS, ZTUNNELS, Mirror, MirrorGateway, MirrorKey
 from peerd.model.problems.addon import AddonProblem
@@ -45,23 +49,26 @@ class _Peer(Record, frozen=True):
     health: Health
     sidecar_port: int
     is_avoided: bool
+    hop: NetworkGateway | None
 
     @property
     def network_of_ztunnels(self) -> str:
         """For ztunnels, istiod ignores the port of a mirror's gateway. Another port needs the link."""
         ports = {gateway.address.hbone_mtls_port for gateway in self.gateways}
-        return private_network(self.cluster) if ports == {HBONE_PORT} else self.network
+        return private_network(self.cluster) if self.hop or ports == {HBONE_PORT} else self.network
 
 
 class MirrorNetworks:
     """`mirrors` is keyed by link. `of_ztunnels` has a network, and `switched_off` a record, by cluster."""
 
-    def __init__(self, engine: Engine, given: GivenNames) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, calls: Calls) -> None:
         self._mesh = given.mesh
         self._views = given.inputs.views
         self._gateways = gateways = given.gateways
+        self._hops = calls.hop.entrances
+        self._bypassed = calls.hop_names.bypassed
         links = engine.derive(
-            "peers of links", gateways.remote, self._peer, joined=(self._views, gateways.health)
+            "peers of links", gateways.remote, self._peer, joined=(self._views, gateways.health, self._hops)
         )
         self.mirrors = engine.derive("mirrors", links, lambda _c, _k, to: Mirror(to.cluster, to.is_avoided))
         by_cluster = engine.index(
@@ -82,7 +89,11 @@ class MirrorNetworks:
         by_network = engine.index(
             "peers by network", peers, lambda _key, peer: [peer.network] if peer.gateways else []
         )
-        self.diagnostics = engine.derive_many("networks with several peers", by_network, _check_network)
+        self.diagnostics = engine.union(
+            "problems of networks",
+            engine.derive_many("networks with several peers", by_network, _check_network),
+            engine.derive_many("gateways on other ports", peers, self._check_port),
+        )
 
     def _peer(self, ctx: Context, link: str, gateway: Gateway) -> _Peer | None:
         view = ctx.same(self._views)
@@ -106,11 +117,21 @@ class MirrorNetworks:
             health=health,
             sidecar_port=0 if info is None else info.sidecar_port,
             is_avoided=health is Health.FAILING or not remaining_share(gateway, info),
+            hop=ctx.same(self._hops),
         )
 
     def _is_outdone(self, ctx: Context, _cluster: str, peer: _Peer) -> bool | None:
+        if peer.hop and not ctx.get(self._bypassed, ONLY):
+            return None  # no entry needs the switch, which would cost istiod a full push
         better = (health for health in Health if health < peer.health)
         return any(ctx.get(self._healths, health) is not None for health in better) or None
+
+    def _check_port(self, ctx: Context, _cluster: str, peer: _Peer) -> dict[str, Diagnostic]:
+        ports = {gateway.address.hbone_mtls_port for gateway in peer.gateways} - {HBONE_PORT}
+        if not ports or (peer.hop and not ctx.get(self._bypassed, ONLY)):
+            return {}
+        where = f"Gateway/{peer.link}", "spec.listeners"
+        return keyed([AddonProblem.EnvoysDialOtherPort(*where, peer.cluster, min(ports))])
 
     def _objects(self, ctx: Context, cluster: str, peer: _Peer) -> dict[MirrorKey, MirrorGateway]:
         """Istiod tells the gateways of all clusters apart by name and address."""
@@ -123,19 +144,28 @@ class MirrorNetworks:
         if peer.sidecar_port:
             ways.append((sidecar_network(cluster), SIDECARS))
         return {
-            (cluster, "gateways", peer.gateways[0].namespace, f"{network}.{callers}.{way.port}"): way
+            (cluster, "gateways", namespace, f"{network}.{callers}.{way.port}"): way
             for network, callers in ways
-            for way in _by_port(peer, network, callers)
+            for namespace, way in _by_port(peer, network, callers)
         }
 
 
-def _by_port(peer: _Peer, network: str, callers: str) -> Iterator[MirrorGateway]:
+def _by_port(peer: _Peer, network: str, callers: str) -> Iterator[tuple[str, MirrorGateway]]:
+    """Yield the gateways, each with the namespace of its account."""
+    if (hop := peer.hop) and network == private_network(peer.cluster):
+        port = HBONE_PORT if callers == ZTUNNELS else port_of_link(peer.link)
+        yield hop.namespace, MirrorGateway(network, (hop.value,), port, hop.service_account, callers)
+        return
     addresses: dict[int, set[str]] = {}
     for gateway in peer.gateways:
         port = peer.sidecar_port if callers == SIDECARS else gateway.address.hbone_mtls_port
         addresses.setdefault(port, set()).add(gateway.value)
     for port, values in addresses.items():
-        yield MirrorGateway(network, tuple(sorted(values)), port, peer.gateways[0].service_account, callers)
+        first = peer.gateways[0]
+        yield (
+            first.namespace,
+            MirrorGateway(network, tuple(sorted(values)), port, first.service_account, callers),
+        )
 
 
 def _check_network(_ctx: Context, network: str, peers: Sequence[_Peer]) -> dict[str, Diagnostic]:

@@ -7,10 +7,12 @@ from msgspec.structs import replace
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.mirrors.networks import private_network
 from peerd.derive.mirrors.pod_counts import beside_ours, most_pods, without_ours
 from peerd.derive.mirrors.services import Target
 from peerd.derive.problems import keyed
 from peerd.derive.routing.calls import Calls
+from peerd.derive.routing.hop_names import HopName
 from peerd.derive.routing.shares import Plan
 from peerd.limits import MIRROR_PODS, MIRROR_WEIGHT, SELECTED_ACCOUNTS
 from peerd.model.address import Workload, WorkloadStatus
@@ -39,6 +41,12 @@ class Portion(Record, frozen=True):
     envoy_weight: int = 0
     sidecar_weight: int = 0
     keeps_locality: bool = True  # an Envoy would prefer a near locality to a heavy one
+    is_steady: bool = False  # as in HopName
+
+    @property
+    def shown(self) -> "Portion":
+        """What the mirror shows. If the local hop applies the weights, istiod need not follow them."""
+        return replace(self, workloads=(), weight=1, envoy_weight=1) if self.is_steady else self
 
     @property
     def least(self) -> int:
@@ -71,9 +79,10 @@ class Portions:
         self._exports = calls.exports
         self._plans = calls.routing.plans
         self._farther = calls.nearness.farther
+        self._hop = calls.hop_names.table
         self._workloads = engine.index("workloads of peers by name", workloads, _names_of)
         joined = (self._workloads, self._plans, self._names.definitions, self._hostnames, self._farther)
-        wanted = engine.derive_many("wanted portions", targets, self._portions, joined=joined)
+        wanted = engine.derive_many("wanted portions", targets, self._portions, joined=(*joined, self._hop))
         self._caps = engine.derive("caps of large mirrors", engine.aggregate("sizes", (wanted,), _size), _cap)
         self.table = engine.derive("portions", wanted, self._within_limit)
         self.diagnostics = (
@@ -85,8 +94,9 @@ class Portions:
         members: dict[str, list[Workload]] = {}
         for workload in ctx.same(self._workloads) or ():
             members.setdefault(workload.cluster_id, []).append(workload)
+        hop = ctx.same(self._hop)
         portions = [
-            _portion(target, imported, members.get(imported.origin.cluster, ()))
+            _with_hop(_portion(target, imported, members.get(imported.origin.cluster, ())), hop)
             for imported in self._imports(ctx, target)
         ]
         ours, plan = self._exports.count_endpoints(ctx, key), ctx.same(self._plans)
@@ -157,6 +167,7 @@ class Portions:
             weight=min(cap, portion.weight),
             envoy_weight=min(cap, portion.envoy_weight),
             sidecar_weight=min(cap, portion.sidecar_weight),
+            is_steady=portion.is_steady and cap > 0,
         )
 
 
@@ -184,6 +195,15 @@ def _portion(target: Target, imported: Import, members: Sequence[Workload]) -> P
         workloads=tuple(w for w in members if not w.sidecar and bool(w.addresses) == imported.is_direct),
         sidecars=tuple(w for w in members if w.sidecar and not target.is_detour),
     )
+
+
+def _with_hop(portion: Portion, hop: HopName | None) -> Portion:
+    """Any cluster may answer a call that a ztunnel has meant for this peer, so it must accept all of them."""
+    if hop is None or portion.link not in hop.links:
+        return portion
+    if portion.for_envoys and not hop.obstacle:
+        portion = replace(portion, network=private_network(portion.cluster))
+    return replace(portion, identities=hop.identities or portion.identities, is_steady=hop.is_steady)
 
 
 def _sum(workloads: Iterable[Workload]) -> int:

@@ -4,10 +4,11 @@ from collections.abc import Callable
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
-from peerd.derive.hop.links import HopLinks
+from peerd.derive.hop.targets import Targets
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.drained_exports import DrainedExports
+from peerd.derive.routing.hop_names import HopNames
 from peerd.derive.routing.nearness import Nearness
 from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
@@ -25,7 +26,7 @@ class Calls:
         engine: Engine,
         given: GivenWorkloads,
         exports: Summaries,
-        hop: HopLinks,
+        hop: Targets,
         istiod_has_ours: Callable[[Context, str], bool],
     ) -> None:
         self.exports, self.hop = exports, hop
@@ -40,8 +41,9 @@ class Calls:
         if given.settings.mode.has_mirrors:
             self.uptake = Uptake(engine, given.inputs)
             self.nearness = Nearness(engine, given, routing, self.uptake)
+            self.hop_names = HopNames(engine, given, exports, routing, hop)
         self.conflicts = PolicyConflicts(engine, given.global_services)
         self.detours = detours = Detours(engine, given, routing=routing, for_machines=self.for_machines)
-        self.remote = RemoteEndpoints(engine, given, routing=routing, detours=detours, hop=hop)
+        self.remote = RemoteEndpoints(engine, given, routing=routing, detours=detours, hop=hop.links)
         self.unusual = UnusualRoutes(engine, given, routing=routing, detours=detours)
         self.drained = DrainedExports(engine, given, exports, routing)

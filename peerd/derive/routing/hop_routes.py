@@ -6,64 +6,41 @@ and with the same weights. That keeps the meaning of draining, of probes and of 
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from math import gcd
 
 import msgspec
 
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.hop.targets import Targets
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.ranks import BEST, FAILING, detour_key, rank_of
+from peerd.derive.routing.hop_attempts import Candidate, choices, own_candidate, peer_candidate
+from peerd.derive.routing.ranks import detour_key, rank_of
 from peerd.derive.routing.weights import Weights
 from peerd.model.address import LoadBalancing, Locality, Scope, Service, Workload
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute, is_hop
-from peerd.model.record import Record
 from peerd.model.routing import Reason
-
-_ALL = 1_000_000  # the sum of a route's weights, before they are reduced
-_OTHERS = 2  # how many equally healthy clusters a connection tries after its first
-
-
-class _Candidate(Record, frozen=True, order=True):
-    """A cluster that can take a name's connections. The first in sort order is the next in line."""
-
-    rank: int
-    waits: bool  # it gets no calls while all is well
-    position: int  # in the annotation `failover`
-    target: str
-    cluster: str
-    ports: frozenset[int]
 
 
 class HopRoutes:
     """`table` has the routes by `<host>:<port>`. `services` replace some of those that ztunnels get."""
 
-    def __init__(
-        self, engine: Engine, given: GivenNames, calls: Calls, targets: Targets, weights: Weights
-    ) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, calls: Calls, weights: Weights) -> None:
         steering, workloads = calls.steering.table, (calls.remote.wire, weights.copies)
         services = weights.services, weights.usual  # the first table that has a Service wins
-        self._links = calls.hop
-        self._targets = engine.view("which targets the hop has", targets.table, lambda _old, _new: True)
+        self._targets = calls.hop.known
         self._names = given.global_services
         self._routing = calls.routing
         self._steering = steering
         self._exports = calls.exports.table
         self._services = services
         self._endpoints = engine.index("endpoints behind the hop", workloads, _names_behind_hop)
-        imported = engine.derive("names of the hop", given.global_services.names, self._imported)
+        imported = calls.hop.names
         self._own = engine.derive("our exports behind the hop", imported, self._export)
         self.table = engine.derive_many(
             "routes of the hop", imported, self._routes, joined=(*services, steering, self._own)
         )
         self.services = engine.derive("services behind the hop", self._own, self._service, joined=services)
-
-    def _imported(self, ctx: Context, _key: str, name: GlobalName) -> GlobalName | None:
-        return name if name.peers and ctx.get(self._links.table, ONLY) is not None else None
 
     def _export(self, ctx: Context, key: str, name: GlobalName) -> FederatedService | None:
         """Return our export of a name, if a retry may come back through our gateway to our own Pods."""
@@ -99,11 +76,10 @@ class HopRoutes:
                 routes[f"{name.host}:{port.service_port}"] = _route(serving, endpoints, depth)
         return routes
 
-    def _candidates(self, ctx: Context, name: GlobalName, called: str) -> Iterator[_Candidate]:
+    def _candidates(self, ctx: Context, name: GlobalName, called: str) -> Iterator[Candidate]:
         policy, own, targets = ctx.same(self._steering), ctx.same(self._own), self._targets
-        order = () if policy is None else policy.steering.failover
         if own is not None and called == name.key and ctx.get(targets, OWN_CLUSTER) is not None:
-            yield _Candidate(BEST, waits=True, position=-1, target=OWN_CLUSTER, cluster="", ports=_ports(own))
+            yield own_candidate(own)
         for each in ctx.find(self._names.definitions, name.key):
             imported = ctx.get(self._names.imports, (each.peer, f"{each.namespace}/{each.name}"))
             if imported is None or imported.refusal or ctx.get(targets, each.peer) is None:
@@ -113,11 +89,10 @@ class HopRoutes:
                 continue
             if called == name.key or imported.replaces_waypoint:
                 waits = not self._routing.route(ctx, imported, called).is_called
-                position = order.index(each.cluster) if each.cluster in order else len(order)
-                yield _Candidate(rank, waits, position, each.peer, each.cluster, _ports(service))
+                yield peer_candidate(imported, rank, policy, waits=waits)
 
 
-def _route(line: Sequence[_Candidate], endpoints: Sequence[Workload], depth: int) -> HopRoute:
+def _route(line: Sequence[Candidate], endpoints: Sequence[Workload], depth: int) -> HopRoute:
     """*depth* is 1 if callers prefer their region, and 2 if they also prefer their zone."""
     places: dict[tuple[str, ...], list[Workload]] = {}
     for endpoint in endpoints:
@@ -126,38 +101,14 @@ def _route(line: Sequence[_Candidate], endpoints: Sequence[Workload], depth: int
             places.setdefault((locality.region, locality.zone)[: parts + 1], []).append(endpoint)
     usual = _choices(line, endpoints)
     near = tuple((place, _choices(line, places[place])) for place in sorted(places, reverse=True))
-    return HopRoute(usual, near if any(choices != usual for _, choices in near) else ())
+    return HopRoute(usual, near if any(there != usual for _, there in near) else ())
 
 
-def _choices(line: Sequence[_Candidate], endpoints: Iterable[Workload]) -> tuple[HopChoice, ...]:
-    """A name without *endpoints* has a route too, because a ztunnel may get a change before the hop does."""
+def _choices(line: Sequence[Candidate], endpoints: Iterable[Workload]) -> tuple[HopChoice, ...]:
     sums: Counter[str] = Counter()
     for endpoint in endpoints:
         sums[endpoint.cluster_id] += endpoint.weight
-    total = sum(sums[each.cluster] for each in line)
-    if total > _ALL:
-        sums = Counter({cluster: weight * _ALL // total for cluster, weight in sums.items()})
-    weights = {each: sums[each.cluster] for each in line if sums[each.cluster]} or {line[0]: 1}
-    chosen, rest = list(weights), [each for each in line if each not in weights]
-    divisor = gcd(*weights.values())  # so that more names have equal routes
-    return tuple(
-        HopChoice(weights[first] // divisor, _attempts(first, [*chosen[at + 1 :], *chosen[:at], *rest]))
-        for at, first in enumerate(chosen)
-    )
-
-
-def _attempts(first: _Candidate, others: Sequence[_Candidate]) -> tuple[str, ...]:
-    """Other clusters come before a second try of the *first*, because each silent attempt takes seconds.
-
-    A cluster that is drained or not stable yet comes last. One that does not answer probes is left out.
-    """
-    equal = [each for each in others if each.rank <= first.rank]
-    worse = [each for each in others if first.rank < each.rank < FAILING]
-    return tuple(each.target for each in (first, *equal[:_OTHERS], first, *worse[:1]))
-
-
-def _ports(service: FederatedService) -> frozenset[int]:
-    return frozenset(port.number for port in service.ports)
+    return choices(line, sums)
 
 
 def _names_behind_hop(_uid: str, workload: Workload) -> Iterable[str]:

@@ -48,6 +48,7 @@ class ServedNames:
         self._unusual = (calls.unusual.by_name if istiod is None else istiod.by_name).values
         self._shares = {} if istiod is None else istiod.shares.values
         self._passages = {} if past is None else past.clusters.values
+        self._behind_hop = {} if istiod is None else calls.hop_names.table.values
         self._plans = calls.routing.plans.values
 
     @property
@@ -82,6 +83,10 @@ class ServedNames:
         return tuple(
             sorted({(host, who.cluster, who.identity) for way in ways if way for who in way.refused})
         )
+
+    def hop_obstacle(self, key: str) -> str:
+        name = self._behind_hop.get(key)
+        return "" if name is None else name.obstacle
 
     def is_exported(self, service: str) -> bool:
         return service in self._exports

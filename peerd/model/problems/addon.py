@@ -31,12 +31,17 @@ class AddonProblem(Area):
     )
     ClustersShareNetwork = Error[str, str](
         "calls reach the wrong cluster: istiod uses one gateway for network {network}, which has {clusters}",
-        "give each of these clusters a network name of its own, or a gateway on port 15008",
+        "give each of these clusters its own network name or a gateway on port 15008, or use the local hop",
     )
     DeadAddressStillUsed = Warn[str](
         "ztunnels may still call {addresses}, where probes get no answer: on another port than 15008, istiod"
         " chooses among the addresses of this link",
-        "remove the address from the link, or let the peer's gateway use port 15008",
+        "remove the address from the link, let the peer's gateway use port 15008, or use the local hop",
+    )
+    EnvoysDialOtherPort = Warn[str, int](
+        "direct calls of waypoints and ingress gateways to {cluster} fail: istiod makes them dial port 15008"
+        " of its gateway, not {port}",
+        "let the peer's gateway use port 15008, or use the local hop",
     )
     IngressMaySkipWaypoint = Warn[str, str](
         "ingress gateways can skip the waypoint and its policies: an istiod before {release} forgets this"

@@ -10,7 +10,7 @@ class HopProblem(Area):
 
     HopBesideIstiod = Error[()](
         "there is no local hop, because istiod serves the ztunnels and sends them straight to other clusters",
-        "run peerd with --mode=split, or remove the annotation",
+        "run peerd with --mode=addon or --mode=split, or remove the annotation",
     )
     HopEnvoyTooOld = Error[int](
         "there is no local hop, because the gateway's Envoy is too old",
@@ -25,12 +25,24 @@ class HopProblem(Area):
         "set this annotation to per-link on the Gateway of class istio-eastwest",
     )
     HopHasNoReplica = Warn[int](
-        "the local hop has no ready Pod, so ztunnels call other clusters directly",
+        "the local hop has no ready Pod, so calls go directly to other clusters",
         "wait for the gateway's rollout; its Pods need the container port hop ({port})",
     )
     HopReplicaSilent = Warn[str, int](
         "ztunnels do not use the local hop of {pods}, because it does not answer probes",
         "check the node, and let all Pods of this cluster reach port {port} of the gateway's Pods",
+    )
+    HopOnOtherGateway = Error[str](
+        "this Gateway has no local hop, because peers know this cluster by the identity of Gateway {first}",
+        "move the annotation there",
+    )
+    HopServiceUnusable = Warn[str, str](
+        "calls go directly to other clusters, because the local hop's Service {service} {fault}",
+        "wait for the gateway's rollout; then check that Service, and that all Pods can reach its endpoints",
+    )
+    HopNotForEnvoys = Warn[str](
+        "waypoints and ingress gateways take no local hop for {names}",
+        "remove that cause, or give these routes retries of their own",
     )
     HopOnFlatNetwork = Warn[str](
         "calls to the Pods of {cluster} take no local hop, because that cluster is on our network",

@@ -13,6 +13,7 @@ from tests.support.oracles.istiod_model.envoys import remote_endpoints
 from tests.support.oracles.istiod_model.remote_clusters import RemoteCluster
 from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
 from tests.support.rigs.clusters import namespace, service, sidecar
+from tests.support.rigs.hop import SERVICE_IP
 from tests.support.rigs.routing import ADDRESSES, Mesh, change, pods, reviews
 from tests.support.rigs.tenants import gateway_with_hop
 
@@ -89,6 +90,8 @@ class Addon(Mesh):
         return weights
 
     def _owner(self, address):
+        if address == SERVICE_IP:
+            return "hop"
         for name, peer in self.peers.items():
             pods = (record for record in peer.addresses.values() if isinstance(record, Workload))
             if address in {ADDRESSES[name], *(ip_text(ip) for pod in pods for ip in pod.addresses)}:

@@ -41,7 +41,7 @@ from peerd.model.gateway_config import (
     envoy_command,
 )
 from peerd.model.identity import SpiffeId
-from peerd.model.resource import LISTENER, ROUTE, Resource
+from peerd.model.resource import CLUSTER, LISTENER, ROUTE, Resource, ResourceChange
 from peerd.xds.core.protobuf import decode_frame
 from tests.support.builders import identities
 from tests.support.builders.identities import material
@@ -124,6 +124,7 @@ class StaticEnvoy:
         self.importers: Audience | None = None
         self.audiences: dict[str, Audience] = {}
         self.bridges: list[GatewayBridge] = []
+        self.hop: list[ResourceChange] = []  # the resources of a local hop
         self.other_pem: tuple[tuple[str, str], ...] = ()
         self._directory = directory
         self._clusters = clusters
@@ -163,7 +164,14 @@ class StaticEnvoy:
         prepare(self.ca, given)
         path = self._directory / BOOTSTRAP_FILE
         tree = json.loads(path.read_text())
-        tree["dynamic_resources"] = {"lds_config": {"path_config_source": {"path": "./listeners.pb"}}}
+        tree["dynamic_resources"] = {
+            "lds_config": {"path_config_source": {"path": "./listeners.pb"}},
+            "cds_config": {"path_config_source": {"path": "./clusters.pb"}},
+        }
+        of_hop = [{"type_url": CLUSTER, "value": payload} for payload in self._of_hop(CLUSTER)]
+        (self._directory / "clusters.pb").write_bytes(
+            DiscoveryResponse(version_info="0", resources=of_hop).SerializeToString()
+        )
         asks_for_rules = tree["static_resources"]["listeners"][-1]["filter_chains"][0]["filters"][0]
         asks_for_rules["typed_config"]["rds"]["config_source"] = {
             "path_config_source": {"path": "./rules.pb"}
@@ -203,20 +211,24 @@ class StaticEnvoy:
                     await writer.wait_closed()
                     return
 
+    def _of_hop(self, type_url: str) -> list[bytes]:
+        return [
+            decode_frame(change.resource.frame).payload for change in self.hop if change.type_url == type_url
+        ]
+
     def _listeners(self) -> bytes:
         """Return the listeners as peerd encodes them, but with the routes inside."""
         response = DiscoveryResponse()
         ports = {ListenerKind.HBONE: 15008, ListenerKind.PEERS: 15012, ListenerKind.SIDECARS: 15443}
         for kind, port in ports.items():
             encoded = encode_listener(GatewayListener(f"istio-system/{ACCOUNT}", kind, self.hbone[0], port))
-            listener = pb.Listener.FromString(decode_frame(encoded.frame).payload)
+            listener = decode_frame(encoded.frame).payload
             if kind is ListenerKind.HBONE:
-                config = listener.filter_chains[0].filters[0].typed_config
-                manager = pb.HttpConnectionManager.FromString(config.value)
                 route = encode_route(self.revoked, self.importers, self.audiences)
-                manager.route_config.MergeFromString(decode_frame(route.frame).payload)
-                config.value = manager.SerializeToString()
-            response.resources.add(type_url=LISTENER, value=listener.SerializeToString())
+                listener = _with_routes(listener, decode_frame(route.frame).payload)
+            response.resources.add(type_url=LISTENER, value=listener)
+        for listener in self._of_hop(LISTENER):
+            response.resources.add(type_url=LISTENER, value=_with_routes(listener, *self._of_hop(ROUTE)))
         for bridge in self.bridges:
             response.resources.add(type_url=LISTENER, value=decode_frame(encode_bridge(bridge).frame).payload)
         return response.SerializeToString()
@@ -250,6 +262,15 @@ class StaticEnvoy:
         if self._process is not None and self._process.returncode is None:
             self._process.kill()
             await self._process.wait()
+
+
+def _with_routes(payload: bytes, routes: bytes) -> bytes:
+    listener = pb.Listener.FromString(payload)
+    config = listener.filter_chains[0].filters[0].typed_config
+    manager = pb.HttpConnectionManager.FromString(config.value)
+    manager.route_config.MergeFromString(routes)
+    config.value = manager.SerializeToString()
+    return listener.SerializeToString()
 
 
 def _as_tree(message: Message, payload: bytes) -> dict[str, Any]:

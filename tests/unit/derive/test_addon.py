@@ -283,6 +283,15 @@ def test_istios_own_gateway_gets_no_global_service_that_nobody_asked_for():
     assert mesh.percent(HOST) == PEERS
 
 
+def test_a_link_without_a_network_label_has_the_network_that_the_peer_announces():
+    mesh = mesh_of(ours())
+    mesh.east.apply([remote_gateway("north", "", "198.51.100.30")])
+    for host in (ORDINARY, HOST):
+        assert (mesh.percent(host), mesh.of_envoys(host)) == (PEERS, TWO_EACH)
+    mesh.east.apply([remote_gateway("north", "", "198.51.100.30", data=30008)])
+    assert mesh.east.codes("Gateway/istio-system/north") == ["NoGatewayIntoNetwork"]
+
+
 @pytest.mark.provokes("ClustersShareNetwork")
 def test_two_peers_can_share_another_network_if_their_gateways_have_the_usual_port():
     mesh = mesh_of(ours())

@@ -7,7 +7,7 @@ import pytest
 
 from peerd.limits import HOP_LINKS
 from peerd.model.address import Locality
-from peerd.model.changes import IstiodChange, PeerChange, TrustChange
+from peerd.model.changes import IstiodChange, PeerChange
 from peerd.model.federation import Trust
 from peerd.model.generated import GeneratedWorkloadEntry, IstiodFlags
 from peerd.model.hop import is_hop
@@ -18,6 +18,7 @@ from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.rigs import explained
 from tests.support.rigs.clusters import gone, node, put, remote_gateway, service
+from tests.support.rigs.hop import ISSUER, attempts, codes, gateway, hop, replica
 from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
@@ -35,33 +36,10 @@ from tests.support.rigs.routing import (
 from tests.support.rigs.worlds import from_scratch
 from tests.unit.derive.builders import GLOBAL
 
-ISSUER = "a" * 64
 REPLICAS = {("10.0.9.1", 15007), ("10.0.9.2", 15007)}
 DIRECT = {(address, 15008) for address in ADDRESSES.values()}
 DISTRIBUTION = "networking.istio.io/traffic-distribution"
 PLACES = (("west", "west-a"), ("west", "west-b"), ("west", "west-c"), ("north", ""), ("south", ""), ("", ""))
-
-
-def gateway(value="true", port=15008):
-    spec = {
-        "gatewayClassName": "istio-eastwest",
-        "listeners": [{"name": "a", "port": port, "protocol": "HBONE"}],
-    }
-    tree = kube_objects.kube_object(
-        "Gateway", "own", "istio-system", annotations=notes(local_hop=value), spec=spec
-    )
-    return put("Gateway", tree)
-
-
-def replica(number, **options):
-    options = {"namespace": "istio-system", "ambient": False, "ports": {"hop": 15007}} | options
-    tree = kube_objects.pod(f"own-{number}", "own", f"10.0.9.{number}", **options)
-    tree["metadata"]["labels"]["gateway.networking.k8s.io/gateway-name"] = "own"
-    return put("Pod", tree)
-
-
-def hop(value="true"):
-    return [gateway(value), replica(1), replica(2), TrustChange(Trust(signs=True), ISSUER)]
 
 
 def entrances(mesh, network="east", zone=""):
@@ -71,11 +49,6 @@ def entrances(mesh, network="east", zone=""):
         for target in mesh.targets()
     )
     return {place for each in shares for place, share in each.items() if share > 1e-6}
-
-
-def attempts(mesh, host=HOST):
-    orders = mesh.east.hop_routes[f"{host}:80"].attempts
-    return {" ".join(key.partition("/")[2] or "east" for key in order) for order in orders}
 
 
 def shares(mesh, place):
@@ -93,14 +66,6 @@ def shares(mesh, place):
         else:
             result[target.workload.cluster_id] += target.share
     return {cluster: float(share) for cluster, share in result.items() if share > 1e-6}
-
-
-def codes(mesh):
-    return {
-        (each.object.rpartition("/")[2], each.code)
-        for each in mesh.east.diagnostics.values()
-        if each.code.startswith("Hop")
-    }
 
 
 @pytest.mark.parametrize("of_west", [{}, {"solo.io/draining-weight": "70"}, notes(local_hop="false")])
@@ -247,7 +212,6 @@ def test_on_a_flat_network_only_calls_through_a_gateway_take_the_hop():
 @pytest.mark.provokes("HopBesideIstiod", "HopEnvoyTooOld", "HopPortTaken")
 def test_a_hop_that_cannot_work_is_refused():
     for mesh, code in (
-        (Mesh(hop(), mode=RunMode.ADDON), "HopBesideIstiod"),
         (Mesh(hop(), mode=RunMode.BESIDE), "HopBesideIstiod"),
         (Mesh(hop(), envoy_image="envoy:distroless-v1.36-latest"), "HopEnvoyTooOld"),
         (Mesh([*hop(), gateway(port=15007)]), "HopPortTaken"),

@@ -25,7 +25,9 @@ from tests.support.builders.attached import (
     waypoint,
 )
 from tests.support.builders.kube_objects import namespace, pod, service
+from tests.support.rigs.addon import for_envoys
 from tests.support.rigs.clusters import Cluster, put, system
+from tests.support.rigs.hop import ISSUER, choices, hop_of_addon
 
 GLOBAL, BOUND = {"istio.io/global": "true"}, {"istio.io/use-waypoint": "wp"}
 NAME, WAYPOINT, SERVICE = f"shop/{ORDINARY}", "shop/wp.shop.svc.cluster.local", "Service/shop/reviews"
@@ -233,3 +235,42 @@ def test_a_waypoint_that_lacks_a_policy_of_any_service_never_stands_in(ours, the
         assert "WaypointHasNoStandIn" in east.codes("Service/shop/wp")
     assert routes(east)["west"].reason is Reason.OTHER_POLICIES
     assert east.federation[NAME].effect is Effect.FAILING
+
+
+def with_hop(*trees, **options):
+    east, west = linked(*trees, **options)
+    east.apply(hop_of_addon())
+    settle(east, west)
+    return east, west
+
+
+def test_a_hop_may_name_our_waypoint_to_the_peer_and_to_our_own_gateway():
+    east, west = with_hop([DENY], [DENY])
+    assert choices(east, ORDINARY, envoy=True) == {"west east west": 1}
+    ours, theirs = (cluster.gateway_clusters[f"{PAST_WAYPOINT}{ORDINARY}:80"] for cluster in (east, west))
+    identity = "spiffe://cluster.local/ns/istio-system/sa/own"
+    assert theirs.hops == ((identity, *theirs.audience.issuers),)
+    assert (ours.hops, ours.audience.own_issuer) == (((identity, ISSUER),), ISSUER)
+
+
+def test_the_hop_does_not_retry_at_a_waypoint_that_could_send_the_request_back():
+    east, _ = with_hop([DENY], [OTHER_DENY])
+    assert choices(east, ORDINARY, envoy=True) == {"east east": 1}
+
+
+def test_the_hop_leads_no_ztunnel_past_our_policies():
+    """A ztunnel would ask for the name if a third cluster stood in for our waypoint."""
+    unguarded = service("reviews", GLOBAL, ports=[HTTP])
+    east, _ = with_hop([DENY, SHARED_WAYPOINT], [unguarded, SHARED_WAYPOINT])
+    assert (choices(east, ORDINARY), choices(east, ORDINARY, envoy=True)) == ({}, {"west east west": 1})
+    east, _ = with_hop([DENY, SHARED_WAYPOINT, DEAD_WAYPOINT], [DENY, SHARED_WAYPOINT])
+    assert choices(east, ORDINARY) == {"west west": 1}
+    (address,) = for_envoys(east, WAYPOINT.partition("/")[2], 15008)
+    assert address.endswith(":15008"), "an ingress gateway reaches that waypoint directly"
+
+
+def test_our_waypoint_takes_no_hop_to_a_gateway_that_would_not_recognise_it():
+    east, _ = with_hop([UNREADY], mode=RunMode.SPLIT)
+    (address,) = for_envoys(east, ORDINARY)
+    assert address.endswith(":15008")
+    assert "HopNotForEnvoys" in east.codes("Gateway/istio-system/own")

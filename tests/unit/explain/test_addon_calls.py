@@ -1,17 +1,19 @@
 """In mode addon, `explain` follows calls as istiod leads them, and as the gateway lets them pass."""
 
 import pytest
+from msgspec.structs import replace
 
 from peerd.limits import SELECTED_ACCOUNTS
-from peerd.model.changes import UptakeChange
+from peerd.model.changes import TrustChange, UptakeChange
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import CLIENT, HOST, HTTP, ORDINARY, SERVER, TO_SERVICE, policy, waypoint
 from tests.support.builders.audiences import key_of
-from tests.support.builders.kube_objects import pod, service
+from tests.support.builders.kube_objects import kube_object, pod, service
 from tests.support.rigs.addon import BY_RULE
-from tests.support.rigs.clusters import put
+from tests.support.rigs.clusters import gone, put
 from tests.support.rigs.explained import Mesh
+from tests.support.rigs.hop import ISSUER, hop_of_addon
 
 PLAIN = service("reviews", BY_RULE, ports=[HTTP])
 OURS = pod("ours", "reviews", "10.0.5.1", ports={"http": 8080})
@@ -125,3 +127,21 @@ def test_the_gateway_refuses_a_waypoint_that_has_not_heard_of_a_new_policy():
     deny = policy(TO_SERVICE, name="more", source={"serviceAccounts": ["other"]})
     mesh.clusters["west"].apply([put("AuthorizationPolicy", deny)])
     assert mesh.explain(ORDINARY).decisive.code == "GatewayRefusesWaypoint"
+
+
+def test_it_says_whether_a_waypoint_takes_the_local_hop():
+    mesh = mesh_of(GUARDED, GUARDED)
+    mesh.link_back("west")
+    east = mesh.clusters["east"]
+    trust, spec = east.info.trust, {"host": "reviews", "trafficPolicy": {"outlierDetection": {}}}
+
+    def text(*changes):
+        east.apply(changes)
+        east.info = replace(east.info, trust=trust)
+        (found,) = (hop.text for hop in mesh.explain(ORDINARY).hops if "enters at" in hop.text)
+        return found
+
+    assert "takes the local hop" in text(*hop_of_addon(), TrustChange(trust, ISSUER))
+    rule = put("DestinationRule", kube_object("DestinationRule", "outliers", "shop", spec=spec))
+    assert "no local hop, because DestinationRule shop/outliers" in text(rule)
+    assert "goes directly" in text(gone("Service", "istio-system", "own-hop"))

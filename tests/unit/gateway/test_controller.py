@@ -315,3 +315,15 @@ async def test_the_service_keeps_an_old_key_of_our_ca_for_a_day_although_peerd_r
             await asyncio.sleep(20)
         text = rig.server.objects("Service")["edge", "eastwest"]["metadata"]["annotations"][ISSUERS.name]
         assert set(ISSUERS.parse(text)) == expected
+
+
+@virtual
+async def test_the_service_of_the_hop_follows_its_ports_and_goes_with_them():
+    rig = Rig()
+    rig.gateway("edge")
+    async with rig.running():
+        for ports in ((15008, 20001), (15008,), None):
+            rig.controller.lead_to_hop("edge/eastwest", ports)
+            await asyncio.sleep(20)
+            service = rig.server.objects("Service").get(("edge", "eastwest-hop"))
+            assert ports == (service and tuple(port["port"] for port in service["spec"]["ports"]))
