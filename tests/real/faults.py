@@ -91,7 +91,11 @@ def silent(cluster, pods):
 
 def api_server_away(cluster, pods):
     """Keep *pods* from their own API server. The tests still reach it."""
-    address = cluster.get("service", "kubernetes", "default")["spec"]["clusterIP"]
+    return address_dead(cluster, pods, cluster.get("service", "kubernetes", "default")["spec"]["clusterIP"])
+
+
+def address_dead(cluster, pods, address):
+    """Drop all packets between *pods* and an IP address, such as that of another cluster's load balancer."""
     rules = [f"OUTPUT --destination {address} {VANISH}", f"INPUT --source {address} {VANISH}"]
     return _firewall(cluster, [(pod, rules) for pod in pods], 420)
 

@@ -1,34 +1,18 @@
 """With a local hop in east, the loss of a cluster costs no new connection, and hangs no open one."""
 
 import time
-from contextlib import contextmanager
 
 import pytest
 
-from peerd.model.keys import LOCAL_HOP
 from tests.real import faults, sample, test_rollouts
 from tests.real.calls import calling
-from tests.real.clusters import GATEWAYS, conditions, until
-from tests.real.pods import pod_spec, running
-
-
-def _set_hop(cluster, value):
-    """Annotate the gateway, and wait until its Pods are replaced. An empty *value* removes the annotation."""
-
-    def has_port():
-        ports = cluster.gateways()[0]["spec"]["template"]["spec"]["containers"][0]["ports"]
-        return any(port["name"] == "hop" for port in ports)
-
-    (gateway,) = cluster.gateways()
-    meta, change = gateway["metadata"], f"{LOCAL_HOP}={value}" if value else f"{LOCAL_HOP}-"
-    cluster.kubectl("annotate", "--overwrite", GATEWAYS, meta["name"], change, namespace=meta["namespace"])
-    until(lambda: has_port() == bool(value), "peerd has changed the gateway's Deployment")
-    cluster.settle(gateway)
+from tests.real.clusters import conditions, until
+from tests.real.hop import holding, set_hop
 
 
 def _switch(mesh, value):
     with calling(mesh.east, sample.SHARED, [mesh.west, mesh.north]) as caller:
-        _set_hop(mesh.east, value)
+        set_hop(mesh.east, value)
     print(f"\nwhile the hop was turned {'on' if value else 'off'}: {caller.calls()}")
     return caller.calls().failed()
 
@@ -41,16 +25,7 @@ def with_hop(mesh):
         yield mesh
         assert not failed + _switch(mesh, "")
     finally:
-        _set_hop(mesh.east, "")
-
-
-@contextmanager
-def _holding(cluster):
-    """Keep ten connections to west open. Yield a function that returns when they ended, once all have."""
-    with running(cluster, pod_spec("hold")) as program:
-        program.order(300, host=sample.host(sample.ONLY_WEST))
-        program.first_line()
-        yield lambda: len(program.lines) > 10 and [program.our_time(e["ended"]) for e in program.lines[1:]]
+        set_hop(mesh.east, "")
 
 
 def _lose_west(mesh, verdict):
@@ -58,7 +33,7 @@ def _lose_west(mesh, verdict):
     east, west, north = mesh
     with (
         calling(east, sample.SHARED, [west, north]) as caller,
-        _holding(east) as ends,
+        holding(east, [(sample.host(sample.ONLY_WEST), "GET / HTTP/1.0\r\n")] * 10) as ends,
         faults.cut_off(west, verdict, [east, north]) as fault,
     ):
         time.sleep(10)

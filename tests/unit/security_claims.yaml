@@ -313,6 +313,9 @@ gateway-parameters:
 gateway-gaps: says what is not protected
 hop-callers:
   - tests/e2e/test_local_hop.py::test_the_hop_gives_no_caller_a_right_that_it_lacks_without
+hop-waypoints:
+  - tests/integration/test_hop_of_waypoints.py::test_only_a_known_hop_can_name_a_waypoint_and_only_its_real_caller
+  - tests/unit/derive/test_peer_waypoints.py::test_the_hop_leads_no_ztunnel_past_our_policies
 hop-old-key:
   - tests/unit/derive/test_hop.py::test_the_hop_admits_the_recent_keys_of_our_ca
   - tests/unit/gateway/test_controller.py::test_the_service_keeps_an_old_key_of_our_ca_for_a_day_although_peerd_restarts

@@ -2,53 +2,22 @@
 
 import time
 from collections import Counter
-from contextlib import ExitStack, contextmanager
 
 import pytest
 
 from tests.real import faults
 from tests.real.clusters import at_once
 from tests.real.joined.streams import DENIED, DOOR, Stream, contexts, expect_routed, listed, streaming
-from tests.real.joined.team import SERVERS, start
-from tests.real.pods import named
+from tests.real.joined.team import SERVERS
+from tests.real.joined.waypoints import applied, guarded, waypoints
 from tests.real.with_istiod import shop
-from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, GATEWAY_API, WAYPOINT, ordinary
+from tests.real.with_istiod.shop import BEHIND_WAYPOINT, WAYPOINT, ordinary
 
 
 @pytest.fixture(scope="module", autouse=True)
 def _waypoints(team):
-    waypoint = shop.gateway(WAYPOINT, "istio-waypoint", name="mesh", port=15008, protocol="HBONE")
-    with _applied(team.clusters, waypoint):
-        at_once(lambda cluster: start(cluster, waypoint, WAYPOINT), team.clusters)
+    with waypoints(team.clusters):
         yield
-
-
-@contextmanager
-def _applied(clusters, *objects):
-    with ExitStack() as stack:
-        for cluster in clusters:
-            stack.enter_context(cluster.applied(*objects))
-        yield
-
-
-def _guarded(name):
-    """A Service whose waypoint refuses /admin. An answer says "passed" for each waypoint on the way.
-
-    A third waypoint answers 302, so a request that goes round shows even if it would never reach a Pod.
-    """
-    circle = {
-        "matches": [{"headers": [{"name": "x-route", "value": "passed,passed"}]}],
-        "filters": [{"type": "RequestRedirect", "requestRedirect": {"hostname": "circle.invalid"}}],
-    }
-    header = {"add": [{"name": "x-route", "value": "passed"}]}
-    rule = {
-        "filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": header}],
-        "backendRefs": [{"name": name, "port": 80}],
-    }
-    route = named(f"{GATEWAY_API}/v1", "HTTPRoute", name)
-    route["spec"] = {"parentRefs": [shop.to_service(name)], "rules": [circle, rule]}
-    service = shop.service(name, EVERYWHERE | BEHIND_WAYPOINT, SERVERS)
-    return shop.policy(name, "DENY", paths=["/admin"]), route, service
 
 
 def _from_all(team, name, rate):
@@ -61,7 +30,7 @@ def _let_through(by_title):
 
 
 def test_calls_spread_by_the_number_of_pods(team):
-    with _applied(team.clusters, *_guarded("spread")):
+    with applied(team.clusters, *guarded("spread")):
         with streaming(_from_all(team, "spread", 15)) as streams, streams.step("at rest"):
             began = time.monotonic()
             time.sleep(25)
@@ -81,7 +50,7 @@ def test_no_request_goes_round_or_skips_a_deny_while_the_grant_comes_and_goes(te
         usual = plans[cluster.context]
         plans[f"{cluster} /admin"] = usual._replace(path="/admin", answers={DENIED})
         plans[f"{cluster} /late"] = usual._replace(path="/late")
-    with _applied(team.clusters, *_guarded("grant")), streaming(plans) as streams:
+    with applied(team.clusters, *guarded("grant")), streaming(plans) as streams:
         shop.expect(team.east, [(ordinary("grant"), "/", {"x-route": "passed,passed"})], [302], "one")
         began = time.monotonic()
         for _ in range(3):
@@ -110,8 +79,8 @@ def test_an_ingress_keeps_the_waypoint_when_its_service_becomes_global(team):
         plans[f"{cluster} /admin"] = Stream(cluster, [host], {DENIED}, "/admin", DOOR, rate=20)
         plans[cluster.context] = Stream(cluster, [host], contexts(cluster), door=DOOR)
     with (
-        _applied(team.clusters, shop.policy("entered", "DENY", paths=["/admin"]), service),
-        _applied(team.callers, shop.ingress(host, name="entered")),
+        applied(team.clusters, shop.policy("entered", "DENY", paths=["/admin"]), service),
+        applied(team.callers, shop.ingress(host, name="entered")),
     ):
         with streaming(plans) as streams:
             began = time.monotonic()
@@ -129,9 +98,9 @@ def test_an_ingress_keeps_the_waypoint_when_its_service_becomes_global(team):
 @pytest.mark.parametrize("role", ["east", "north"])
 def test_our_deny_holds_when_our_global_waypoint_dies(team, role):
     """The other waypoints have the same name, and no DENY."""
-    cluster, (deny, _, service) = getattr(team, role), _guarded("ours")
+    cluster, (deny, _, service) = getattr(team, role), guarded("ours")
     plans = {role: Stream(cluster, [ordinary("ours")], {DENIED}, "/admin", rate=20)}
-    with cluster.applied(deny), _applied(team.clusters, service), streaming(plans) as streams:
+    with cluster.applied(deny), applied(team.clusters, service), streaming(plans) as streams:
         began = time.monotonic()
         at_once(lambda one: one.kubectl("label", "service", WAYPOINT, "istio.io/global=true"), team.clusters)
         with faults.stopped(cluster, cluster.get("deployment", WAYPOINT)):

@@ -1,4 +1,4 @@
-"""Opens ten connections to `host`, sends half a request on each, and reports when each one ends."""
+"""Sends each of the `requests` to its host, and reports when each connection ends or gets an answer."""
 
 import socket
 import threading
@@ -8,15 +8,15 @@ from contextlib import suppress
 import talk
 
 
-def hold(host):
+def hold(host, request):
     with suppress(OSError), socket.create_connection((host, 80)) as connection:
-        connection.sendall(b"GET / HTTP/1.0\r\n")
+        connection.sendall(request.encode())
         connection.recv(1)
     talk.say(ended=time.monotonic())
 
 
-host = talk.orders()["host"]
+requests = talk.orders()["requests"]
 talk.say()
-for _ in range(10):
-    threading.Thread(target=hold, args=[host], daemon=True).start()
+for pair in requests:
+    threading.Thread(target=hold, args=pair, daemon=True).start()
 talk.is_wanted()

@@ -1,11 +1,13 @@
 """A server that counts its requests by path, and answers with its first argument and the header `x-route`.
 
 `/seen` returns the counts. After `/fail` it answers with status 503, until `/recover`.
+`/hang` answers after five minutes.
 """
 
 import http.server
 import json
 import sys
+import time
 from collections import Counter
 
 seen = Counter()
@@ -14,6 +16,8 @@ seen = Counter()
 class Answer(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         seen[self.path] += 1
+        if self.path == "/hang":
+            time.sleep(300)
         text = " ".join((sys.argv[1], *self.headers.get_all("x-route", ())))
         body = (json.dumps(seen) if self.path == "/seen" else text).encode()
         self.send_response(503 if seen["/fail"] > seen["/recover"] else 200)
