@@ -112,9 +112,8 @@ class World:
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics)
         offers = self._choose_probes(given, calls.drained.offers)
-        past = (
-            PastWaypoints(self.engine, given, exports, calls.hop.links) if settings.mode.has_mirrors else None
-        )
+        hops = calls.hop.links.table
+        past = PastWaypoints(self.engine, given, exports, hops) if settings.mode.has_mirrors else None
         differences = self._compare_policies(given, calls, offers, past)
         self._configure_gateways(given, exports)
         istiod = None
@@ -283,7 +282,7 @@ class World:
         self._weights = weights = Weights(
             engine, cluster=cluster, plans=calls.routing.plans, services=services, workloads=workloads
         )
-        replaced = [weights.services]
+        replaced: list[Collection[str, Any]] = [weights.services]
         if given.settings.mode.serves_ztunnels:
             hop = HopRoutes(engine, given, calls, weights)
             self._commit_as("hop_routes", hop.table)

@@ -14,6 +14,7 @@ waypoint comes back through our hop when a peer fails, and passes too.
 """
 
 from collections.abc import Iterable, Iterator
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -21,7 +22,6 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.gateways.gateway_endpoints import Member, places
-from peerd.derive.hop.links import HopLinks
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -49,10 +49,13 @@ class _Passage(Record, frozen=True):
 class PastWaypoints:
     """Envoy clusters and endpoints, by name, for the services that have a waypoint here and in a peer.
 
-    With a local hop, one here is enough. `returns` has the services whose own waypoint may pass then.
+    *hop* has a record while we have a local hop. Then a waypoint here is enough, and `returns` has the
+    services whose own waypoint may pass.
     """
 
-    def __init__(self, engine: Engine, given: GivenWorkloads, exports: Summaries, hop: HopLinks) -> None:
+    def __init__(
+        self, engine: Engine, given: GivenWorkloads, exports: Summaries, hop: Collection[str, Any]
+    ) -> None:
         self._mesh = given.mesh
         self._cluster = given.settings.cluster_id
         self._names = names = given.global_services
@@ -60,7 +63,7 @@ class PastWaypoints:
         self._info = given.info.table
         self._imports = engine.index("imports behind a waypoint", names.imports, _if_behind_waypoint)
         self._gateways = engine.derive("identities of peers' gateways", given.inputs.views, _gateway_of_peer)
-        self._our_hop = engine.derive("identity of our hop", hop.table, self._own_gateway)
+        self._our_hop = engine.derive("identity of our hop", hop, self._own_gateway)
         guarded = engine.derive_many(
             "services with a way past", names.scoped, self._own, joined=(self._imports,)
         )
@@ -90,7 +93,8 @@ class PastWaypoints:
         return _gateway_of(ctx.get(self._info, ONLY))
 
     def _own(self, ctx: Context, _service: str, scoped: ScopedService) -> dict[str, ScopedService]:
-        is_needed = scoped.waypoint and (ctx.same(self._imports) or ctx.get(self._our_hop, ONLY))
+        imports = ctx.same(self._imports)
+        is_needed = scoped.waypoint and (imports or ctx.get(self._our_hop, ONLY))
         return {scoped.info.key: scoped} if is_needed else {}
 
     def _passage(self, ctx: Context, key: str, scoped: ScopedService) -> _Passage | None:

@@ -50,7 +50,8 @@ class IstiodHopRoutes:
         usable = [(to, route) for to, route in routes if self._hop.may_serve(ctx, to, key)]
         if not usable and not own:  # our Pods have just returned, and some callers do not know that yet
             usable = [(to, route) for to, route in routes if route.reason is Reason.STANDBY]
-        weights = self._weights(ctx, usable, dict(ctx.same(self._shares) or ()))
+        mirrored = ctx.same(self._shares)
+        weights = self._weights(ctx, usable, dict(mirrored or ()))
         of_ztunnels = self._line(ctx, (to for to, _ in usable), weights, own), weights
         of_envoys = self._line(ctx, (to for to, _ in usable if _admits_envoys(to)), weights, own), weights
         if has_waypoint:

@@ -12,7 +12,7 @@ from tests.real.hop import holding, set_hop
 from tests.real.joined.many import AT_THE_DOOR, SERVICES
 from tests.real.joined.streams import DENIED, DOOR, NAMES, Stream, contexts, in_all_ways, listed, streaming
 from tests.real.joined.team import REMOTE, SERVERS
-from tests.real.joined.waypoints import applied, guarded, waypoints
+from tests.real.joined.waypoints import applied_in, guarded, waypoints
 from tests.real.pods import named
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, ordinary
@@ -73,7 +73,7 @@ def test_both_names_and_equal_waypoints_keep_their_meaning(team):
     plans["waypoint, global name"] = Stream(east, [sample.host("behind")], contexts(west, north), rate=2)
     with (
         waypoints(team.clusters),
-        applied(team.clusters, *guarded("equal")),
+        applied_in(team.clusters, *guarded("equal")),
         east.applied(shop.ingress(*(name("far") for name in NAMES.values()), name="far")),
         _served(team, "far", {}, west, north),
         _served(team, "behind", BEHIND_WAYPOINT, west, north),

@@ -9,7 +9,7 @@ from tests.real import faults
 from tests.real.clusters import at_once
 from tests.real.joined.streams import DENIED, DOOR, Stream, contexts, expect_routed, listed, streaming
 from tests.real.joined.team import SERVERS
-from tests.real.joined.waypoints import applied, guarded, waypoints
+from tests.real.joined.waypoints import applied_in, guarded, waypoints
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, WAYPOINT, ordinary
 
@@ -30,7 +30,7 @@ def _let_through(by_title):
 
 
 def test_calls_spread_by_the_number_of_pods(team):
-    with applied(team.clusters, *guarded("spread")):
+    with applied_in(team.clusters, *guarded("spread")):
         with streaming(_from_all(team, "spread", 15)) as streams, streams.step("at rest"):
             began = time.monotonic()
             time.sleep(25)
@@ -50,7 +50,7 @@ def test_no_request_goes_round_or_skips_a_deny_while_the_grant_comes_and_goes(te
         usual = plans[cluster.context]
         plans[f"{cluster} /admin"] = usual._replace(path="/admin", answers={DENIED})
         plans[f"{cluster} /late"] = usual._replace(path="/late")
-    with applied(team.clusters, *guarded("grant")), streaming(plans) as streams:
+    with applied_in(team.clusters, *guarded("grant")), streaming(plans) as streams:
         shop.expect(team.east, [(ordinary("grant"), "/", {"x-route": "passed,passed"})], [302], "one")
         began = time.monotonic()
         for _ in range(3):
@@ -79,8 +79,8 @@ def test_an_ingress_keeps_the_waypoint_when_its_service_becomes_global(team):
         plans[f"{cluster} /admin"] = Stream(cluster, [host], {DENIED}, "/admin", DOOR, rate=20)
         plans[cluster.context] = Stream(cluster, [host], contexts(cluster), door=DOOR)
     with (
-        applied(team.clusters, shop.policy("entered", "DENY", paths=["/admin"]), service),
-        applied(team.callers, shop.ingress(host, name="entered")),
+        applied_in(team.clusters, shop.policy("entered", "DENY", paths=["/admin"]), service),
+        applied_in(team.callers, shop.ingress(host, name="entered")),
     ):
         with streaming(plans) as streams:
             began = time.monotonic()
@@ -100,7 +100,7 @@ def test_our_deny_holds_when_our_global_waypoint_dies(team, role):
     """The other waypoints have the same name, and no DENY."""
     cluster, (deny, _, service) = getattr(team, role), guarded("ours")
     plans = {role: Stream(cluster, [ordinary("ours")], {DENIED}, "/admin", rate=20)}
-    with cluster.applied(deny), applied(team.clusters, service), streaming(plans) as streams:
+    with cluster.applied(deny), applied_in(team.clusters, service), streaming(plans) as streams:
         began = time.monotonic()
         at_once(lambda one: one.kubectl("label", "service", WAYPOINT, "istio.io/global=true"), team.clusters)
         with faults.stopped(cluster, cluster.get("deployment", WAYPOINT)):

@@ -12,13 +12,13 @@ from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, GATEWAY_API
 @contextmanager
 def waypoints(clusters):
     waypoint = shop.gateway(WAYPOINT, "istio-waypoint", name="mesh", port=15008, protocol="HBONE")
-    with applied(clusters, waypoint):
+    with applied_in(clusters, waypoint):
         at_once(lambda cluster: start(cluster, waypoint, WAYPOINT), clusters)
         yield
 
 
 @contextmanager
-def applied(clusters, *objects):
+def applied_in(clusters, *objects):
     with ExitStack() as stack:
         for cluster in clusters:
             stack.enter_context(cluster.applied(*objects))
