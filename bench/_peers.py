@@ -19,6 +19,7 @@ from peerd.identity.ca_create import load_root, make_cluster_ca
 from peerd.identity.own_certificate import identity_certificate
 from peerd.model.address import Locality
 from peerd.model.federation import (
+    SUSPECTS_CAPABILITY,
     Capacity,
     DataPlaneAddress,
     FederatedPort,
@@ -154,10 +155,18 @@ class Peers:
                 service(number, name, healthy, namespace_of(k, namespace_size)) for k, name in enumerate(own)
             )
             peer.commit([(export.resource_name, export) for export in exports])
-            info = PeerInfo(f"c{number}", f"net-{number}", "cluster.local", f"lineage-{number}")
+            info = PeerInfo(
+                f"c{number}",
+                f"net-{number}",
+                "cluster.local",
+                f"lineage-{number}",
+                capabilities=(SUSPECTS_CAPABILITY,),
+            )
             if os.environ.get("PEERD_LINKING") == "automatic":
                 info = msgspec.structs.replace(
-                    info, capabilities=(CAPABILITY, VIEW_CAPABILITY), addresses=member(number).addresses
+                    info,
+                    capabilities=(*info.capabilities, CAPABILITY, VIEW_CAPABILITY),
+                    addresses=member(number).addresses,
                 )
                 others = [(number + each) % peers for each in range(1, min(peers, TOLD))]
                 peer.commit_members([(f"c{each}", member(each)) for each in others])

@@ -4,7 +4,8 @@ The benchmark runs one real `peerd serve` and one ztunnel-like client on the loo
 in a helper process. Each peer has its own CA, certificate, address and Gateway. For other numbers of peers:
 `python -m bench.peering 10 100`. If you set PEERD_LINKING=automatic, all clusters link automatically and
 share their views. With BASELINE=/path/to/peerd, that program of an earlier version runs first, and the
-benchmark compares their memory and time to sync.
+benchmark compares their memory and time to sync. A run with `--probe-failover=off` shows what probes of
+workloads add to that time. The metrics are read all the time, as a Prometheus does.
 """
 
 import asyncio
@@ -26,6 +27,7 @@ from bench._processes import Helper
 from bench._ztunnel import Ztunnel
 from bench.figures import Figures
 from peerd.model.address import Workload
+from peerd.transport.tasks import cancel_all
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.messages import DeltaResponse
 
@@ -35,6 +37,7 @@ RATE = 200
 SECONDS = 20.0
 SEED = 7
 _HEARTBEAT_SECONDS = 15
+_SCRAPE_SECONDS = 15
 
 HEAD = """\
 apiVersion: v1
@@ -104,11 +107,19 @@ class Latencies(Ztunnel):
 
 
 async def dialled(
-    root: Path, figures: Figures, peers: int, *, distinct: bool, baseline: Path | None = None
+    root: Path,
+    figures: Figures,
+    peers: int,
+    *,
+    distinct: bool,
+    baseline: Path | None = None,
+    probes: bool = True,
 ) -> dict[str, float]:
     """Measure this checkout or *baseline*. Return the figures that are compared, by name."""
     case = f"{peers}-{'distinct' if distinct else 'same'}"
-    kind, bars = (f"{case}-baseline", False) if baseline else (case, peers == SIZES[-1])
+    reference = "-baseline" if baseline else "" if probes else "-without-probes"
+    kind, bars = case + reference, not reference and peers == SIZES[-1]
+    os.environ["PEERD_PROBE_FAILOVER"] = "on" if probes else "off"
     helper = Helper("bench._peers")
     helper.ask("serve", root=str(root / "certs"), peers=peers, names=SERVICES, distinct=distinct)
     manifests = HEAD + "".join(GATEWAY % (n, n, n, address(n), PORT) for n in range(peers))
@@ -120,6 +131,7 @@ async def dialled(
         started, started_cpu = time.monotonic(), cpu_seconds(process.pid)
         ztunnel = Latencies(plain)
         following = asyncio.ensure_future(ztunnel.run())
+        scraping = asyncio.ensure_future(scrape(http))
         await ztunnel.until(peers * SERVICES, 600, following)
         seconds, memory = time.monotonic() - started, resident(process.pid)
         figures.figure(f"resumed-{kind}", ztunnel.resumed, "streams")
@@ -129,12 +141,13 @@ async def dialled(
         figures.figure(f"cpu-sync-{kind}", spent / (peers * SERVICES) * 1000, "ms for each service")
         most = 1536.0 if distinct else 1024.0
         figures.figure(f"rss-{kind}", memory, "MiB", at_most=most if bars else None)
-        if baseline is None:
+        if not reference:
             await changing(figures, helper, ztunnel, process.pid, kind, bars=bars)
             # A gateway that misses probes makes all its services cost more.
             figures.figure(f"failing-gateways-{kind}", failing_gateways(http), "peers", at_most=0)
-        following.cancel()
-        await asyncio.gather(following, return_exceptions=True)
+        if scraping.done():
+            scraping.result()
+        await cancel_all(following, scraping)
         return {f"sync-{case}": seconds, f"rss-{case}": memory}
     finally:
         process.kill()
@@ -202,6 +215,12 @@ def serve(
     return subprocess.Popen(command, env=os.environ | {"MALLOC_MMAP_THRESHOLD_": "131072"})  # as in the image
 
 
+async def scrape(port: int) -> None:
+    while True:
+        await asyncio.sleep(_SCRAPE_SECONDS)
+        await asyncio.to_thread(failing_gateways, port)
+
+
 def failing_gateways(port: int) -> int:
     with urlopen(f"http://127.0.0.1:{port}/metrics", timeout=60) as page:
         return sum(line.startswith(b"peerd_peer_data_plane{") and line.endswith(b" 0.0\n") for line in page)
@@ -229,6 +248,10 @@ def main(sizes: tuple[int, ...] = SIZES) -> int:
                 present = asyncio.run(measure())
                 for name, value in earlier.items():
                     figures.figure(f"{name}-ratio", present[name] / value, "x", at_most=1.1 if bars else None)
+                if not distinct:  # only shared names are probed
+                    name = f"sync-{peers}-same"
+                    ratio = present[name] / asyncio.run(measure(probes=False))[name]
+                    figures.figure(f"{name}-probes-ratio", ratio, "x", at_most=1.2 if bars else None)
             asyncio.run(inbound(root, figures, peers, bars=bars))
     return figures.finish()
 

@@ -35,10 +35,10 @@ def measure(root: Path, figures: Figures, helper: Helper, manifests: str, *, wor
         before, cpu = helper.ask("count"), cpu_seconds(process.pid)
         time.sleep(SECONDS)
         after, cpu = helper.ask("count"), cpu_seconds(process.pid) - cpu
-        figures.figure(f"cpu-{kind}", 100 * cpu / SECONDS, "%core", within=10.0)
+        figures.figure(f"cpu-{kind}", 100 * cpu / SECONDS, "%core", within=4.0)
         figures.figure(f"bytes-{kind}", (after["bytes"] - before["bytes"]) / SECONDS / 1024, "KiB/s")
         if workloads:
-            figures.figure("tunnels", (after["probes"] - before["probes"]) / SECONDS, "/s", at_least=10.0)
+            figures.figure("tunnels", (after["probes"] - before["probes"]) / SECONDS, "/s", at_most=3.0)
             figures.figure("names-moved-at-rest", moved(http), "names", at_most=0)
             helper.ask("stop workloads", peer=0)
             began = time.monotonic()

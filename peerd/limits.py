@@ -237,10 +237,10 @@ PEER_PROBES = Limit("peer_probes", 4, "peers",
 PEER_ADDRESSES = Limit("peer_addresses", 16, "addresses",
     "The other addresses of the Gateway are not tried.",
     "Counts the addresses of one Gateway after DNS resolution.")
-PEER_REST_S = Limit("peer_rest", 90, "s",
+PEER_REST_S = Limit("peer_rest", 600, "s",
     "The stream ends; the peer connects again.",
-    "The time that a peer has to read or answer a message. A peer that still sends heartbeats must be able"
-    " to pause for a minute.")
+    "The time that a peer has to read or answer a message. A busy peer answers only when it has caught up."
+    " Heartbeats find a dead one much sooner.")
 PEER_METADATA_CHARACTERS = Limit("peer_metadata_characters", 253, "characters",
     "The stream is refused.",
     "Applies to each name at the start of a stream, such as cluster or segment. No DNS name is longer.")

@@ -11,6 +11,7 @@ import xxhash
 
 from peerd.model.address import Workload
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.record import shared
 from peerd.model.routing import Health, ProbedService
 from peerd.probes.checks import Checks
 
@@ -92,10 +93,26 @@ class Group:
         self.checks = Checks()
         self.targets: dict[Target, None] = {}
         self.shared: dict[Target, None] = {}  # those that another cluster has too
-        self.samples: dict[str, Target] = {}  # for each namespace, one of `shared` that is asked early
+        self._samples: dict[str, Target] = {}  # one of `shared` for each namespace
         self._attempts = 0
         self._answered = 0  # the number of attempts at the last answer
         self._answering: Target | None = None
+
+    def share(self, target: Target) -> list[Target]:
+        """Add a service to `shared`. Return it, and the others that `awaits` begins to hold for."""
+        self.shared[target], before = None, len(self._samples)
+        self._samples.setdefault(shared(target.namespace), target)
+        return list(self._samples.values()) if before == SAMPLE < len(self._samples) else [target]
+
+    def unshare(self, target: Target) -> None:
+        self.shared.pop(target, None)
+        if self._samples.get(target.namespace) is target:
+            del self._samples[target.namespace]
+
+    def awaits(self, target: Target) -> bool:
+        """Whether `is_silent` needs its first result, because there are too many namespaces to ask all."""
+        is_sample = self._samples.get(target.namespace) is target
+        return is_sample and target.checks is None and len(self._samples) > SAMPLE
 
     def note_attempt(self, target: Target) -> None:
         self._attempts = target.asked = self._attempts + 1

@@ -17,7 +17,6 @@ from peerd.limits import PROBE_CONNECTIONS, PROBED_PEERS, PROBED_SERVICES, PROBE
 from peerd.model.address import Workload
 from peerd.model.clock import Clock
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.record import shared
 from peerd.model.retry import TokenBucket
 from peerd.model.routing import Health, ProbedService
 from peerd.peering.targets import Resolve
@@ -133,9 +132,7 @@ class WorkloadProber:
         if target.kind is not None and (target.kind is not kind or not is_shared):
             old = link.groups[target.kind]
             self._forget(old, target)
-            old.shared.pop(target, None)
-            if old.samples.get(target.namespace) is target:
-                del old.samples[target.namespace]
+            old.unshare(target)
             if target.kind is not kind:
                 del old.targets[target]
                 target.asked = target.answered = 0
@@ -144,9 +141,8 @@ class WorkloadProber:
             group = link.groups[kind] = link.groups.get(kind) or Group(key, kind)
             group.targets[target] = None
             if is_shared and (target.is_suspect or target not in group.shared):
-                group.shared[target] = None
-                group.samples.setdefault(shared(target.namespace), target)
-                self._enqueue(group, target)
+                for changed in group.share(target):
+                    self._enqueue(group, changed)
         elif target.service is None and not target.endpoints:
             del link.targets[target.name]
 
@@ -231,9 +227,7 @@ class WorkloadProber:
             return self._urgent
         if group.kind.is_direct or not self._results(group.link).known.names_suspects:
             return self._routine
-        # `Group.is_silent` must know which namespaces answer.
-        is_awaited = target.checks is None and group.samples.get(target.namespace) is target
-        return self._routine if is_awaited else self._resting
+        return self._routine if group.awaits(target) else self._resting
 
     async def _wake_resting(self) -> None:
         """Find, in the end, what no gateway notices: a wrong certificate, or a proxy that hangs."""

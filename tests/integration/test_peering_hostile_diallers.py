@@ -74,7 +74,7 @@ async def test_a_dialler_with_too_long_names_is_refused_with_the_reason(clusters
 
 
 async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbeats(new_peer):
-    """The dialler gets only one response, and is disconnected 90 s after that response was sent."""
+    """It gets one response, and is disconnected only after the minutes that a busy one may need."""
     clock = SteppedTime()
     rules = HeartbeatRules(PEER_REST_S.value / 4, PEER_REST_S.value / 2)
     west = new_peer("west", clock=clock, rules=rules)
@@ -99,7 +99,7 @@ async def test_a_dialler_that_never_acknowledges_is_disconnected_despite_heartbe
     closed = ended.result()
     assert closed.code is StatusCode.ABORTED
     assert "no ACK of" in closed.message
-    assert beat >= PEER_REST_S.value / rules.interval
+    assert beat * rules.interval >= 600
     assert hits(PEER_REST_S) == before + 1
     await channel.close()
 

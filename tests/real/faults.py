@@ -133,13 +133,9 @@ def _firewall(cluster, plan, seconds=180, delay=0):
         families = ["ip6tables" if ":" in each["ip"] else "iptables" for each in pod["status"]["podIPs"]]
         order = {"uid": pod["metadata"]["uid"], "families": families, "rules": rules}
         nodes[pod["spec"]["nodeName"]].append(order)
-    spec = pod_spec("firewall", securityContext={"privileged": True, "runAsUser": 0})
-    spec |= {"hostPID": True, "tolerations": [{"operator": "Exists"}]}
     with ExitStack() as stack:
         # All Pods start first, so that the fault begins on all nodes at the same time.
-        programs = [
-            stack.enter_context(running(cluster, spec | {"nodeName": node}, OUTSIDE_MESH)) for node in nodes
-        ]
+        programs = [stack.enter_context(_on_node(cluster, "firewall", node)) for node in nodes]
         for program, pods in zip(programs, nodes.values(), strict=True):
             program.order(seconds, pods=pods, delay=delay)
         fault = Fault(
@@ -148,6 +144,23 @@ def _firewall(cluster, plan, seconds=180, delay=0):
         )
         yield fault
         fault.repaired = time.monotonic()
+
+
+def _on_node(cluster, program, node):
+    spec = pod_spec(program, securityContext={"privileged": True, "runAsUser": 0})
+    spec |= {"hostPID": True, "tolerations": [{"operator": "Exists"}], "nodeName": node}
+    return running(cluster, spec, OUTSIDE_MESH)
+
+
+@contextmanager
+def starved(cluster, pods, **orders):
+    """Limit the CPU time of *pods*, and stop them once a minute. programs/starve.py explains the *orders*."""
+    with ExitStack() as stack:
+        for pod in pods:
+            program = stack.enter_context(_on_node(cluster, "starve", pod["spec"]["nodeName"]))
+            program.order(900, uid=pod["metadata"]["uid"], **orders)
+            program.first_line()
+        yield
 
 
 def peerd_stopped(cluster, seconds=420):

@@ -276,9 +276,10 @@ async def test_a_tenants_suspects_do_not_delay_those_of_another(rig):
     assert await rig.seconds_until(lambda: rig.faults) < 6
 
 
+@pytest.mark.parametrize("namespaces", [20, 35, 500])
 @with_rig
-async def test_dead_workloads_are_found_without_any_report(rig):
-    names = await with_reports(rig, 500, 1)
+async def test_dead_workloads_are_found_without_any_report(rig, namespaces):
+    names = await with_reports(rig, namespaces, 1)
     rig.workloads = {name: [VANISH] for name in names}
     assert await rig.seconds_until(lambda: len(rig.faults) == len(names)) < 9
 
