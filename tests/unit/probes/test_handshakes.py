@@ -1,6 +1,8 @@
 """One probe on the wire: the identity that answers, or why nothing does."""
 
 import asyncio
+import socket
+import sys
 
 import pytest
 
@@ -48,6 +50,17 @@ async def test_a_handshake_shows_the_servers_identity(gateway, mesh):
 async def test_a_tls_server_answers_the_same_partial_handshake_twice(gateway, mesh):
     port, probe = await gateway(mesh, []), TlsProbe(FixedTls(mesh.leaf()))
     assert [await find_failure(probe, "127.0.0.1", port, None) for _ in range(2)] == ["", ""]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="Linux drops packets while a listener's queue is full")
+async def test_a_server_that_does_not_run_answers_a_knock_until_packets_vanish(mesh):
+    probe = TlsProbe(FixedTls(mesh.leaf()))
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as frozen:
+        address = frozen.getsockname()
+        await probe.knock(*address)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(probe.knock(*address), 0.2)
+    await probe.knock(*address)
 
 
 async def test_another_root_is_refused(gateway, mesh):
