@@ -72,7 +72,9 @@ class CallChecks(Checks):
         if any(cluster == peer for cluster, _ in self._fabric.unreached):
             return None
         if gateway:
-            return self._fabric.fault(replica.name, gateway)
+            # If another cluster has inherited the address, its Pods show the wrong identities.
+            is_own = self._fabric.cluster_at(gateway) == peer
+            return self._fabric.fault(replica.name, gateway) or ("" if is_own else None)
         pods = [
             workload
             for workload in replica.peerd.world.flat.owned.values.values()
