@@ -124,7 +124,7 @@ class Peers:
                     command["names"],
                     distinct=command["distinct"],
                     healthy=command.get("healthy", 3),
-                    namespace_size=command.get("namespace_size", command["names"]),
+                    namespace_size=command.get("namespace_size") or command["names"],
                 )
                 return {}
             case "scale":

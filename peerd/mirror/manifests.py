@@ -53,14 +53,14 @@ def manifest(key: MirrorKey, record: Mirrored) -> _Tree:
     """Return the object without a `resourceVersion`."""
     _, plural, namespace, name = key
     version, kind = KINDS[plural]
-    body = _body(name, record)
+    body = _body(namespace, name, record)
     metadata = {"name": name, "uid": f"{namespace}/{name}", "creationTimestamp": _CREATED}
     if namespace:
         metadata["namespace"] = namespace
     return {"apiVersion": version, "kind": kind, **body, "metadata": metadata | body["metadata"]}
 
 
-def _body(name: str, record: Mirrored) -> _Tree:  # noqa: PLR0911 (one for each kind)
+def _body(namespace: str, name: str, record: Mirrored) -> _Tree:  # noqa: PLR0911 (one for each kind)
     match record:
         case MirrorConfig(trust_domain):
             return {"metadata": {}, "data": {"mesh": json.dumps({"trustDomain": trust_domain})}}
@@ -74,7 +74,7 @@ def _body(name: str, record: Mirrored) -> _Tree:  # noqa: PLR0911 (one for each 
         case MirrorPod():
             return _pod(record)
         case MirrorSlice():
-            return _slice(record)
+            return _slice(namespace, record)
         case MirrorGateway():
             return _gateway(record)
 
@@ -110,7 +110,7 @@ def _pod(pod: MirrorPod) -> _Tree:
         "metadata": {"labels": labels, "annotations": annotations},
         "spec": {
             "serviceAccountName": pod.account,
-            "nodeName": node_name(pod.locality),
+            "nodeName": node_name(pod.locality) if pod.has_node else "",
             "containers": [{"name": "app", "ports": ports}] if ports else [],
         },
         "status": {
@@ -122,14 +122,18 @@ def _pod(pod: MirrorPod) -> _Tree:
     }
 
 
-def _slice(record: MirrorSlice) -> _Tree:
-    """For ztunnels, istiod finds a Pod by its name and uid. For Envoys, the name is enough."""
+def _slice(namespace: str, record: MirrorSlice) -> _Tree:
+    """Envoys get a Pod by its name. ztunnels get it by its uid, where the selector does not reach.
+
+    Other Pods have no uid here, because istiod would compute them again at each change of the slice.
+    """
+    beyond = {endpoint.namespace for endpoint in record.endpoints if record.for_ztunnels} - {namespace}
     endpoints = [
         {
             "addresses": [endpoint.address],
             "conditions": {"ready": True},
             "targetRef": {"kind": "Pod", "namespace": endpoint.namespace, "name": endpoint.pod}
-            | ({"uid": f"{endpoint.namespace}/{endpoint.pod}"} if record.for_ztunnels else {}),
+            | ({"uid": f"{endpoint.namespace}/{endpoint.pod}"} if endpoint.namespace in beyond else {}),
         }
         for endpoint in record.endpoints
     ]

@@ -23,8 +23,7 @@ PLURALS = ("namespaces", "nodes", "gateways", "services", "pods", "endpointslice
 """Each kind refers only to earlier ones."""
 _ORDER = ("configmaps", *PLURALS)  # not every istiod watches ConfigMaps
 
-# Gateways and Pods carry the calls. And istiod computes a Pod again when its slice goes, which costs a search
-# of all Services in the namespace.
+# Gateways and Pods carry the calls. And istiod computes a Pod again when its Service or Node goes.
 _DELETIONS = ("gateways", "pods", "endpointslices", "services", "nodes", "namespaces", "configmaps")
 
 Event = tuple[bytes, bytes]

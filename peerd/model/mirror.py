@@ -74,6 +74,7 @@ class MirrorPod(Record, frozen=True):
     ports: tuple[tuple[str, int], ...] = ()
     ambient: bool = True
     service: str = ""  # the Service of its namespace that gives it to ztunnels
+    has_node: bool = False  # ztunnels take the locality from there, but only on our network
 
 
 class MirrorEndpoint(Record, frozen=True):

@@ -120,7 +120,7 @@ class Mirrors:
 
 
 def _locality_of(key: MirrorKey, record: Mirrored) -> Iterable[tuple[tuple[str, Locality], int]]:
-    return [((key[0], record.locality), 1)] if isinstance(record, MirrorPod) else ()
+    return [((key[0], record.locality), 1)] if isinstance(record, MirrorPod) and record.has_node else ()
 
 
 def _node(_ctx: Context, key: tuple[str, Locality], _pods: object) -> _Objects:

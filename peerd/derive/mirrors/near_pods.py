@@ -56,6 +56,7 @@ class NearPods:
             labels=self._labels(ctx, workload),
             ports=shared(tuple((port_name(number), port) for number, port in theirs.items())),
             service=target.name,
+            has_node=True,
         )
         # Envoys would not notice a change of these fields, so it makes another Pod.
         name = mirrored_name(target.name, repr((workload.uid, pod.account, pod.locality, pod.labels)))

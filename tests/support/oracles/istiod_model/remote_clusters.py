@@ -45,10 +45,14 @@ class RemoteCluster:
                 yield service, part, endpoint, self._objects["Pod", ref["namespace"], ref["name"]]
 
     def workloads(self):
-        """A Pod is in a Service if a slice names it with its uid. A Pod that is in none is left out here."""
+        """A Pod is in a Service by its selector, or by its uid in a slice. Other Pods are left out here."""
         for service, _, endpoint, pod in self.endpoints():
             meta, spec = pod["metadata"], pod["spec"]
-            if endpoint["targetRef"].get("uid") != meta["uid"]:
+            is_selected = (
+                meta["namespace"] == service["metadata"]["namespace"]
+                and service["spec"]["selector"].items() <= meta["labels"].items()
+            )
+            if not is_selected and endpoint["targetRef"].get("uid") != meta["uid"]:
                 continue
             named = {
                 port["name"]: port["containerPort"] for box in spec["containers"] for port in box["ports"]
@@ -58,7 +62,8 @@ class RemoteCluster:
                 for port in service["spec"]["ports"]
             ]
             key = f"{service['metadata']['namespace']}/{host_of(service)}"
-            place = self._objects["Node", "", spec["nodeName"]]["metadata"]["labels"]
+            node = spec["nodeName"]
+            place = self._objects["Node", "", node]["metadata"]["labels"] if node else {}
             is_ambient = meta["annotations"].get("ambient.istio.io/redirection") == "enabled"
             yield Workload(
                 uid=f"{self.name}//Pod/{meta['namespace']}/{meta['name']}",
