@@ -6,10 +6,12 @@ The first byte of a connection says whether the server echoes, sends without end
 import socket
 import socketserver
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 PORT = 8080
 ECHO, DOWNLOAD, UPLOAD = b"e", b"d", b"u"
+_AT_ONCE = 4  # fewer than the server's backlog
 _BUFFER = bytearray(1 << 18)
 
 
@@ -32,6 +34,12 @@ def connect(address: tuple[str, int]) -> socket.socket:
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     request(connection)
     return connection
+
+
+def connect_many(address: tuple[str, int], count: int) -> None:
+    """Make *count* short connections, several at a time."""
+    with ThreadPoolExecutor(_AT_ONCE) as callers:
+        list(callers.map(lambda _: connect(address).close(), range(count)))
 
 
 def request(connection: socket.socket) -> None:

@@ -156,7 +156,10 @@ class Site:
     def start(self, namespace: str, *command: str, **options: Any) -> int:
         enter = ("setpriv", "--pdeathsig=KILL", "nsenter", f"--net=/run/netns/{namespace}")
         with (self._root / f"{self.name}.log").open("ab") as log:
-            process = subprocess.Popen([*enter, *command], stdout=log, stderr=log, **options)
+            # Linux may share the CPU by session. Our gateway's Envoy has its own, so all programs need one.
+            process = subprocess.Popen(
+                [*enter, *command], stdout=log, stderr=log, start_new_session=True, **options
+            )
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
         return process.pid

@@ -657,6 +657,11 @@ GATEWAY_BUFFER_BYTES = Limit("gateway_buffer_bytes", 65_536, "bytes",
     "Unread data of one TCP connection in Envoy, for each direction. A tunnel also buffers up to"
     " two windows.",
     "`envoy_http_downstream_flow_control_paused_reading_total`")
+GATEWAY_POD_BUFFER_BYTES = Limit("gateway_pod_buffer_bytes", 262_144, "bytes",
+    "The sender waits.",
+    "Replaces `gateway_buffer_bytes` for a connection to a Pod. Envoy reads this much at once, and then"
+    " pauses all tunnels of the caller. So smaller reads cost more processor time.",
+    "none: flow control")
 # fmt: on
 
 _ALL = [limit for limit in tuple(globals().values()) if isinstance(limit, Limit)]

@@ -14,7 +14,7 @@ from google.protobuf.wrappers_pb2 import UInt32Value
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_packing import number, packed
-from peerd.limits import GATEWAY_BUFFER_BYTES, GATEWAY_SOCKET_BYTES, GATEWAY_TUNNELS, GATEWAY_WINDOW_BYTES
+from peerd.limits import GATEWAY_POD_BUFFER_BYTES, GATEWAY_SOCKET_BYTES, GATEWAY_TUNNELS, GATEWAY_WINDOW_BYTES
 from peerd.model.address import Locality
 from peerd.model.bridge import Way
 from peerd.model.gateway_config import (
@@ -40,7 +40,7 @@ _COMMON = pb.Cluster(
     # The timeout is short, because a local Pod answers within milliseconds, and a retry must start before the
     # caller gives up.
     connect_timeout=Duration(nanos=500_000_000),
-    per_connection_buffer_limit_bytes=number(GATEWAY_BUFFER_BYTES),
+    per_connection_buffer_limit_bytes=number(GATEWAY_POD_BUFFER_BYTES),
     upstream_bind_config=pb.BindConfig(
         socket_options=[
             pb.SocketOption(level=socket.SOL_SOCKET, name=name, int_value=GATEWAY_SOCKET_BYTES.value)

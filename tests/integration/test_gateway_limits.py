@@ -222,7 +222,7 @@ async def test_tunnels_on_one_connection_are_bounded(tmp_path):
 
 
 async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
-    """GATEWAY_BUFFER_BYTES and GATEWAY_WINDOW_BYTES bound the data that Envoy buffers."""
+    """GATEWAY_BUFFER_BYTES, GATEWAY_POD_BUFFER_BYTES and GATEWAY_WINDOW_BYTES bound what Envoy buffers."""
     sent = 0
     accepted: list[asyncio.StreamWriter] = []
 
@@ -248,7 +248,8 @@ async def test_a_far_end_that_does_not_read_stops_the_sender(tmp_path):
         1024 * 1024
         < sent
         < 2 * limits.GATEWAY_WINDOW_BYTES.value
-        + 4 * limits.GATEWAY_BUFFER_BYTES.value
+        + 2 * limits.GATEWAY_BUFFER_BYTES.value
+        + 2 * limits.GATEWAY_POD_BUFFER_BYTES.value
         + 4 * limits.GATEWAY_SOCKET_BYTES.value
         + (2 << 20)
     )
