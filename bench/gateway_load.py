@@ -9,6 +9,7 @@ To enforce the limit, make a cgroup with 1 GiB of memory, and name its folder in
 import asyncio
 import os
 import resource
+import socket
 import ssl
 import tempfile
 import time
@@ -16,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.figures import Figures
+from peerd.limits import GATEWAY_POD_BUFFER_BYTES
 from peerd.model.gateway_config import MEMORY_BYTES
 from peerd.transport.tls import client_context
 from tests.support.builders.identities import material
@@ -36,9 +38,15 @@ THREADS = 5
 MIB = 1 << 20
 
 
+async def fast_download(connection: socket.socket) -> None:
+    """Have enough data ready to fill each read of the gateway, which is the worst case for its memory."""
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, GATEWAY_POD_BUFFER_BYTES.value)
+    await download(connection)
+
+
 async def measure(name: str, directory: Path, figures: Figures) -> None:
     block = address_block()
-    web, store = Pod(f"{block}.10", echo), Pod(f"{block}.11", download)
+    web, store = Pod(f"{block}.10", echo), Pod(f"{block}.11", fast_download)
     gateway = StaticEnvoy(directory, {WEB: [web.address], STORE: [store.address]})
     front = material(gateway.ca, "spiffe://cluster.local/ns/web/sa/front")
     context = client_context(front)
