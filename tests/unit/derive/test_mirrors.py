@@ -329,12 +329,12 @@ def test_a_mirror_has_our_trust_domain():
 
 
 @everywhere
-def test_a_selector_matches_exactly_the_pods_that_slices_give_to_ztunnels(flat):
-    """Istiod would compute any other Pod again at each change of a Service."""
+def test_a_pod_depends_on_no_slice_and_behind_a_gateway_on_no_node(flat):
+    """Istiod would compute it again at their changes, which delays a fail-over by seconds."""
     guarded = mesh_of(*behind_waypoint("east"), ours(GUARDED), flat=flat)
     for mesh in (mesh_of(ours(), flat=flat), guarded, with_sidecars(flat=flat)):
         members = [member for mirror in mirrors(mesh.east) for member in mirror.endpoints()]
         assert members
-        for owner, _, endpoint, member in members:
-            is_selected = owner["spec"]["selector"].items() <= member["metadata"]["labels"].items()
-            assert is_selected == ("uid" in endpoint["targetRef"])
+        for _, _, endpoint, member in members:
+            assert "uid" not in endpoint["targetRef"]
+            assert bool(member["spec"]["nodeName"]) == flat

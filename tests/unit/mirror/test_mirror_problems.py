@@ -1,4 +1,4 @@
-"""A link says why istiod does not read its mirror."""
+"""peerd says when istiod does not read a mirror, or needs a restart."""
 
 import asyncio
 from random import Random
@@ -12,13 +12,47 @@ from peerd.mirror.api import MirrorApi
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.service import Mirrors
 from peerd.model.config import ServeConfig
+from peerd.model.generated import Istiod, IstiodFlags
 from peerd.model.mirror import Mirror
 from tests.simulation.loop import SimClock
 from tests.support.builders.kube_objects import SYSTEM, pod
 from tests.support.fakes.fake_apiserver import kinds
-from tests.support.rigs.clusters import put
+from tests.support.rigs.clusters import gone, put
 from tests.support.rigs.virtual import virtual
 from tests.support.waiting import background
+
+
+def replica(api, address=":1", **options):
+    return Mirrors(
+        ServeConfig(source="kube", state_dir="unused", mirror_addr=address),
+        WatchedServer(api.transport(), SYSTEM, Random(1)),
+        replica="a",
+        permit=AlwaysAllowed(),
+        clock=SimClock(asyncio.get_running_loop()),
+        of_link=lambda _key: Knowledge(),
+        **options,
+    )
+
+
+@pytest.mark.provokes("IstiodNeedsRestart")
+@pytest.mark.parametrize(("version", "is_harmed"), [((1, 30, 3), False), ((1, 31, 0), True), ((), True)])
+@virtual
+async def test_an_istiod_that_the_removal_of_an_id_harms_is_named_until_it_is_gone(
+    monkeypatch, version, is_harmed
+):
+    mirrors = replica(kinds.cluster())
+    mirrors.follow_istiods(IstiodFlags(True, istiods=(Istiod("default", version, has_flags=True),)))
+    monkeypatch.setattr(MirrorApi, "readers", lambda _: {e: [1] for e in mirrors.secret.entries.values()})
+    mirrors.readers.apply([put("Pod", pod("old", "istiod", "10.0.0.1", namespace=SYSTEM))])
+    await mirrors.committed(Commit(1, mirrors=(("links/west", Mirror("west")),)))
+    async with background(mirrors.secret.run(), mirrors.run()):
+        await asyncio.sleep(10.2)
+        assert not list(mirrors.problems())
+        await mirrors.secret.write({"peerd.io/replace-credentials": "1"}, {})
+        await asyncio.sleep(40)
+    assert [problem.object for problem in mirrors.problems()] == [f"Pod/{SYSTEM}/old"] * is_harmed
+    mirrors.readers.apply([gone("Pod", SYSTEM, "old")])
+    assert not list(mirrors.problems())
 
 
 @pytest.mark.provokes("MirrorNotRead")
@@ -30,14 +64,7 @@ from tests.support.waiting import background
 async def test_a_mirror_that_stays_unread_is_a_problem_of_its_link(address, forbidden, cause):
     api = kinds.cluster()
     api.forbidden.add((forbidden, "secrets"))
-    mirrors = Mirrors(
-        ServeConfig(source="kube", state_dir="unused", mirror_addr=address),
-        WatchedServer(api.transport(), SYSTEM, Random(1)),
-        replica="a",
-        permit=AlwaysAllowed(),
-        clock=SimClock(asyncio.get_running_loop()),
-        of_link=lambda _key: Knowledge(),
-    )
+    mirrors = replica(api, address)
     await mirrors.committed(Commit(1, mirrors=(("links/west", Mirror("west")), ("links/new", Mirror("")))))
     async with background(mirrors.secret.run(), mirrors.run()):
         await asyncio.sleep(80)
@@ -56,15 +83,7 @@ async def test_only_a_lasting_gap_changes_whether_a_mirror_counts_as_taken(monke
     api, told = kinds.cluster(), []
 
     async def run_new_peerd(istiods, readers, seconds):
-        mirrors = Mirrors(
-            ServeConfig(source="kube", state_dir="unused", mirror_addr=":1"),
-            WatchedServer(api.transport(), SYSTEM, Random(1)),
-            replica="a",
-            permit=AlwaysAllowed(),
-            clock=SimClock(asyncio.get_running_loop()),
-            of_link=lambda _key: Knowledge(),
-            emit=lambda changes: told.extend(change.taken for change in changes),
-        )
+        mirrors = replica(api, emit=lambda changes: told.extend(change.taken for change in changes))
         monkeypatch.setattr(
             MirrorApi, "readers", lambda _: {e: [readers] for e in mirrors.secret.entries.values()}
         )
