@@ -7,7 +7,7 @@ import pytest
 
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.joined.streams import streaming
-from tests.real.joined.team import ROOT, generated
+from tests.real.joined.team import ROOT, generated, istiod
 from tests.real.operators import ROLES
 from tests.support.rigs.documented import commands
 
@@ -36,6 +36,6 @@ def test_no_call_fails_in_the_upgrade_to_mirrors_and_on_the_way_back(with_istio,
         with streams.step("the way back"):
             (text,) = commands(PAGE, "Go back to a release without mirrors")
             at_once(lambda role: team.run(text.replace("context east", f"context {role}")), ROLES)
-            time.sleep(10)
+            at_once(lambda cluster: cluster.settle(istiod(cluster)), team.clusters)
         assert all(map(_has_entries, team.callers))
         assert not any(cluster.get("secret", "peerd-mirrors", SYSTEM) for cluster in team.clusters)
