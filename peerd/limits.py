@@ -342,6 +342,12 @@ SHARED_TRAFFIC_BYTES = Limit("shared_traffic_bytes", 32 * _KIB, "bytes",
 SHARED_TRAFFIC_PAUSE_S = Limit("shared_traffic_pause", 120, "s",
     "A peer gets new traffic totals only this often.",
     "The pause is a second for every ten connected replicas of peers, so it matters only above 300.")
+SUCCESSION_TERMS = Limit("succession_terms", 32, "certificates",
+    "The second oldest CA is forgotten. A link that last saw that CA must be pinned again.",
+    "Counts the CAs in the proof with which a cluster moves its peers' pins.")
+SUCCESSION_BYTES = Limit("succession_bytes", 256 * _KIB, "bytes",
+    "The proof is refused.",
+    "Each CA takes 1 to 4 KiB in that proof.")
 TOLD_ROOTS = Limit("told_roots", 100, "certificates",
     "Further roots are not announced, so peers report them as missing.",
     "Counts the roots that a cluster trusts, in all trust domains. Each takes about 200 bytes.")

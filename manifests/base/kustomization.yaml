@@ -12,6 +12,7 @@ resources:
   - gateways-role.yaml
   - gateways-rolebinding.yaml
   - mesh-config.yaml
+  - succession.yaml
   - resource-quota.yaml
   - deployment.yaml
   - service.yaml

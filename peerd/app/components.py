@@ -14,6 +14,7 @@ from peerd.app.own_cluster import OwnCluster
 from peerd.app.parts import Parts
 from peerd.app.peer_paths import PeerPaths
 from peerd.app.pipeline import Pipeline, derivation_settings, gateway_namespaces
+from peerd.app.renewals import Renewals
 from peerd.app.trust_watch import TrustWatch
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.commit import Commit
@@ -126,6 +127,7 @@ class Components:
             permit,
             lambda: self._table(state / "certificates"),
             is_gateway=self.gateways.has,
+            ca_address=self.ca_address,
         )
         self._trust = TrustWatch(
             self.identity,
@@ -134,6 +136,13 @@ class Components:
             self.problems,
             self.pipeline.submit,
             parts.clock,
+        )
+        self._renewals = Renewals(
+            config,
+            parts,
+            self.pipeline,
+            lambda name: self._table(state / name),
+            lambda: self.identity.trust().lifetime,
         )
         self.view = OwnView(
             self.federation.table,
@@ -228,6 +237,7 @@ class Components:
             clock=self.parts.clock,
             own=self.identity.own,
             issuer=self.identity.issuer,
+            accepted=self._renewals.pins.accepted,
             report=partial(self.problems.replace, "linking"),
         )
         self.federation.follow_members(links.wake)
@@ -274,6 +284,7 @@ class Components:
             self.problems.replace(f"{DERIVED}{key}", () if diagnostic is None else (diagnostic,))
         self._hop.committed(commit)
         self.federation.committed(commit)
+        self._renewals.pins.configure(commit.peers)
         self.dials.committed(commit)
         self.paths.committed(commit)
         self.history.committed(commit, is_starting=not self._ready.is_set())
@@ -290,6 +301,10 @@ class Components:
         """Derive the changes that are queued now, and close the merge window."""
         await self.pipeline.derived()
         await self.ads.window.published()
+
+    def ca_address(self) -> str:
+        """Return the address of the CA that signs for peerd; empty if that is peerd itself."""
+        return (self.config if self.own_cluster is None else self.own_cluster.of_serving_istiod()).external_ca
 
     def why_not_ready(self) -> str:
         return self._not_ready or self.identity.not_ready()

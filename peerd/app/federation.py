@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -39,6 +40,7 @@ from peerd.peering.link import LinkParts
 from peerd.peering.peers import PeerTable
 from peerd.peering.persistence import ImportJournal
 from peerd.peering.removed_peers import RemovedPeers
+from peerd.peering.renewals.exchange import SUCCESSION_METHOD, Exchange
 from peerd.peering.server import PeerService
 from peerd.peering.targets import resolve_host
 from peerd.publish.import_snapshots import ImportSnapshots
@@ -177,6 +179,8 @@ class Federation:
         tls: TlsSource,
         streams: OpenStreams,
         listed: Callable[[], set[str]],
+        *,
+        exchange: Exchange,
     ) -> dict[str, Handler]:
         """Connect to peers, and return the handlers that serve them. *listed* has more trust domains."""
         config, parts = self._config, self._parts
@@ -202,6 +206,7 @@ class Federation:
             publish=self._publish,
             automatic=self._automatic,
             trusting=streams.trusting,
+            open=exchange.open,
         )
         # If an entry of the allow list names no trust domain, it means our own. The authorizer always accepts
         # our current trust domain.
@@ -230,7 +235,11 @@ class Federation:
         dialer.start()
         self._configure_connections(self._remotes.items())
         self._writing = asyncio.ensure_future(self._journal.run())
-        return streams.guard(service.handlers())
+        return streams.guard({**service.handlers(), SUCCESSION_METHOD: partial(exchange.answer, authorizer)})
+
+    def reconnect(self) -> None:
+        if self._connections is not None:
+            self._connections.dialer.reconnect()
 
     async def stop(self) -> None:
         """Close the connections. The imports stay."""

@@ -56,6 +56,7 @@ class Identity:
         permit: says whether this replica may write ConfigMaps.
         table: returns the storage that survives a restart. It is used only without an API server.
         is_gateway: says whether `<namespace>/<name>` is one of our east-west gateways.
+        ca_address: returns the address of the external CA, which changes with istiod's revision.
 
     Raises:
         ConfigError: the CA or the keys for tokens cannot be used.
@@ -70,6 +71,7 @@ class Identity:
         table: Callable[[], Table],
         *,
         is_gateway: Callable[[str], bool],
+        ca_address: Callable[[], str],
     ) -> None:
         self._config = config
         self._clock = parts.clock
@@ -81,7 +83,7 @@ class Identity:
         self.proxy_ages = ProxyAges(self.domains, config.ztunnels, is_gateway)
         self.ca = None if config.external_ca else _authority(config, parts)
         self.proof: CaIdentity | ExternalIdentity = (
-            ExternalIdentity(config, parts.clock, parts.random)
+            ExternalIdentity(config, ca_address, parts.clock, parts.random)
             if self.ca is None
             else CaIdentity(self.ca, parts.clock)
         )

@@ -3,6 +3,8 @@
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 
+import msgspec
+
 from peerd.app.federation import Federation
 from peerd.app.intake import Intake
 from peerd.app.kube import Kube
@@ -39,6 +41,7 @@ class OwnCluster:
             self.flags_known.set()
         self.flags: IstiodFlags | None = None
         """The flags of the istiod that runs beside peerd; None until they are known."""
+        self._istiods = IstiodWatch(kube.server, config.revision, config.mode, self._set_flags)
         self.publishing = Publishing(config, kube.transport, clock=parts.clock, source=parts.random)
         self.entries = GeneratedEntries(
             self.publishing.writer,
@@ -69,13 +72,16 @@ class OwnCluster:
         if explicit is not None:
             self._set_flags(explicit)
         else:
-            await IstiodWatch(
-                self._kube.server, self._config.revision, self._config.mode, self._set_flags
-            ).run()
+            await self._istiods.run()
+
+    def of_serving_istiod(self) -> ServeConfig:
+        """Return our settings with the revision that runs now, for the address of its CA."""
+        return msgspec.structs.replace(self._config, revision=self._istiods.serving)
 
     def _set_flags(self, flags: IstiodFlags) -> None:
         self.flags_known.set()
         self.flags = flags
+        self.publishing.set_ca(self.of_serving_istiod().gateway_ca)
         self._emit([IstiodChange(flags)])
 
     async def clean_up(self, federation: Federation, mirrors: Mirrors | None, problems: Problems) -> None:

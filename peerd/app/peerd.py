@@ -63,6 +63,7 @@ class Peerd(Components):
         """
         self.pipeline.submit(self._allocator.restore())
         self.pipeline.submit(self.federation.restore())
+        self._renewals.restore()
         self._run(self.pipeline.run())
         self._follow_objects()
         self._run(self._source.run(self.objects))
@@ -172,6 +173,7 @@ class Peerd(Components):
             self.identity.domains.apply,
             self.gateways.revocations.apply,
             self.inventories.apply,
+            self._renewals.pins.apply,
         ]
         if self.parts.kube is not None:
             followers.append(LineageCheck(self.problems, self.config.system_namespace, self.lineage))
@@ -284,8 +286,14 @@ class Peerd(Components):
         if self._links is not None:
             self._links.introduce()
         handlers = self.federation.begin(
-            self.identity.own, info, tls, self._trust.streams(tls), self.identity.domains.names
+            self.identity.own,
+            info,
+            tls,
+            self._trust.streams(tls),
+            self.identity.domains.names,
+            exchange=self._renewals.exchange(tls),
         )
+        self._run(self._renewals.run(tls, self.federation.reconnect, self.problems))
         resolve = self.parts.resolve or resolve_host
         self.dials.start(tls, resolve, resolver_of_announced(resolve, self.world.own_addresses.owner))
         self._run(self.paths.run(self.identity.probe_tls(tls)))

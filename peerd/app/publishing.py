@@ -143,6 +143,11 @@ class Publishing:
                 self._statuses.update_object(change.kind, change.key, change.object)
                 self._changed.set()
 
+    def set_ca(self, address: str) -> None:
+        """Next to an istiod, gateways wait for this call. A guess could replace their Pods at each start."""
+        if self._gateways is not None:
+            self._gateways.set_ca(address)
+
     def committed(self, commit: Commit) -> None:
         self._statuses.update_names(commit.federation)
         if self._gateways is not None and commit.info is not None:
@@ -229,7 +234,7 @@ class Publishing:
             image=config.gateway_image,
             envoy_image=config.envoy_image,
             host=config.own_host,
-            ca=config.gateway_ca,
+            ca="" if config.mode.has_istiod else config.gateway_ca,
             cluster_id=config.id_at_ca,
             trust_domain=config.trust_domain or "cluster.local",  # used until the mesh configuration is read
             system_namespace=config.system_namespace,

@@ -11,7 +11,7 @@ from peerd.derive.local.mesh import (
     ONLY,
     NamespaceFacts,
     ParsedMesh,
-    is_mesh_config,
+    MeshConfigs,
     namespace_facts,
     parse_mesh,
 )
@@ -32,6 +32,7 @@ from peerd.derive.problems import has_valid_name, invalid_name
 from peerd.derive.typos import find_typos
 from peerd.limits import POD_SHAPES
 from peerd.model.address import Locality, Workload
+from peerd.model.audience import KnownCluster
 from peerd.model.changes import (
     AllocationChange,
     Change,
@@ -43,6 +44,7 @@ from peerd.model.changes import (
     ObjectChange,
     PeerChange,
     ProbeChange,
+    RenewalChange,
     TakeoverChange,
     TrustChange,
     UptakeChange,
@@ -81,8 +83,8 @@ class Inputs:
         # Recently used shapes, each with the Pod fields that it was made from. The key is the `id` of the
         # labels object, because similar Pods share that object.
         self._by_parts: dict[int, tuple[PodShape, tuple[object, ...]]] = {}
-        self._mesh_configs: dict[str, ParsedMesh] = {}
-        self.config_maps: Input[str, ParsedMesh] = engine.input("mesh config maps")
+        self._mesh_configs = MeshConfigs(settings)
+        self.config_maps: Input[str, dict[str, ParsedMesh]] = engine.input("mesh config maps")
         self.namespaces: Input[str, NamespaceFacts] = engine.input("namespaces")
         self.localities: Input[str, Locality] = engine.input("node localities")
         self.node_entrances: Input[str, NodeEntrance] = engine.input("node entrances")
@@ -117,6 +119,7 @@ class Inputs:
         self.taken: Input[str, dict[str, bool]] = engine.input("mirrors that istiod has taken")
         self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
         self.own_issuer: Input[str, str] = engine.input("issuer of this cluster")
+        self.renewed: Input[KnownCluster, tuple[str, ...]] = engine.input("successors of pinned CAs")
         self.has_revocations: Input[str, bool] = engine.input("whether any certificate is revoked")
         # Kinds that enter unchanged.
         self._by_kind: dict[str, Input[str, Any]] = {
@@ -154,6 +157,8 @@ class Inputs:
                 yield self.trust, ONLY, change.trust
                 yield self.own_issuer, ONLY, change.issuer
                 yield self.has_revocations, ONLY, change.has_revocations or None
+            elif isinstance(change, RenewalChange):
+                yield self.renewed, change.pin, change.issuers
             elif isinstance(change, AllocationChange):
                 yield from self._allocation(change.host, change.allocation)
             else:
@@ -199,8 +204,8 @@ class Inputs:
             case "Namespace":
                 yield self.namespaces, key.name, namespace_facts(obj) if isinstance(obj, Namespace) else None
             case "ConfigMap":
-                if is_mesh_config(self._settings, key.namespace, key.name):
-                    yield self.config_maps, key.name, self._mesh_config(key.name, obj)
+                if self._mesh_configs.put(key, obj):
+                    yield self.config_maps, ONLY, self._mesh_configs.chosen() or None
             case "ServiceExport" if not self._settings.service_exports:
                 return
             case _ if kind in ATTACHED_KINDS:
@@ -245,17 +250,6 @@ class Inputs:
         self._by_parts[identity] = shape, parts
         return shape
 
-    def _mesh_config(self, name: str, obj: KubeObject | None) -> ParsedMesh | None:
-        """Parse a mesh ConfigMap. If it cannot be read, keep the last good configuration."""
-        if not isinstance(obj, ConfigMap):
-            self._mesh_configs.pop(name, None)
-            return None
-        parsed = parse_mesh(obj)
-        previous = self._mesh_configs.get(name)
-        if parsed.config is None and previous is not None:
-            parsed = ParsedMesh(previous.config, parsed.diagnostics)
-        self._mesh_configs[name] = parsed
-        return parsed
 
 
 def _addresses(allocation: Allocation | None) -> tuple[bytes, ...]:

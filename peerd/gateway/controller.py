@@ -95,6 +95,10 @@ class GatewayController:
             self._installation = msgspec.structs.replace(self._installation, trust_domain=trust_domain)
             self._wake.set()
 
+    def set_ca(self, address: str) -> None:
+        self._installation = msgspec.structs.replace(self._installation, ca=address)
+        self._wake.set()
+
     def admit(self, listed: tuple[Entry, ...]) -> None:
         """Receive the listed trust domains, whose callers the gateways admit."""
         if listed != self._listed:
@@ -126,7 +130,7 @@ class GatewayController:
         await keep_working(self._work, self._wake)
 
     async def _work(self) -> float:
-        if self._settled and self._permit.remaining() > 0:
+        if self._settled and self._installation.ca and self._permit.remaining() > 0:
             await self._bring()
         return _LOOK
 

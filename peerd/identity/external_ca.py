@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 
@@ -31,6 +32,8 @@ from peerd.transport.tls import TlsMaterial, TlsSource
 log = structlog.get_logger("peerd.ca")
 
 _ROOTS_SECONDS = 10.0  # the time between two reads of the mounted root certificates
+# Only a new certificate shows that the CA has a new key. Another CA than istiod may store or bill each one.
+_ASK_ISTIOD_SECONDS, _ASK_OTHER_SECONDS = 10.0, 900.0
 
 
 class ExternalIdentity:
@@ -38,12 +41,23 @@ class ExternalIdentity:
 
     peerd sends a CSR and never sees the CA's key. It trusts the roots that came with the certificate, and the
     roots that the CA distributes in a ConfigMap. That ConfigMap is mounted at `config.istiod_root_file`.
+    It changes to a renewed CA at once, because peers learn of that CA from this certificate.
     After a failure, the last certificate and the last readable roots stay in use.
     """
 
-    def __init__(self, config: ServeConfig, clock: Clock, random: Random, ask: Ask = ask_over_grpc) -> None:
+    def __init__(
+        self,
+        config: ServeConfig,
+        address: Callable[[], str],
+        clock: Clock,
+        random: Random,
+        ask: Ask = ask_over_grpc,
+    ) -> None:
         self._config = config
+        self._address = address
         self._clock = clock
+        self._ask_at = 0.0
+        self._signer = ""  # the address that `_identity` came from
         self._backoff = Backoff(random, first=0.25, longest=30.0)
         self._ask = ask
         self._identity: Identity | None = None
@@ -66,7 +80,11 @@ class ExternalIdentity:
                 self._mounted = await asyncio.to_thread(_read_roots, self._config.istiod_root_file)
                 self._mounted_since.update(self._mounted)
                 if self._is_due(wanted := own()):
-                    await self._renew(wanted)
+                    self._use(await self._request(wanted), wanted)
+                elif self._clock.monotonic() >= self._ask_at:
+                    with suppress(CertificateError):  # the present certificate is still good
+                        if _chain_of(fresh := await self._request(wanted), self._mounted) != self.chain():
+                            self._use(fresh, wanted)
             except CertificateError as error:
                 self.problem = str(error)
                 wait = self._backoff.next()
@@ -80,29 +98,35 @@ class ExternalIdentity:
         if self._identity is None or wanted != self._own or self._clock.time() >= self._identity.renew_at:
             return True
         # A root that has left the file is still among those that came with the certificate.
-        return self._mounted_since != set(self._mounted)
+        return self._mounted_since != set(self._mounted) or self._signer != self._address()
 
-    async def _renew(self, wanted: SpiffeId) -> None:
+    async def _request(self, wanted: SpiffeId) -> Identity:
         config = self._config
+        self._ask_at = self._clock.monotonic() + (
+            _ASK_OTHER_SECONDS if config.ca_addr else _ASK_ISTIOD_SECONDS
+        )
         applicant = Applicant(
             identity=wanted,
-            ca=config.external_ca,
+            ca=self._address(),
             roots_file=config.istiod_root_file,
             token_file=config.istiod_token_file,
             cluster_id=config.id_at_ca,
         )
-        self._identity = identity = await request(applicant, self._ask, self._clock)
+        return await request(applicant, self._ask, self._clock)
+
+    def _use(self, identity: Identity, wanted: SpiffeId) -> None:
+        self._identity, self._signer = identity, self._address()
         self._own, self._mounted_since = wanted, set(self._mounted)
         self._received = pem.read_certificates(identity.roots.encode())
         self._there.set()
-        log.info("certified", ca=applicant.ca, identity=str(wanted), until=identity.not_after)
+        log.info("certified", ca=self._signer, identity=str(wanted), until=identity.not_after)
 
     def ca_problems(self, own: SpiffeId) -> tuple[Diagnostic, ...]:
         config, held = self._config, self._identity
         if not self.problem:
             if held is None or not held.came_half_used:
                 return ()
-            facts = config.external_ca, moment(held.not_before), moment(held.not_after)
+            facts = self._signer, moment(held.not_before), moment(held.not_after)
             return (
                 RenewalProblem.CertificateDueOnArrival(f"Namespace/{own.namespace}", "(certificate)", *facts),
             )
@@ -118,7 +142,7 @@ class ExternalIdentity:
                 "(certificate)",
                 state,
                 self.problem,
-                config.external_ca,
+                self._address(),
                 config.id_at_ca,
                 own.trust_domain,
             ),
@@ -141,14 +165,17 @@ class ExternalIdentity:
 
     def chain(self) -> tuple[x509.Certificate, ...]:
         """Return the CAs above our certificate, the issuing CA first; empty until we have a certificate."""
-        if self._identity is None:
-            return ()
-        leaf, *above = pem.read_certificates(self._identity.chain.encode())
-        return tuple(above) or tuple(root for root in self.roots() if issued(root, leaf))
+        return () if self._identity is None else _chain_of(self._identity, self._mounted)
 
     def roots(self) -> tuple[x509.Certificate, ...]:
         """Return the trusted roots of our own trust domain."""
         return tuple(dict.fromkeys((*self._mounted, *self._received)))
+
+
+def _chain_of(identity: Identity, mounted: tuple[x509.Certificate, ...]) -> tuple[x509.Certificate, ...]:
+    leaf, *above = pem.read_certificates(identity.chain.encode())
+    roots = () if above else dict.fromkeys((*mounted, *pem.read_certificates(identity.roots.encode())))
+    return (*above, *(root for root in roots if issued(root, leaf)))
 
 
 def _read_roots(file: str) -> tuple[x509.Certificate, ...]:

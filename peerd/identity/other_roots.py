@@ -4,11 +4,10 @@ from collections.abc import Iterable, Mapping
 
 import structlog
 
-from peerd.derive.local.mesh import is_mesh_config, parse_mesh
+from peerd.derive.local.mesh import MeshConfigs, in_force
 from peerd.identity.pem import PemError, read_certificates, write_certificates
 from peerd.model.changes import Change, ObjectChange
-from peerd.model.kube.core import ConfigMap
-from peerd.model.mesh import CaCertificate, Settings
+from peerd.model.mesh import Settings
 
 log = structlog.get_logger(__name__)
 
@@ -16,14 +15,11 @@ log = structlog.get_logger(__name__)
 class OtherRoots:
     """Follows the mesh configuration. Pass `apply` the same object changes that derivation receives.
 
-    The ConfigMap `istio-<revision>` has priority over the ConfigMap `istio`. If a ConfigMap cannot be parsed,
-    the roots stay as they are. An entry of `caCertificates` that is not PEM is logged and left out. An entry
-    that lists no trust domains is ignored.
+    An entry of `caCertificates` that is not PEM is logged and left out. One without trust domains is ignored.
     """
 
     def __init__(self, settings: Settings) -> None:
-        self._settings = settings
-        self._entries: dict[str, tuple[CaCertificate, ...]] = {}
+        self._configs = MeshConfigs(settings)
         self._roots: Mapping[str, bytes] = {}
 
     def current(self) -> Mapping[str, bytes]:
@@ -33,23 +29,13 @@ class OtherRoots:
     def apply(self, changes: Iterable[Change]) -> None:
         touched = False
         for change in changes:
-            if not isinstance(change, ObjectChange) or change.kind != "ConfigMap":
-                continue
-            name = change.key.name
-            if not is_mesh_config(self._settings, change.key.namespace, name):
-                continue
-            touched = True
-            if not isinstance(change.object, ConfigMap):
-                self._entries.pop(name, None)
-                continue
-            config = parse_mesh(change.object).config
-            if config is not None:
-                self._entries[name] = config.ca_certificates
+            if isinstance(change, ObjectChange) and change.kind == "ConfigMap":
+                touched |= self._configs.put(change.key, change.object)
         if touched:
             self._roots = self._merged()
 
     def _merged(self) -> dict[str, bytes]:
-        entries = self._entries.get(f"istio-{self._settings.revision}", self._entries.get("istio", ()))
+        entries = in_force(self._configs.chosen())[1].ca_certificates
         merged: dict[str, bytes] = {}
         for position, entry in enumerate(entries):
             if not entry.trust_domains:

@@ -69,6 +69,10 @@ ROOTS_KEY = "root-cert.pem"
 CRL_CONFIG_MAP = "istio-ca-crl"
 """The ConfigMap with the CA's revocation list. If the CA has such a list, every namespace has a copy."""
 
+SUCCESSION_SECRET = "peerd-succession"  # noqa: S105 (only its name)
+"""The Secret with the proof of this cluster's CAs. A revision adds `-<revision>`."""
+ISSUERS_CONFIG_MAP = "peerd-issuers"
+"""The ConfigMap that says what has become of the pinned CAs of peers."""
 IMPORTS_CONFIG_MAP = "peerd-imports"
 """The ConfigMap in the system namespace with the snapshot of imports."""
 

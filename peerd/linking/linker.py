@@ -14,6 +14,7 @@ from peerd.derive.local.own_addresses import is_foreign_name
 from peerd.limits import MEMBERS, TOLD_GATEWAYS, hit
 from peerd.linking.stores import LinkStore
 from peerd.model.address import parse_ip
+from peerd.model.audience import KnownCluster
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Freshness, HostPort, Member, PeerInfo, RemotePeer
@@ -65,6 +66,7 @@ class Linking:
             that is allowed, and otherwise into the first of these namespaces.
         own: returns the identity of this peerd.
         issuer: returns the SHA-256 hash of our CA's public key.
+        accepted: returns the CAs that count for a CA in the allow list, which may have been renewed.
         report: receives the current problems.
     """
 
@@ -80,6 +82,7 @@ class Linking:
         clock: Clock,
         own: Callable[[], SpiffeId],
         issuer: Callable[[], str],
+        accepted: Callable[[KnownCluster], tuple[str, ...]],
         report: Callable[[tuple[Diagnostic, ...]], None],
     ) -> None:
         self._settings = settings
@@ -92,6 +95,7 @@ class Linking:
         self._clock = clock
         self._own = own
         self._issuer = issuer
+        self._accepted = accepted
         self._report = report
         self._introduction: Member | None = None
         self._announced: dict[str, Member] = {}
@@ -151,7 +155,11 @@ class Linking:
         links = self._without_misnamed(self._links(rows, proven, announced))
         yield
         announced = self._without_left(announced, links)
-        allowed = allow_list(self._allow, self._own().trust_domain)
+        allowed = [
+            msgspec.structs.replace(entry, issuer=issuer)
+            for entry in allow_list(self._allow, self._own().trust_domain)
+            for issuer in self._accepted(KnownCluster(entry.cluster, entry.issuer))
+        ]
         choice = choose_links(self._settings.cluster_id, links, announced, allowed, self._expire_after)
         yield
         self._write(choice, links, announced)

@@ -6,6 +6,7 @@ In every change, a new value of None means that the item was deleted or withdraw
 from typing import Any
 
 from peerd.model.address import Workload
+from peerd.model.audience import KnownCluster
 from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import KubeObject, ObjectKey
@@ -107,6 +108,13 @@ class TrustChange(Record, frozen=True):
     has_revocations: bool = False
 
 
+class RenewalChange(Record, frozen=True):
+    """The CAs that count in place of a pinned one, the current one first. None: only the pinned one."""
+
+    pin: KnownCluster
+    issuers: tuple[str, ...] | None
+
+
 Change = (
     ObjectChange
     | ImportChange
@@ -120,4 +128,5 @@ Change = (
     | IstiodChange
     | UptakeChange
     | TrustChange
+    | RenewalChange
 )

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 
 from peerd.model.address import AppProtocol, GatewayAddress, IPFamilies, Locality
-from peerd.model.audience import Audience, Visibility
+from peerd.model.audience import Audience, KnownCluster, Visibility
 from peerd.model.bridge import Bridge
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.differences import Difference, NotCompared, PolicyDigests
@@ -359,7 +359,13 @@ class RemotePeer(Record, frozen=True):
     automatic: bool = False  # peerd created the Gateway because other clusters announced the peer (D48)
     pending: bool = False  # the link is automatic, and no replica has reached the peer through it yet
     revision: str = ""  # which revision of peerd made the Gateway; empty: unknown
-    renewed: tuple[str, ...] = ()  # the CAs that count in place of `issuer`, once the peer has renewed it
+    renewed: tuple[str, ...] = ()  # the CAs that count in place of a renewed `issuer`, the current one first
+
+    @property
+    def pin(self) -> KnownCluster | None:
+        """The CA that the operator has named. The key stands for a cluster that the link does not name."""
+        is_pinned = self.issuer and not self.automatic
+        return KnownCluster(self.cluster or f"Gateway/{self.key}", self.issuer) if is_pinned else None
 
     @property
     def issuers(self) -> tuple[str, ...]:

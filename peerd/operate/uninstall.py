@@ -20,6 +20,7 @@ from peerd.kube.resources import (
     GATEWAY,
     GATEWAY_CLASS,
     IMPORTS_CONFIG_MAP,
+    ISSUERS_CONFIG_MAP,
     LEASE,
     LEASE_NAME,
     POD,
@@ -91,7 +92,8 @@ class Uninstall:
         for tree in await self._list(LEASE, self._namespace):
             if tree["metadata"]["name"].partition("-")[0] == LEASE_NAME and is_generated(tree["metadata"]):
                 await self._delete(LEASE, tree)
-        await self._delete_named(CONFIG_MAP, self._namespace, IMPORTS_CONFIG_MAP)
+        for name in (IMPORTS_CONFIG_MAP, ISSUERS_CONFIG_MAP):
+            await self._delete_named(CONFIG_MAP, self._namespace, name)
         for resource, name in PURGED if purge else ():
             await self._delete_named(resource, self._namespace if resource is SECRET else "", name)
 

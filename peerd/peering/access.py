@@ -80,17 +80,10 @@ class PeerAuthorizer:
                 protocol version. It is PERMISSION_DENIED if the identity or the issuer is not accepted; the
                 exception's `__cause__` then lists the accepted values.
         """
-        certificate = stream.certificate
-        if certificate is None:
-            raise StreamClosed(StatusCode.UNAUTHENTICATED, "the peer port requires a client certificate")
-        try:
-            hello = parse_hello(stream.metadata)
-        except PeerProtocolError as error:
-            raise StreamClosed(StatusCode.INVALID_ARGUMENT, str(error)) from None
-        self._check(hello, certificate)
+        hello, certificate = self.identify(stream)
         for gateway in self._gateways.values():
             if gateway.cluster == hello.cluster and _pin(gateway):
-                self._check(hello, certificate, gateway.issuer)
+                self._check(hello, certificate, *gateway.issuers)
         issuer = certificate.issuer_key_sha256
         if self._importers is not None and KnownCluster(hello.cluster, issuer) not in self._importers:
             raise StreamClosed(
@@ -100,6 +93,18 @@ class PeerAuthorizer:
             )
         if reason := incompatible(hello):
             raise StreamClosed(StatusCode.FAILED_PRECONDITION, reason)
+        return hello, certificate
+
+    def identify(self, stream: Stream) -> tuple[Hello, PeerCertificate]:
+        """Like `authorize`, but accept a control plane of any cluster."""
+        certificate = stream.certificate
+        if certificate is None:
+            raise StreamClosed(StatusCode.UNAUTHENTICATED, "the peer port requires a client certificate")
+        try:
+            hello = parse_hello(stream.metadata)
+        except PeerProtocolError as error:
+            raise StreamClosed(StatusCode.INVALID_ARGUMENT, str(error)) from None
+        self._check(hello, certificate)
         return hello, certificate
 
     @property
@@ -133,9 +138,9 @@ class PeerAuthorizer:
             ) from PeerRefusedError(f"{refusal}: {error}")
 
 
-def _pin(gateway: RemotePeer) -> tuple[str, str] | None:
+def _pin(gateway: RemotePeer) -> tuple[str, ...] | None:
     """Automatic links pin no dialler, because their peers may change to a new CA (core/linking.py)."""
-    return (gateway.cluster, gateway.issuer) if gateway.issuer and not gateway.automatic else None
+    return (gateway.cluster, *gateway.issuers) if gateway.pin else None
 
 
 class PeerLocations:

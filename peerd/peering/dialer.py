@@ -83,9 +83,11 @@ class Dialer:
     def update_hello(self, segment: str, network: str, member: Member | None = None) -> None:
         """Set how this cluster describes itself to peers. If anything changed, every link reconnects."""
         hello = msgspec.structs.replace(self.parts.hello, segment=segment, network=network, member=member)
-        if hello == self.parts.hello:
-            return
-        self.parts.hello = hello
+        if hello != self.parts.hello:
+            self.parts.hello = hello
+            self.reconnect()
+
+    def reconnect(self) -> None:
         for key in list(self._links):
             if self._table.state(key) is not PeerState.SELF:
                 self._stop(key)
@@ -171,7 +173,7 @@ def _link_settings(remote: RemotePeer) -> tuple[object, ...]:
         remote.trust_domain,
         remote.namespace,
         remote.service_account,
-        remote.issuer,
+        remote.issuers,
         remote.self_peer,
         remote.domains,
         remote.automatic,

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from peerd.derive.generated.istiod_flags import istiod_flags
+from peerd.derive.generated.istiod_flags import istiod_flags, serving_revision
 from peerd.kube.messages import ObjectVersion, object_json
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import DEPLOYMENT
@@ -27,9 +27,10 @@ def explicit_flags(config: ServeConfig) -> IstiodFlags | None:
 
 
 class IstiodWatch(Handler):
-    """Calls *changed* with istiod's flags once all Deployments are known, and again when the flags change.
+    """Calls *changed* with istiod's flags once all Deployments are known, and again after each change.
 
-    It ignores a Deployment that cannot be decoded.
+    `serving` is the revision that signs for peerd and its gateways.
+    A Deployment that cannot be decoded is ignored.
     """
 
     def __init__(
@@ -41,6 +42,7 @@ class IstiodWatch(Handler):
         self._changed = changed
         self._deployments: dict[ObjectKey, Deployment] = {}
         self._complete = False
+        self.serving = revision
         self.flags: IstiodFlags | None = None
 
     async def run(self) -> None:
@@ -79,6 +81,7 @@ class IstiodWatch(Handler):
             mode=self._mode,
             before=self.flags,
         )
-        if flags != self.flags:
-            self.flags = flags
+        serving = serving_revision(self._deployments.values(), self._revision)
+        if (flags, serving) != (self.flags, self.serving):
+            self.flags, self.serving = flags, serving
             self._changed(flags)

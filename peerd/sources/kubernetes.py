@@ -16,12 +16,12 @@ import msgspec
 from peerd.kube.base import ApiTransport
 from peerd.kube.messages import ObjectVersion
 from peerd.kube.reflector import Handler, Reflector, Target
-from peerd.kube.resources import CRL_CONFIG_MAP, resource_of
+from peerd.kube.resources import CRL_CONFIG_MAP, ISSUERS_CONFIG_MAP, resource_of
 from peerd.kube.watched_server import WatchedServer
 from peerd.model.changes import GeneratedChange, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GENERATED_KINDS, GENERATED_PREFIX, is_derived
-from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL
+from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, REVISION
 from peerd.model.kube.attached import ALL_UNREADABLE, ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import CONFIG_MAP, KINDS, POD, Kind
 from peerd.model.kube.meta import KubeObject, ObjectKey
@@ -40,7 +40,8 @@ class KubernetesSource:
     Args:
         system_namespace: the namespace with the mesh configuration. Its uid identifies the cluster.
         revision: an Istio revision. Both its ConfigMap and the default ConfigMap are watched (decision D6).
-        has_istiod: also follow the routes and policies that only an istiod applies.
+        has_istiod: also follow the routes and policies that only an istiod applies, and the ConfigMaps of
+            all its revisions.
         events: receives a counter of events for each kind.
         installed: receives the names of the kinds that the server has.
     """
@@ -61,6 +62,7 @@ class KubernetesSource:
         self._server = WatchedServer(transport, system_namespace, random)
         self._system_namespace = system_namespace
         self._revision = revision
+        self._has_istiod = has_istiod
         self._kinds = (*KINDS, *(ATTACHED_KINDS.values() if has_istiod else ()))
 
     async def run(self, sink: Sink) -> None:
@@ -97,10 +99,13 @@ class KubernetesSource:
         versions = tuple(resource_of(kind, version) for version in kind.versions)
         if kind is not CONFIG_MAP:
             return (Target(versions, defined=kind.group not in _BUILT_IN_GROUPS),)
-        names = ["istio", CRL_CONFIG_MAP]
+        names = ["istio", CRL_CONFIG_MAP, ISSUERS_CONFIG_MAP]
         if self._revision:
             names.append(f"istio-{self._revision}")
+        others = ",".join(f"metadata.name!={name}" for name in names)
+        of_revisions = Target(versions, self._system_namespace, others, label_selector=REVISION)
         return (
+            *((of_revisions,) if self._has_istiod else ()),
             *(Target(versions, self._system_namespace, f"metadata.name={name}") for name in names),
             Target(versions, self._system_namespace, label_selector=f"{DOMAIN_LABEL}=true"),
         )

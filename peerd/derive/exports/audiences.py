@@ -28,7 +28,7 @@ class _Peer(Record, frozen=True):
     """What a link, or an entry of `importers`, says about a cluster."""
 
     name: str  # its id; if the link does not say that, the link's key
-    issuer: str
+    issuers: tuple[str, ...]
     is_vouched: bool = True  # False if only other clusters say that the CA belongs to the id
     network: str = ""
 
@@ -60,6 +60,7 @@ class Audiences:
         self._namespaces = given.inputs.namespaces
         self._views = given.inputs.views
         self._own_issuer = given.inputs.own_issuer
+        self._renewed = given.inputs.renewed
         self._sidecar_port = given.info.sidecar_port
         self._listed = engine.derive("list of importers", given.mesh.facts, self._list_of_importers)
         links = engine.derive("issuers of links", given.peers.table, self._link, joined=(given.inputs.views,))
@@ -109,21 +110,22 @@ class Audiences:
         view = ctx.same(self._views)
         network = remote.network or ("" if view is None or view.info is None else view.info.network)
         is_vouched = bool(remote.cluster) and not remote.automatic
-        return _Peer(remote.cluster or f"the peer of Gateway {key}", remote.issuer, is_vouched, network)
+        return _Peer(remote.cluster or f"the peer of Gateway {key}", remote.issuers, is_vouched, network)
 
     def _all_peers(self, ctx: Context, _key: str) -> _Peers:
         listed, network = ctx.get(self._listed, ONLY), self._mesh.of(ctx).network
-        pinned = (_Peer(pin.cluster, pin.issuer) for pin in (() if listed is None else listed.pins))
+        pins = () if listed is None else listed.pins
+        pinned = (_Peer(pin.cluster, ctx.get(self._renewed, pin) or (pin.issuer,)) for pin in pins)
         every = [
             each for each in (*ctx.find(self._links, ONLY), *pinned) if each.name != self._settings.cluster_id
         ]
         vouched: dict[str, set[str]] = {peer.name: set() for peer in every}
         holders: dict[str, set[str]] = {}
         for peer in every:
-            if peer.issuer:
-                holders.setdefault(peer.issuer, set()).add(peer.name)
-            if peer.issuer and peer.is_vouched:
-                vouched[peer.name].add(peer.issuer)
+            for issuer in peer.issuers:
+                holders.setdefault(issuer, set()).add(peer.name)
+            if peer.is_vouched:
+                vouched[peer.name].update(peer.issuers)
         unpinned = frozenset(vouched).difference(*holders.values())
         own = ctx.get(self._own_issuer, ONLY) or ""
         return _Peers(

@@ -70,12 +70,14 @@ def istiod_flags(
     mode: RunMode,
     before: IstiodFlags | None = None,
 ) -> IstiodFlags:
-    """Return whether every istiod of our revision reads generated entries correctly. In addon, one is enough.
+    """Return whether every istiod of our revision reads generated entries correctly.
 
+    In mode addon all revisions count, because all read the mirrors, and one that is correct is enough.
     During a rollout, old Pods may have other flags. *before* is the previous result. If that result was safe
     and the new Pods have the correct flags, the new result is safe too. If there is no istiod, the previous
     result is kept, because no program reads the generated entries.
     """
+    revision = "" if mode.has_mirrors or not revision else serving_revision(deployments, revision)
     istiods = sorted(
         (deployment for deployment in deployments if _is_istiod(deployment, revision)),
         key=lambda deployment: deployment.metadata.name,
@@ -99,8 +101,19 @@ def istiod_flags(
         for deployment in filterfalse(_is_rolled_out, istiods):
             problem = "its Pods are being replaced; older ones may have other flags"
             return IstiodFlags(False, problem, f"Deployment/{deployment.key}")
-    every = (found for found in deployments if mode.has_mirrors and _is_istiod(found, ""))
+    every = istiods if mode.has_mirrors else ()
     return IstiodFlags(True, warnings=tuple(warnings), istiods=tuple(_describe(d, mode) for d in every))
+
+
+def serving_revision(deployments: Collection[Deployment], own: str) -> str:
+    """Return our *own* revision while it has an istiod. After an upgrade of Istio, the oldest one left."""
+    running = sorted(
+        (found.metadata.creation_timestamp, found.metadata.labels.get(REVISION, own))
+        for found in deployments
+        if has_istiods_labels(found.metadata.labels) and found.spec.replicas
+    )
+    revisions = ["" if name == "default" else name for _, name in running]
+    return own if own in revisions or not revisions else revisions[0]
 
 
 def _describe(deployment: Deployment, mode: RunMode) -> Istiod:

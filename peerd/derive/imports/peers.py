@@ -1,5 +1,7 @@
 """Peers to connect to, from istio-remote Gateways (decisions D14, D15)."""
 
+import msgspec
+
 from peerd.derive.given import Given
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.entrances import XDS_LISTENER, Entrances, hbone_port, is_automatic, xds_port
@@ -104,6 +106,7 @@ class Peers:
         self._mesh = given.mesh
         self._segments = segments
         self._views = given.inputs.views
+        self._renewed = given.inputs.renewed
         self._gateways = gateways
         joined = (given.inputs.views, gateways.entrances)
         self.table = engine.derive("peers", gateways.remote, self._peer, joined=joined)
@@ -119,6 +122,9 @@ class Peers:
         trust_domain = self._mesh.of(ctx).identity_domain
         domains = self._segments.peer_domains(ctx, SEGMENT_DOMAINS.read(gateway.metadata))
         view, entrances = ctx.same(self._views), ctx.same(self._gateways.entrances)
-        return remote_peer(
+        remote = remote_peer(
             gateway, view, self._settings, trust_domain, domains, entrances=entrances or Entrances()
         )
+        if remote and remote.pin and (renewed := ctx.get(self._renewed, remote.pin)):
+            return msgspec.structs.replace(remote, renewed=renewed)
+        return remote

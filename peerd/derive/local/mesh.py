@@ -1,7 +1,7 @@
 """The mesh configuration: ConfigMap `istio` or `istio-<revision>`, key `mesh` (decision D6)."""
 
 import difflib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import msgspec
@@ -15,6 +15,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.documents import DuplicateField, UnreadableFileError, read_settings
 from peerd.model.keys import relevant
 from peerd.model.kube.core import ConfigMap, Namespace
+from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.mesh import MeshConfig, Settings
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.services import MeshProblem
@@ -59,6 +60,8 @@ class MeshFacts(Record, frozen=True):
     network: str
     # False if the configuration names no root namespace. The system namespace is then the root namespace.
     root_is_named: bool = True
+    # Objects with another value in `istio.io/rev` are ignored. Empty: none are.
+    revision: str = ""
 
 
 class ParsedMesh(Record, frozen=True):
@@ -68,9 +71,41 @@ class ParsedMesh(Record, frozen=True):
     diagnostics: tuple[Diagnostic, ...] = ()
 
 
-def is_mesh_config(settings: Settings, namespace: str, name: str) -> bool:
-    """Whether a ConfigMap may hold the mesh configuration (decision D6)."""
-    return namespace == settings.system_namespace and name in {"istio", f"istio-{settings.revision}"}
+class MeshConfigs:
+    """The ConfigMaps that may hold the mesh configuration (decision D6)."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._own = f"istio-{settings.revision}", "istio"
+        self._found: dict[str, tuple[str, ParsedMesh]] = {}  # each with the time of its creation
+
+    def put(self, key: ObjectKey, found: KubeObject | None) -> bool:
+        """Return whether this ConfigMap matters. An unreadable one keeps its last good configuration."""
+        if key.namespace != self._settings.system_namespace:
+            return False
+        before = self._found.pop(key.name, None)
+        if not isinstance(found, ConfigMap):
+            return before is not None
+        is_of_istiod = key.name == f"istio-{found.metadata.labels.get(keys.REVISION)}"
+        if key.name not in self._own and not (is_of_istiod and self._settings.mode.has_istiod):
+            return before is not None
+        parsed = parse_mesh(found)
+        if parsed.config is None and before is not None:
+            parsed = ParsedMesh(before[1].config, parsed.diagnostics)
+        self._found[key.name] = found.metadata.creation_timestamp, parsed
+        return True
+
+    def chosen(self) -> dict[str, ParsedMesh]:
+        """Return `istio-<revision>`, then `istio`. If an upgrade of Istio removed both, the oldest other."""
+        by_age = sorted(self._found, key=lambda name: (self._found[name][0], name))
+        names = [name for name in self._own if name in self._found] or by_age[:1]
+        return {name: self._found[name][1] for name in names}
+
+
+def in_force(chosen: Mapping[str, ParsedMesh]) -> tuple[str, MeshConfig]:
+    """Return the first readable configuration, with the name of its ConfigMap."""
+    readable = ((name, parsed.config) for name, parsed in chosen.items() if parsed.config)
+    return next(readable, ("istio", MeshConfig()))
 
 
 def parse_mesh(config_map: ConfigMap) -> ParsedMesh:
@@ -150,7 +185,7 @@ class Mesh:
         engine: Engine,
         settings: Settings,
         namespaces: Input[str, NamespaceFacts],
-        config_maps: Input[str, ParsedMesh],
+        config_maps: Input[str, dict[str, ParsedMesh]],
     ) -> None:
         self.settings = settings
         self.namespaces = namespaces
@@ -169,21 +204,15 @@ class Mesh:
             raise LookupError("the mesh is read before the first batch")
         return facts
 
-    def _parsed(self, ctx: Context) -> Iterator[ParsedMesh]:
-        """Yield the mesh ConfigMaps that exist, in order of priority: `istio-<revision>`, then `istio`."""
-        for name in (f"istio-{self.settings.revision}", "istio"):
-            parsed = ctx.get(self._config_maps, name)
-            if parsed is not None:
-                yield parsed
+    def _parsed(self, ctx: Context) -> Mapping[str, ParsedMesh]:
+        return ctx.get(self._config_maps, ONLY) or {}
 
     def source(self, ctx: Context) -> str:
         """Name the ConfigMap whose configuration is used."""
-        name = f"istio-{self.settings.revision}"
-        parsed = ctx.get(self._config_maps, name)
-        return f"ConfigMap/{self.settings.system_namespace}/{name if parsed and parsed.config else 'istio'}"
+        return f"ConfigMap/{self.settings.system_namespace}/{in_force(self._parsed(ctx))[0]}"
 
     def _facts(self, ctx: Context, _key: str, _record: str) -> MeshFacts:
-        config = next((parsed.config for parsed in self._parsed(ctx) if parsed.config), MeshConfig())
+        name, config = in_force(self._parsed(ctx))
         root_is_named = bool(config.root_namespace)
         if not root_is_named:
             config = msgspec.structs.replace(config, root_namespace=self.settings.system_namespace)
@@ -195,6 +224,7 @@ class Mesh:
             identity_domain=domain,
             network=self.settings.network if label is None else label,
             root_is_named=root_is_named,
+            revision=self.settings.revision and (name.partition("-")[2] or self.settings.revision),
         )
 
     def _network_label(self, ctx: Context) -> str | None:
@@ -235,7 +265,9 @@ class Mesh:
         return visibility.default_visibility or "PUBLIC"
 
     def _diagnostics(self, ctx: Context, _key: str, _record: str) -> dict[str, Diagnostic]:
-        diagnostics = [diagnostic for parsed in self._parsed(ctx) for diagnostic in parsed.diagnostics]
+        diagnostics = [
+            diagnostic for parsed in self._parsed(ctx).values() for diagnostic in parsed.diagnostics
+        ]
         system, network = self.settings.system_namespace, self.settings.network
         label = self._network_label(ctx)
         if label is not None and network and label != network:

@@ -155,7 +155,6 @@ class ServiceEntries:
         allocations: Input[str, Allocation],
         claims: Claims,
     ) -> None:
-        self._revision = mesh.settings.revision
         self._mesh = mesh
         self._namespaces = mesh.namespaces
         self._waypoints = waypoints
@@ -177,7 +176,7 @@ class ServiceEntries:
 
     def _admit(self, ctx: Context, _key: str, entry: ServiceEntry) -> ServiceEntry | None:
         meta = entry.metadata
-        ours = labels.in_revision(meta.labels, self._revision)
+        ours = labels.in_revision(meta.labels, self._mesh.of(ctx).revision)
         return entry if ours and ctx.ask(self._mesh.selected, meta.namespace) else None
 
     def _check(self, ctx: Context, _key: str, entry: ServiceEntry) -> dict[str, Diagnostic]:

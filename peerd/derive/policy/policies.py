@@ -47,7 +47,6 @@ class Policies:
     """All policies by resource name, and which of them a workload lists."""
 
     def __init__(self, engine: Engine, given: Given, *, links: Collection[str, Gateway]) -> None:
-        self._revision = given.settings.revision
         self._mesh = given.mesh
         self._links = engine.index(
             "links by trust domain",
@@ -95,7 +94,8 @@ class Policies:
         )
 
     def is_ours(self, ctx: Context, namespace: str, marks: Mapping[str, str]) -> bool:
-        return labels.in_revision(marks, self._revision) and ctx.ask(self._mesh.selected, namespace)
+        is_ours = labels.in_revision(marks, self._mesh.of(ctx).revision)
+        return is_ours and ctx.ask(self._mesh.selected, namespace)
 
     def _trust_domains(self, ctx: Context, _key: str, mesh: MeshFacts) -> TrustDomains:
         own = mesh.identity_domain

@@ -95,7 +95,7 @@ class WorkloadEntries:
 
     def __init__(self, engine: Engine, given: GivenNames, endpoints: Endpoints) -> None:
         self._cluster = given.settings.cluster_id
-        self._revision = given.settings.revision
+        self._mesh = given.mesh
         self._endpoints = endpoints
         admitted = engine.derive("workload entries", given.inputs.workload_entries, self._admit)
         entries_written = engine.derive_many("written entry workloads", admitted, self._entry)
@@ -109,8 +109,8 @@ class WorkloadEntries:
         self.diagnostics = engine.derive_many("workload entry diagnostics", admitted, self._diagnostics)
 
     def _admit(self, ctx: Context, _key: str, entry: WorkloadEntry) -> WorkloadEntry | None:
-        ours = labels.in_revision(entry.metadata.labels, self._revision)
-        return entry if ours and ctx.ask(self._endpoints.mesh.selected, entry.metadata.namespace) else None
+        ours = labels.in_revision(entry.metadata.labels, self._mesh.of(ctx).revision)
+        return entry if ours and ctx.ask(self._mesh.selected, entry.metadata.namespace) else None
 
     def _diagnostics(self, ctx: Context, _key: str, entry: WorkloadEntry) -> dict[str, Diagnostic]:
         problems = list(check(entry))

@@ -228,6 +228,7 @@ class DeploymentSpec(KubeRecord, frozen=True):
     """The spec of a Deployment."""
 
     template: PodTemplate = PodTemplate()
+    replicas: int = 1
 
 
 class DeploymentStatus(KubeRecord, frozen=True):

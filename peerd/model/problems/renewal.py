@@ -14,3 +14,18 @@ class RenewalProblem(Area):
         "let the CA sign for longer (istio-csr: app.server.maxCertificateDuration: 24h), and check its clock"
         " and the end of its own certificate",
     )
+
+
+class SuccessionProblem(Area):
+    """Links and renewed CAs."""
+
+    guide = "platform/certificates.md#renew-an-intermediate-ca"
+
+    SuccessionNotStored = Warn[str](
+        "peerd cannot keep its succession key, so peers that pin our CA may refuse the next one: {error}",
+        "apply this release's chart, which makes the Secret; without Kubernetes, check the state directory",
+    )
+    RenewalsNotStored = Warn[str](
+        "peerd cannot record a peer's new CA, so other replicas and their gateways may refuse it: {error}",
+        "apply this release's chart, which allows that; without Kubernetes, check the state directory",
+    )

@@ -1,7 +1,6 @@
 """Checks of control planes: istiod's flags and mirrors, the lease holder and leftover objects."""
 
 from collections.abc import Iterator
-from functools import partial
 
 import msgspec
 
@@ -49,11 +48,11 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     istiods = [msgspec.convert(without_nulls(tree), Deployment) for tree in trees]
     # Mirrors cannot mislead an old Pod, so a rollout does not matter there.
     before = IstiodFlags(safe=True) if mode.has_mirrors and istiods else None
-    judge = partial(istiod_flags, istiods, namespace=namespace, mode=mode, before=before)
-    flags = judge(revision="" if revision == "default" else revision)
+    revision = "" if revision == "default" else revision
+    flags = istiod_flags(istiods, namespace=namespace, revision=revision, mode=mode, before=before)
     if flags.safe:
         # All revisions read the mirrors, so warn of a new one before proxies move to it.
-        findings = [finding_of(warning) for warning in judge().warnings if mode.has_mirrors]
+        findings = [finding_of(warning) for warning in flags.warnings if mode.has_mirrors]
         fine = "istiod's required flags are right" if flags.warnings else "istiod's flags are right"
         faults = tuple(advice(min((istiod.version for istiod in flags.istiods), default=()), mode))
         if faults:

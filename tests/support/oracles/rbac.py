@@ -73,7 +73,8 @@ def manifests(directory: Path = BASE) -> list[dict[str, Any]]:
 def install(server: ApiServer) -> Path:
     """Install the shipped account, roles and bindings. Return peerd's kubeconfig with a real token."""
     system = kube_object("Namespace", NAMESPACE)
-    for tree in [system, *manifests()]:
+    succession = yaml.safe_load((BASE / "succession.yaml").read_text())
+    for tree in [system, succession, *manifests()]:
         server.admin.apply(tree)
     # A role takes effect as a whole, so it is enough to check one of its rights.
     roles = [grants_of([tree])[0] for tree in manifests() if tree.get("rules")]

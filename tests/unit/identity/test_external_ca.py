@@ -102,8 +102,8 @@ async def identity(config, istiod, monkeypatch):
 
     monkeypatch.setattr("peerd.identity.external_ca.asyncio.sleep", sleep)
     clock = Clock()
-    client = ExternalIdentity(config, clock, random.Random(1), istiod.ask)
-    client.own = OWN
+    client = ExternalIdentity(config, lambda: client.address, clock, random.Random(1), istiod.ask)
+    client.own, client.address = OWN, config.external_ca
     task = asyncio.ensure_future(client.run(lambda: client.own))
 
     async def look():

@@ -53,5 +53,5 @@ rules:
     verbs: [list, delete]
   - apiGroups: [""]
     resources: [configmaps]
-    resourceNames: [peerd-imports]
+    resourceNames: [peerd-imports, peerd-issuers]
     verbs: [list, delete]

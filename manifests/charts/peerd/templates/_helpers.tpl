@@ -6,6 +6,10 @@ peerd{{ with .Values.revision }}-{{ . }}{{ end }}
 peerd-mirrors{{ with .Values.revision }}-{{ . }}{{ end }}
 {{- end }}
 
+{{- define "peerd.successionSecret" -}}
+peerd-succession{{ with .Values.revision }}-{{ . }}{{ end }}
+{{- end }}
+
 {{- define "peerd.standalone" -}}
 {{- if eq .Values.mode "standalone" }}true{{ end }}
 {{- end }}

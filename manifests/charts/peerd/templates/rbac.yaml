@@ -57,7 +57,9 @@ metadata:
 rules:
   {{- range $sets }}
   {{- range (include "peerd.role" (list $ (print . "role.yaml")) | fromYaml).rules }}
-  {{- if or (not (has "secrets" .resources)) (ternary $createCa $signs (has "create" .verbs)) }}
+  {{- if has "peerd-succession" (.resourceNames | default list) }}
+  {{- list (set . "resourceNames" (list (include "peerd.successionSecret" $))) | toYaml | nindent 2 }}
+  {{- else if or (not (has "secrets" .resources)) (ternary $createCa $signs (has "create" .verbs)) }}
   {{- list . | toYaml | nindent 2 }}
   {{- end }}
   {{- end }}

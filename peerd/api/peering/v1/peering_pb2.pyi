@@ -381,3 +381,35 @@ class Flow(_message.Message):
     requested: int
     answered: int
     def __init__(self, cluster: _Optional[str] = ..., inbound: _Optional[bool] = ..., opened: _Optional[int] = ..., failed: _Optional[int] = ..., requested: _Optional[int] = ..., answered: _Optional[int] = ...) -> None: ...
+
+class SuccessionProof(_message.Message):
+    __slots__ = ("succession", "signature")
+    SUCCESSION_FIELD_NUMBER: _ClassVar[int]
+    SIGNATURE_FIELD_NUMBER: _ClassVar[int]
+    succession: bytes
+    signature: bytes
+    def __init__(self, succession: _Optional[bytes] = ..., signature: _Optional[bytes] = ...) -> None: ...
+
+class Succession(_message.Message):
+    __slots__ = ("cluster", "key", "made", "terms")
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    MADE_FIELD_NUMBER: _ClassVar[int]
+    TERMS_FIELD_NUMBER: _ClassVar[int]
+    cluster: str
+    key: bytes
+    made: int
+    terms: _containers.RepeatedCompositeFieldContainer[Term]
+    def __init__(self, cluster: _Optional[str] = ..., key: _Optional[bytes] = ..., made: _Optional[int] = ..., terms: _Optional[_Iterable[_Union[Term, _Mapping]]] = ...) -> None: ...
+
+class Term(_message.Message):
+    __slots__ = ("ca", "certificate", "signature", "until")
+    CA_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    SIGNATURE_FIELD_NUMBER: _ClassVar[int]
+    UNTIL_FIELD_NUMBER: _ClassVar[int]
+    ca: bytes
+    certificate: bytes
+    signature: bytes
+    until: int
+    def __init__(self, ca: _Optional[bytes] = ..., certificate: _Optional[bytes] = ..., signature: _Optional[bytes] = ..., until: _Optional[int] = ...) -> None: ...

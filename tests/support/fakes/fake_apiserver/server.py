@@ -465,7 +465,8 @@ def _line(place, query, entry, seen):
 def _selected(query, key, labels):
     for term in filter(None, query.get("fieldSelector", "").split(",")):
         field, _, value = term.partition("=")
-        if {"metadata.name": key[1], "metadata.namespace": key[0]}[field] != value:
+        is_equal = {"metadata.name": key[1], "metadata.namespace": key[0]}[field.rstrip("!")] == value
+        if is_equal == field.endswith("!"):
             return False
     held = dict(labels)
     for term in filter(None, query.get("labelSelector", "").split(",")):

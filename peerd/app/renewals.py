@@ -1,0 +1,74 @@
+"""Connects the parts that let pins follow a renewed CA."""
+
+import asyncio
+from collections.abc import Callable, Iterator
+from functools import partial
+
+from peerd.app.parts import Parts
+from peerd.app.pipeline import Pipeline
+from peerd.kube.client import KubeClient
+from peerd.kube.resources import CONFIG_MAP, ISSUERS_CONFIG_MAP, SECRET, SUCCESSION_SECRET
+from peerd.model.config import ServeConfig
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.renewal import SuccessionProblem
+from peerd.observe.problems import Problems
+from peerd.peering.renewals.exchange import Exchange
+from peerd.peering.renewals.own_proof import OwnProof
+from peerd.peering.renewals.pins import Pins
+from peerd.peering.renewals.stores import InObject, OnDisk, Store
+from peerd.state.keyed_log import Table
+from peerd.transport.tls import TlsSource
+
+_INTERVAL = 1.0  # seconds
+
+
+class Renewals:
+    """*table* opens a table in the state directory. *lifetime* is that of workloads' certificates."""
+
+    def __init__(
+        self,
+        config: ServeConfig,
+        parts: Parts,
+        pipeline: Pipeline,
+        table: Callable[[str], Table],
+        lifetime: Callable[[], float],
+    ) -> None:
+        own: Store
+        peers: Store
+        namespace = config.system_namespace
+        if parts.kube is None:
+            own, peers = OnDisk(table("succession"), namespace), OnDisk(table("issuers"), namespace)
+        else:
+            client = KubeClient(parts.kube.transport)
+            own = InObject(client, SECRET, namespace, f"{SUCCESSION_SECRET}-{config.revision}".rstrip("-"))
+            peers = InObject(client, CONFIG_MAP, namespace, ISSUERS_CONFIG_MAP)
+        self._pipeline = pipeline
+        self._own = OwnProof(config.cluster_id, own, parts.clock, lifetime)
+        self.pins = Pins(config, peers, parts.clock, pipeline.submit)
+
+    def restore(self) -> None:
+        """A ConfigMap needs no such step, because it comes with the other objects."""
+        if isinstance(self.pins.store, OnDisk):
+            self.pins.take(self.pins.store.value)
+
+    def exchange(self, tls: TlsSource) -> Exchange:
+        return Exchange(partial(self._own.message, tls), self.pins, self._pipeline.derived)
+
+    async def run(self, tls: TlsSource, reconnect: Callable[[], None], problems: Problems) -> None:
+        """Reconnect after each renewal, so that the peers' gateways learn of our new CA at once."""
+        sent = await self._own.message(tls)
+        while True:
+            await self._own.refresh(tls)
+            before, sent = sent, await self._own.message(tls)
+            if sent != before:
+                reconnect()
+            await self.pins.refresh()
+            problems.replace("renewals", tuple(self._problems()))
+            await asyncio.sleep(_INTERVAL)
+
+    def _problems(self) -> Iterator[Diagnostic]:
+        # We cannot see who pins us. But clusters that pin usually do so both ways.
+        if self._own.error and self.pins.written():
+            yield SuccessionProblem.SuccessionNotStored(self._own.store.where, "data", self._own.error)
+        if self.pins.error:
+            yield SuccessionProblem.RenewalsNotStored(self.pins.store.where, "data", self.pins.error)

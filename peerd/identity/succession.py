@@ -1,0 +1,172 @@
+"""Proves that a cluster's new CA succeeds the one that a peer has pinned (api/peering/v1/README.md §8.7).
+
+A renewal destroys the old CA's key, and the names in certificates prove nothing. So a cluster keeps one
+lasting key. Under each CA, peerd's certificate vouches for that key, and that key signs the list of CAs.
+"""
+
+from collections.abc import Collection
+
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, load_der_public_key
+from google.protobuf.message import DecodeError
+
+from peerd.api.peering.v1 import peering_pb2 as pb
+from peerd.identity import pem
+from peerd.identity.ca_bundle import issued
+from peerd.limits import SUCCESSION_TERMS, hit
+from peerd.model.identity import SpiffeId, parse_spiffe_id
+from peerd.model.record import Record
+from peerd.transport.tls import TlsMaterial, public_key_sha256
+
+_OF_TERM, _OF_SUCCESSION = b"peerd.peering.v1.Term\0", b"peerd.peering.v1.Succession\0"
+_ECDSA = ec.ECDSA(hashes.SHA256())
+_MALFORMED = (
+    ValueError,
+    DecodeError,
+    UnsupportedAlgorithm,
+    x509.InvalidVersion,
+    x509.ExtensionNotFound,
+    x509.DuplicateExtension,
+    x509.UnsupportedGeneralNameType,
+)
+
+
+class ProofError(ValueError):
+    """A proof is malformed, or proves nothing."""
+
+
+class Followed(Record, frozen=True):
+    """What has become of a pinned CA. Each CA is the SHA-256 (hex) of its public key."""
+
+    current: str
+    former: dict[str, int] = {}  # until when each counts, in Unix seconds
+    made: int = 0  # of the proof
+
+    def accepted(self, now: float) -> tuple[str, ...]:
+        return self.current, *sorted(ca for ca, until in self.former.items() if until > now)
+
+
+class OwnSuccession(Record, frozen=True):
+    """Our private succession key as PEM, and our encoded proof."""
+
+    key: bytes = b""
+    proof: bytes = b""
+    is_renewed: bool = False
+
+
+class Proof:
+    """A proof whose own signature is right. Raises ProofError."""
+
+    def __init__(self, message: bytes) -> None:
+        try:
+            signed = pb.SuccessionProof.FromString(message)
+            self.body = body = pb.Succession.FromString(signed.succession)
+            _verify(load_der_public_key(body.key), signed.signature, _OF_SUCCESSION + signed.succession)
+            terms = body.terms[: SUCCESSION_TERMS.value]
+            self.terms = {public_key_sha256(x509.load_der_x509_certificate(term.ca)): term for term in terms}
+        except _MALFORMED as error:
+            raise ProofError(f"it is malformed: {error}") from error
+        if not 0 < len(self.terms) == len(body.terms):
+            raise ProofError(f"it must list 1 to {SUCCESSION_TERMS.value} different CAs")
+        self.cluster = body.cluster
+        self.current = next(reversed(self.terms))
+
+    def follow(self, known: Followed, control_planes: Collection[SpiffeId], now: float) -> Followed:
+        """Return what has become of *known*. Only the accounts of *control_planes* can vouch.
+
+        Only the current CA can name a successor, so a former one is useless to a thief.
+
+        Raises ProofError.
+        """
+        if self.current == known.current or self.body.made <= known.made:
+            return known
+        if known.current not in self.terms:
+            raise ProofError(f"it does not list the CA {known.current}")
+        order = list(self.terms)
+        since = order[order.index(known.current) :]
+        for ca in since:  # all of them, or a cluster could claim the CA of another
+            self._check(ca, control_planes)
+        ends = known.former | {ca: self.terms[ca].until for ca in since}
+        former = [(ca, until) for ca, until in ends.items() if until > now and ca != self.current]
+        return Followed(self.current, dict(former[-SUCCESSION_TERMS.value :]), self.body.made)
+
+    def _check(self, ca: str, control_planes: Collection[SpiffeId]) -> None:
+        term = self.terms[ca]
+        try:
+            leaf = x509.load_der_x509_certificate(term.certificate)
+            _verify(leaf.public_key(), term.signature, _vouched(self.body))
+            names = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+            (signer,) = map(parse_spiffe_id, names.get_values_for_type(x509.UniformResourceIdentifier))
+            is_issued = issued(x509.load_der_x509_certificate(term.ca), leaf)
+        except _MALFORMED as error:
+            raise ProofError(f"its term of the CA {ca} is malformed: {error}") from error
+        if not is_issued or _account(signer) not in map(_account, control_planes):
+            raise ProofError(f"no control plane with a certificate from the CA {ca} vouches for it")
+
+
+def extended(own: OwnSuccession, cluster: str, tls: TlsMaterial, now: float, overlap: float) -> OwnSuccession:
+    """Return *own* with the CA of our certificate as the current one. The last counts for *overlap* seconds.
+
+    Replicas get their certificates at different times, so an older certificate brings no former CA back.
+    """
+    leaf, *above = pem.read_certificates(tls.certificate_chain)
+    ca = next((found for found in (*above, *pem.read_certificates(tls.roots)) if issued(found, leaf)), None)
+    if ca is None:
+        return own
+    key, terms, made = _opened(own, cluster)
+    name = public_key_sha256(ca)
+    if terms:
+        last = next(reversed(terms.values()))
+        began = x509.load_der_x509_certificate(last.certificate).not_valid_before_utc
+        if name in terms and (terms[name] is last or leaf.not_valid_before_utc <= began):
+            return own
+        last.until = int(now + overlap)
+    kept = [term for other, term in terms.items() if other != name]
+    if len(kept) >= SUCCESSION_TERMS.value:
+        hit(SUCCESSION_TERMS)
+        del kept[1]  # the first is the most likely to be pinned
+    body = pb.Succession(cluster=cluster, key=pem.spki(key), made=max(int(now), made + 1), terms=kept)
+    body.terms.add(
+        ca=ca.public_bytes(Encoding.DER),
+        certificate=leaf.public_bytes(Encoding.DER),
+        signature=_sign(pem.read_key(tls.private_key), _vouched(body)),
+    )
+    encoded = body.SerializeToString()
+    proof = pb.SuccessionProof(succession=encoded, signature=_sign(key, _OF_SUCCESSION + encoded))
+    return OwnSuccession(pem.write_key(key), proof.SerializeToString(), is_renewed=bool(kept))
+
+
+def _opened(own: OwnSuccession, cluster: str) -> tuple[pem.CaKey, dict[str, pb.Term], int]:
+    """Begin anew if *own* is empty or damaged, or was copied from another cluster."""
+    try:
+        key, proof = pem.read_key(own.key), Proof(own.proof)
+    except ValueError:
+        return pem.new_key(), {}, 0
+    is_ours = (proof.cluster, proof.body.key) == (cluster, pem.spki(key))
+    return (key, proof.terms, proof.body.made) if is_ours else (pem.new_key(), {}, 0)
+
+
+def _account(identity: SpiffeId) -> tuple[str, str]:
+    """A mesh may have moved to another trust domain since a term began."""
+    return identity.namespace, identity.service_account
+
+
+def _vouched(body: pb.Succession) -> bytes:
+    return _OF_TERM + body.key + body.cluster.encode()
+
+
+def _sign(key: pem.CaKey, data: bytes) -> bytes:
+    assert isinstance(key, ec.EllipticCurvePrivateKey)  # noqa: S101 (peerd has made the key)
+    return key.sign(data, _ECDSA)
+
+
+def _verify(key: object, signature: bytes, data: bytes) -> None:
+    if not isinstance(key, ec.EllipticCurvePublicKey):
+        raise ProofError("a key is no EC key")
+    try:
+        key.verify(signature, data, _ECDSA)
+    except InvalidSignature:
+        raise ProofError("a signature is wrong") from None

@@ -1,0 +1,1 @@
+"""Lets pins follow a renewed CA (docs/platform/certificates.md)."""

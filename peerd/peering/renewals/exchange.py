@@ -1,0 +1,82 @@
+"""Exchanges proofs of succession with peers (api/peering/v1/README.md §8.7)."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+
+import structlog
+
+from peerd.identity.succession import Proof, ProofError
+from peerd.limits import SUCCESSION_BYTES
+from peerd.model.federation import RemotePeer
+from peerd.model.identity import SpiffeId, parse_spiffe_id
+from peerd.model.resource import DELTA_METHOD
+from peerd.peering.access import PeerAuthorizer
+from peerd.peering.core.messages import Hello
+from peerd.peering.core.validation import expected_identity
+from peerd.peering.renewals.pins import Pins
+from peerd.transport.base import Allowance, Channel, ClientStream, StatusCode, Stream, StreamClosed
+from peerd.transport.log_limit import LogLimit
+
+log = structlog.get_logger(__name__)
+
+SUCCESSION_METHOD = "/peerd.peering.v1.PeeringService/Succession"
+_PATIENCE = 10.0  # seconds
+
+
+class Exchange:
+    """*own* returns our proof, if we need one. *derived* waits until a moved pin is in force."""
+
+    def __init__(
+        self, own: Callable[[], Awaitable[bytes]], pins: Pins, derived: Callable[[], Awaitable[None]]
+    ) -> None:
+        self._own = own
+        self._pins = pins
+        self._derived = derived
+        self._log_limit = LogLimit()
+
+    async def open(self, channel: Channel, remote: RemotePeer, hello: Hello) -> ClientStream:
+        """Open the data stream. Our proof goes first, because a refusal may make us avoid the peer."""
+        if own := await self._own():
+            await self._ask(channel, remote, hello, own)
+        stream = await channel.open(DELTA_METHOD, hello.metadata())
+        shown = stream.certificate
+        if not own and remote.pin and shown and shown.issuer_key_sha256 != remote.issuers[0]:
+            await self._ask(channel, remote, hello, own)
+        return stream
+
+    async def _ask(self, channel: Channel, remote: RemotePeer, hello: Hello, own: bytes) -> None:
+        stream, answer = await channel.open(SUCCESSION_METHOD, hello.metadata()), None
+        # An older peer does not know the method. Any other fault shows on the data stream too.
+        with suppress(StreamClosed, TimeoutError):
+            async with asyncio.timeout(_PATIENCE):
+                await stream.send(own)
+                await stream.half_close()
+                answer = await stream.receive()
+        if answer and remote.pin:
+            await self._take(answer, remote.cluster, remote.pin.cluster, expected_identity(remote))
+
+    async def answer(self, authorizer: PeerAuthorizer, stream: Stream) -> None:
+        """Serve any control plane, because the one that needs this does not match its pin."""
+        hello, certificate = authorizer.identify(stream)
+        stream.admit(Allowance(f"issuer {certificate.issuer_key_sha256}", SUCCESSION_BYTES))
+        try:
+            async with asyncio.timeout(_PATIENCE):
+                if message := await stream.receive():
+                    await self._take(
+                        message, hello.cluster, hello.cluster, parse_spiffe_id(certificate.uris[0])
+                    )
+                await stream.send(await self._own())
+        except TimeoutError:
+            raise StreamClosed(StatusCode.UNAVAILABLE, f"no exchange in {_PATIENCE:g} seconds") from None
+
+    async def _take(self, message: bytes, cluster: str, pinned_as: str, sender: SpiffeId) -> None:
+        """*cluster* is empty for a link that does not name its cluster."""
+        try:
+            proof = Proof(message)
+            if cluster in {"", proof.cluster}:
+                self._pins.follow(pinned_as, proof, sender)
+        except ProofError as error:
+            if (more := self._log_limit.allow(str(sender))) is not None:
+                log.warning("peer_succession_refused", cluster=pinned_as, reason=str(error), **more)
+        await self._derived()
