@@ -23,7 +23,16 @@ from peerd.model.audience import EVERYBODY
 from peerd.model.changes import Change, PeerChange
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Answers, HostPort, Member, PeerInfo, RemotePeer, SharedView, Trust
+from peerd.model.federation import (
+    SUCCESSION_CAPABILITY,
+    Answers,
+    HostPort,
+    Member,
+    PeerInfo,
+    RemotePeer,
+    SharedView,
+    Trust,
+)
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.traffic import EncodedTotals
@@ -266,7 +275,7 @@ class Federation:
                 info,
                 lineage=self._lineage,
                 version=__version__,
-                capabilities=(*capabilities, *info.capabilities),
+                capabilities=(*capabilities, *info.capabilities, SUCCESSION_CAPABILITY),
                 trust=None if self.info is None else self.info.trust,
             )
         for name, remote in commit.peers:

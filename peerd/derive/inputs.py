@@ -9,11 +9,10 @@ from typing import Any
 from peerd.derive.incremental.engine import Engine, Input
 from peerd.derive.local.mesh import (
     ONLY,
+    MeshConfigs,
     NamespaceFacts,
     ParsedMesh,
-    MeshConfigs,
     namespace_facts,
-    parse_mesh,
 )
 from peerd.derive.local.pod_facts import (
     NodeEntrance,
@@ -53,7 +52,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.attached import ATTACHED_KINDS, Attached
-from peerd.model.kube.core import ConfigMap, EndpointSlice, Namespace, Node, Pod, Service
+from peerd.model.kube.core import EndpointSlice, Namespace, Node, Pod, Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
 from peerd.model.kube.istio import (
     AuthorizationPolicy,
@@ -157,18 +156,24 @@ class Inputs:
                 yield self.trust, ONLY, change.trust
                 yield self.own_issuer, ONLY, change.issuer
                 yield self.has_revocations, ONLY, change.has_revocations or None
-            elif isinstance(change, RenewalChange):
-                yield self.renewed, change.pin, change.issuers
             elif isinstance(change, AllocationChange):
                 yield from self._allocation(change.host, change.allocation)
             else:
                 yield from self._paths(change)
 
     def _paths(
-        self, change: PeerChange | GatewayHistoryChange | ProbeChange | FailedTunnelsChange | UptakeChange
+        self,
+        change: PeerChange
+        | GatewayHistoryChange
+        | ProbeChange
+        | FailedTunnelsChange
+        | UptakeChange
+        | RenewalChange,
     ) -> Iterator[_Put]:
         if isinstance(change, UptakeChange):
             yield self.taken, ONLY, change.taken
+        elif isinstance(change, RenewalChange):
+            yield self.renewed, change.pin, change.issuers
         elif isinstance(change, PeerChange):
             yield self.views, str(change.peer), change.view
         elif isinstance(change, GatewayHistoryChange):
@@ -249,7 +254,6 @@ class Inputs:
             self._by_parts.clear()
         self._by_parts[identity] = shape, parts
         return shape
-
 
 
 def _addresses(allocation: Allocation | None) -> tuple[bytes, ...]:

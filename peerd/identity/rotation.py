@@ -123,7 +123,12 @@ def _worst(obstacles: Iterable[Obstacle]) -> tuple[Obstacle, ...]:
 
 def _add(member: Member, domain: str) -> str:
     if member.trust_domain == domain or member.lists(domain, ""):
-        return f"add it with `peerd certs rotate --add-root` for {member.cluster}, and update its Secret"
+        fix = f"add it with `peerd certs rotate --add-root` for {member.cluster}, and update its Secret"
+        return (
+            fix
+            if member.trust and member.trust.signs
+            else f"{fix}; joined clusters: `peerd join --approve-root`"
+        )
     if member.lists(domain):
         return f"approve it in {member.cluster} with `peerd multicluster link --approve-root`"
     return f"add it for {domain} to caCertificates in the mesh configuration of {member.cluster}"
@@ -148,6 +153,7 @@ class Stage(Record, frozen=True):
     text: str
     obstacles: tuple[Obstacle, ...] = ()
     in_use: bool = False  # a cluster signs under it
+    is_next: bool = False  # none does yet
 
     @property
     def broken(self) -> tuple[Obstacle, ...]:
@@ -183,7 +189,7 @@ def stages(members: Sequence[Member], now: float) -> tuple[Stage, ...]:
 
 
 def _stage(
-    members: Sequence[Member], root: Root, users: Sequence[str], in_use: Iterable[Root], now: float
+    members: Sequence[Member], root: Root, users: Sequence[str], in_use: Sequence[Root], now: float
 ) -> Stage:
     if users:
         missing = _worst(_before_signing(members, root, now, in_use=True))
@@ -195,17 +201,21 @@ def _stage(
             if missing
             else "new, and all clusters have it: change the issuers"
         )
-        return Stage(root, ready, missing)
+        return Stage(root, ready, missing, is_next=True)
     missing = before_removal(members, root, now)
     return Stage(root, "old, but still needed" if missing else "old and unused: remove it", missing)
 
 
-def _is_new(members: Iterable[Member], root: Root, in_use: Iterable[Root]) -> bool:
+def _is_new(members: Iterable[Member], root: Root, in_use: Sequence[Root]) -> bool:
     """Return whether an unused root is the new root of a rotation, and not the old one."""
     for member in members:
         held, trust = member.root(root.key_sha256, root.trust_domain), member.trust
-        if held and trust and member.trust_domain == root.trust_domain and held.since != trust.issuer_since:
-            return held.since > trust.issuer_since
+        if held and trust and member.trust_domain == root.trust_domain:
+            # Where meshes have roots of their own, the successor need not be this member's issuer.
+            used = filter(None, (member.root(other.key_sha256, root.trust_domain) for other in in_use))
+            last = max([trust.issuer_since, *(other.since for other in used)])
+            if held.since != last:
+                return held.since > last
     # No peerd was running when the roots changed, so the `since` times do not show which root is new. Assume
     # that the newer root expires later.
     return all(root.not_after > each.not_after for each in in_use if each.trust_domain == root.trust_domain)

@@ -1,4 +1,4 @@
-"""Proves that a cluster's new CA succeeds the one that a peer has pinned (api/peering/v1/README.md §8.7).
+"""Proves that a cluster's new CA succeeds the one that a peer has pinned (api/peering/v1/README.md §8.8).
 
 A renewal destroys the old CA's key, and the names in certificates prove nothing. So a cluster keeps one
 lasting key. Under each CA, peerd's certificate vouches for that key, and that key signs the list of CAs.

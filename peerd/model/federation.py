@@ -240,6 +240,8 @@ class Trust(Record, frozen=True):
         return tuple(each for each in self.roots if each.trust_domain == self.roots[0].trust_domain)
 
 
+SUCCESSION_CAPABILITY = "succession"
+"""A cluster lists this capability if it proves its own renewed CAs, and follows those of its peers."""
 SUSPECTS_CAPABILITY = "suspects"
 """A cluster lists this capability while it sets `suspect` for the failed tunnels of all its gateways."""
 

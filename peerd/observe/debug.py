@@ -9,7 +9,13 @@ from peerd.identity.holders import Outdated
 from peerd.inventories.keeper import InventoryView
 from peerd.model.audience import EVERYBODY
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import GatewayNamespaces, ListedDomain, PeerInfo, SharedView
+from peerd.model.federation import (
+    SUCCESSION_CAPABILITY,
+    GatewayNamespaces,
+    ListedDomain,
+    PeerInfo,
+    SharedView,
+)
 from peerd.model.gateway_history import host_port_text
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
@@ -216,6 +222,8 @@ def peers(snapshot: Snapshot) -> list[dict[str, Any]]:
             "sentBytes": peer.traffic.sent_bytes,
             "attempts": peer.attempts,
             "nextAttempt": time_text(peer.next_attempt),
+            "pinnedIssuers": list(peer.remote.issuers if peer.remote.pin else ()),
+            "followsRenewals": peer.counts.info and SUCCESSION_CAPABILITY in peer.counts.info.capabilities,
         }
         for peer in snapshot.peers
     ]

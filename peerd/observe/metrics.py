@@ -9,7 +9,9 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from peerd import limits
+from peerd.identity.ca_checks import expiry_problem
 from peerd.identity.rotation import stages
+from peerd.model.diagnostic import Level
 from peerd.model.generated import IstiodFlags
 from peerd.model.routing import Affected
 from peerd.observe.debug import PublishingView, Snapshot
@@ -33,6 +35,7 @@ class Metrics(Collector):
         snapshot = self._take()
         yield from istiod_metrics(snapshot)
         yield from _own(snapshot)
+        yield from _certificates(snapshot)
         yield from _peers(snapshot)
         if snapshot.publishing is not None:
             yield from _publishing(snapshot.publishing)
@@ -60,10 +63,29 @@ def _own(snapshot: Snapshot) -> Iterator[Metric]:
     yield family("peerd_diagnostics", "Present problems in objects.", "severity", counts)
     codes = Counter((each.code, each.severity.value) for each in snapshot.diagnostics)
     yield family("peerd_problems", "Present problems, by code.", "code severity", codes.items())
+
+
+def _certificates(snapshot: Snapshot) -> Iterator[Metric]:
     roots = stages(linked_clusters(snapshot), snapshot.taken_at)
     missing = sorted({(each.cluster, 1) for stage in roots for each in stage.broken})
     text = "1 while a cluster does not trust a root that is in use."
     yield family("peerd_root_missing", text, "member", missing)
+    own = snapshot.certificates
+    # A root that only a peer trusts may be that of a cluster which we do not know.
+    trusted = {root.key_sha256 for root in own.roots}
+    idle = [stage for stage in roots if not stage.in_use and stage.root.key_sha256 in trusted]
+    obstacles = (obstacle for stage in idle if stage.is_next for obstacle in stage.obstacles)
+    lacking = sorted({(obstacle.cluster, 1) for obstacle in obstacles if obstacle.level is Level.WARNING})
+    yield family("peerd_next_root_missing", "1 while a cluster lacks a next root.", "member", lacking)
+    unused = sum(not stage.is_next and not stage.obstacles for stage in idle)
+    yield GaugeMetricFamily("peerd_roots_unused", "Old roots that no known cluster needs.", unused)
+    above = *own.chain, *(root for root in own.roots if root.key_sha256 == own.root)
+    ending = any(
+        expiry_problem(ca.not_after - snapshot.taken_at, ca.not_after - ca.not_before) for ca in above
+    )
+    yield GaugeMetricFamily(
+        "peerd_ca_ends_soon", "1 while a CA of this cluster is overdue for renewal.", ending
+    )
 
 
 def _peers(snapshot: Snapshot) -> Iterator[Metric]:

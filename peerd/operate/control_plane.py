@@ -93,6 +93,16 @@ async def read_page(cluster: Cluster, replica: Replica, page: str, **query: str)
         ) from error
 
 
+async def read_remote_clusters(cluster: Cluster, istiod: Tree) -> list[Tree]:
+    """Return the clusters that a Pod of istiod reads; raises PageError."""
+    namespace, name = istiod["metadata"]["namespace"], istiod["metadata"]["name"]
+    body = await read_from_pod(cluster, namespace, name, _HTTP_PORT, "/debug/clusterz")
+    try:
+        return msgspec.json.decode(body, type=list[Tree] | None) or []
+    except msgspec.DecodeError as error:
+        raise PageError(f"Pod/{namespace}/{name} /debug/clusterz: {error}") from error
+
+
 async def read_from_pod(
     cluster: Cluster, namespace: str, pod: str, port: int, path: str, /, **query: str
 ) -> bytes:

@@ -66,6 +66,10 @@ async def _no_derivation() -> None:
     """Return at once."""
 
 
+async def _open_data_stream(channel: Channel, _remote: RemotePeer, hello: Hello) -> ClientStream:
+    return await channel.open(DELTA_METHOD, hello.metadata())
+
+
 @dataclass(kw_only=True)
 class LinkParts:
     """What all links share.
@@ -90,6 +94,7 @@ class LinkParts:
     publish: Callable[[], Awaitable[None]] | None = None
     automatic: bool = False
     trusting: Trusting = lambda _certificate: nullcontext()
+    open: Callable[[Channel, RemotePeer, Hello], Awaitable[ClientStream]] = _open_data_stream
 
     def __post_init__(self) -> None:
         self.resolve_announced = resolver_of_announced(self.resolve, self.owner)
@@ -233,7 +238,7 @@ class PeerLink:
             if self._parts.dials.locked():
                 hit(PEER_DIALS)
             async with self._parts.dials:
-                stream = await channel.open(DELTA_METHOD, self._hello.metadata())
+                stream = await self._parts.open(channel, self._remote, self._hello)
             if target.announced is None:
                 self._shown = stream.certificate
             check_certificate(self._remote, stream.certificate)

@@ -102,10 +102,13 @@ def has_no_key(shell):
         f"kubectl auth can-i --list --namespace {SYSTEM} --as system:serviceaccount:{SYSTEM}:peerd"
     )
     assert "serviceentries" in rights
-    assert "secrets" not in rights
+    assert all("[peerd-succession]" in line for line in rights.splitlines() if "secrets" in line)
     assert "istio-ca-root-cert" not in rights
     secrets = shell.run(f"kubectl get secrets --namespace {SYSTEM} --output name").split()
-    assert [name for name in secrets if "sh.helm" not in name] == ["secret/istiod-tls"]
+    assert [name for name in secrets if "sh.helm" not in name] == [
+        "secret/istiod-tls",
+        "secret/peerd-succession",
+    ]
 
 
 def trusts_two_roots(cluster):

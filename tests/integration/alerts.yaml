@@ -7,6 +7,9 @@ tests:
   - name: nothing is wrong that lasts
     interval: 1m
     input_series:
+      - {series: 'peerd_mirror_taken{peer="east"}', values: 1x22 0x3 1x94}
+      - {series: 'peerd_roots_unused{instance="a"}', values: 0x120}
+      - {series: 'peerd_ca_ends_soon{instance="a"}', values: 0x120}
       # Replica a is ready, writes, and is connected. Replica b is not.
       - {series: 'peerd_ready{instance="a"}', values: 1x120}
       - {series: 'peerd_ready{instance="b"}', values: 0x120}
@@ -65,6 +68,10 @@ tests:
       - {alertname: PeerdRejects, eval_time: 2h, exp_alerts: []}
       - {alertname: PeerdCertificateEnds, eval_time: 26m, exp_alerts: []}
       - {alertname: PeerdCertificateEnds, eval_time: 2h, exp_alerts: []}
+      - {alertname: PeerdNextRootMissing, eval_time: 2h, exp_alerts: []}
+      - {alertname: PeerdRootUnused, eval_time: 2h, exp_alerts: []}
+      - {alertname: PeerdCaNotRenewed, eval_time: 2h, exp_alerts: []}
+      - {alertname: PeerdMirrorNotRead, eval_time: 26m, exp_alerts: []}
       - {alertname: PeerdLimit, eval_time: 26m, exp_alerts: []}
       - {alertname: PeerdLimit, eval_time: 2h, exp_alerts: []}
       - {alertname: PeerdProblems, eval_time: 26m, exp_alerts: []}
@@ -73,6 +80,10 @@ tests:
   - name: everything is wrong
     interval: 1m
     input_series:
+      - {series: 'peerd_next_root_missing{member="east"}', values: 1x120}
+      - {series: 'peerd_roots_unused{instance="a"}', values: 1x120}
+      - {series: 'peerd_ca_ends_soon{instance="a"}', values: 1x120}
+      - {series: 'peerd_mirror_taken{peer="east"}', values: 0x120}
       - {series: 'peerd_ready{instance="a"}', values: 0x120}
       - {series: 'peerd_writes{instance="a"}', values: 0x120}
       - {series: 'peerd_peer_state{instance="a",gateway="mesh/west",state="connecting"}', values: 1x120}
@@ -186,6 +197,45 @@ tests:
                 For 10 minutes Gateway mesh/east has named an address or port that its peer does not have any more.
                 peerd uses the new one. Next to an istiod that serves the ztunnels, only open connections go on.
               runbook_url: docs/reference/checks.md#drift
+      - alertname: PeerdNextRootMissing
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {member: east, severity: warning}
+            exp_annotations:
+              summary: Cluster east has not approved the next root
+              description: >-
+                For an hour this cluster has trusted a new root that cluster east lacks. Everything works
+                until a cluster signs under that root.
+              runbook_url: docs/reference/checks.md#roots
+      - alertname: PeerdRootUnused
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: An old root is still trusted
+              description: >-
+                No linked cluster needs it any more. Until you remove it, whoever has its key can sign any identity.
+              runbook_url: docs/reference/checks.md#roots
+      - alertname: PeerdCaNotRenewed
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: A certificate authority of this cluster is overdue for renewal
+              description: >-
+                It has less than 30 days and less than a fifth of its lifetime left. Everything works until it ends.
+                After that, no new connection does.
+              runbook_url: docs/reference/checks.md#certs
+      - alertname: PeerdMirrorNotRead
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {peer: east, severity: critical}
+            exp_annotations:
+              summary: An istiod does not read the mirror of east
+              description: >-
+                For 5 minutes an istiod has not read cluster east from peerd. Its proxies have no endpoints
+                of that cluster, or old ones, and do not fail over.
+              runbook_url: docs/reference/checks.md#mirrors
       - alertname: PeerdRootMissing
         eval_time: 2h
         exp_alerts:

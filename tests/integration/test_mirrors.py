@@ -75,7 +75,10 @@ async def test_token_and_key_are_replaced_without_a_gap_while_istiod_reads_anoth
     assert await kubeconfig_of_west(rig) != new
     requests = rig.east.api.audit.requests(rbac.USER, since)
     assert not rbac.refused(requests)
-    assert {request.name for request in requests if request.resource == "secrets"} == {"peerd-mirrors"}
+    assert {request.name for request in requests if request.resource == "secrets"} == {
+        "peerd-mirrors",
+        "peerd-succession",
+    }
 
 
 async def test_a_replica_without_a_snapshot_erases_nothing_until_the_peer_is_drained(rig):

@@ -5,8 +5,14 @@ extend this file with a step that uses the verb.
 """
 
 import asyncio
+import time
+from base64 import b64decode, b64encode
 
+from peerd.identity.ca_create import make_cluster_ca
+from peerd.identity.pem import read_certificates
+from peerd.model.keys import ISSUER
 from peerd.model.kube.kinds import SEGMENT
+from peerd.transport.tls import public_key_sha256
 from tests.support.apiserver import Request, crds
 from tests.support.builders.cas import revocations
 from tests.support.builders.kube_objects import GLOBAL, kube_object
@@ -89,6 +95,24 @@ async def linked(east_api, west_api, mesh):
     crl = kube_object("ConfigMap", "istio-ca-crl", "later")
     await east.until(lambda: east_api.admin.get(crl), 20, "the list of revocations in a new namespace")
     await statuses_and_events(east, east.replicas["east-0"])
+    await renewed(east, west, mesh.issuer)
+
+
+async def renewed(east, west, root):
+    """West gets a new CA while no peerd runs there, and its next Pod moves east's pin."""
+    cacerts = kube_object("Secret", "cacerts", "istio-system")
+    (ca,) = read_certificates(b64decode(west.api.admin.get(cacerts)["data"]["ca-cert.pem"]))
+    east.api.admin.patch(
+        east.gateway(west), {"metadata": {"annotations": {ISSUER.name: public_key_sha256(ca)}}}
+    )
+    await west.replicas["west-0"].stop()
+    files = make_cluster_ca(root, "west", time.time())
+    west.api.admin.patch(cacerts, {"data": {name: b64encode(text).decode() for name, text in files.items()}})
+    await west.start("west-1")
+    west.service("ratings", "10.2", 1, labels=GLOBAL)
+    await east.until(lambda: "ratings" in str(entries(east.api)), 30, "an import under the new CA")
+    followed = kube_object("ConfigMap", "peerd-issuers", "istio-system")
+    await east.until(lambda: (east.api.admin.get(followed) or {})["data"], 20, "the record of the new CA")
 
 
 async def exported(east, west):

@@ -103,8 +103,8 @@ class PeerChecks(Checks):
             if (after := table.state(key)) is not before:
                 self.history.note(replica.name, f"{key.name} is {after.value}{f': {error}' if error else ''}")
 
-        def see_begin(*arguments):
-            handlers = begin(*arguments)
+        def see_begin(*arguments, **options):
+            handlers = begin(*arguments, **options)
             self._watch_exports(replica, federation._connections)
             return handlers
 

@@ -26,6 +26,10 @@ class CheckProblem(Area):
         "a running peerd deletes them; without peerd, run `peerd uninstall`",
     )
     RemoteSecretLeft = Warn[str, str]("Secret {name} still holds credentials of another cluster", "{command}")
+    MirrorSecretLeft = Warn[str, str](
+        "istiod still reads Secret {name}, which no peerd keeps, so its view of the peers is frozen",
+        "{command}",
+    )
 
     NoGateway = Warn[str](
         "there is no gateway, so only clusters on the same network can call this cluster", "{command}"
@@ -51,6 +55,10 @@ class CheckProblem(Area):
 
     CaEndsSoon = Warn[str, str, str, str]("the CA {subject} of {cluster} {end}", "{fix}")
     CaEndsVerySoon = Error[str, str, str, str]("the CA {subject} of {cluster} {end}", "{fix}")
+    PinCannotFollow = Warn[str, str](
+        "{cluster} pins the CA of {peer}, whose peerd is too old to prove a renewal",
+        "upgrade peerd in {peer} before either cluster gets a new CA",
+    )
     RootNotTrusted = Error[str, str, str]("{cluster} does not trust the root of {peer}", "{fix}")
     ProxiesLackRoot = Error[str, str, str](
         "ztunnels and gateways of {cluster} lack the root of {signer}", "{fix}"

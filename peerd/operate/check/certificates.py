@@ -42,6 +42,7 @@ def certs(mesh: Mesh) -> Iterator[Line]:
     """Check that no CA expires soon, and that linked clusters trust each other's CAs."""
     findings = [finding for here in mesh.clusters for finding in _expiry(here)]
     findings += [_distrust(here, other) for here, other in _pairs(mesh) if here.trusts(other) is False]
+    findings += [finding for here in mesh.clusters for finding in _rigid_pins(here)]
     findings += _absent(mesh)
     fine = "the CAs are valid, and linked clusters trust each other's CAs"
     yield line_of(findings, fine if len(mesh.clusters) > 1 else "the CA is valid")
@@ -72,6 +73,16 @@ def _expiry(here: ClusterFacts) -> Iterator[Finding]:
             since="" if left > 0 else issuer["notAfter"],
             works="everything until then" if left > 0 else "open connections",
         )
+
+
+def _rigid_pins(here: ClusterFacts) -> Iterator[Finding]:
+    with suppress(UnknownError):
+        for row in here.page("peers"):
+            if row.get("pinnedIssuers") and row["followsRenewals"] is False:
+                problem = CheckProblem.PinCannotFollow(
+                    f"Gateway/{row['gateway']}", "", here.name, row["cluster"]
+                )
+                yield found(problem, works="everything until then")
 
 
 def _pairs(mesh: Mesh) -> Iterator[tuple[ClusterFacts, ClusterFacts]]:

@@ -92,7 +92,7 @@ def mirrors(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     view = msgspec.convert(page, MirrorsView)
     # After a while peerd reports this itself, with a more exact cause.
     reported = {(problem.code, problem.object): problem for problem in here.diagnostics}
-    findings = []
+    findings = list(_former_secrets(here))
     for mirror in view.mirrors:
         readers = max(mirror.ids.values(), default=0)
         cause = view.error or f"{readers} of {view.istiods} read its mirror at {view.url}"
@@ -101,6 +101,18 @@ def mirrors(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
             problem = reported.get((problem.code, problem.object), problem)
             findings.append(found(problem, works="calls within this cluster"))
     yield line_of(findings, "istiod reads all mirrors" if view.secret else "this peerd serves no mirrors")
+
+
+def _former_secrets(here: ClusterFacts) -> Iterator[Finding]:
+    """A change of peerd's mode or revision leaves the Secret behind, and peerd has no right on it then."""
+    if any("mirrors" in replica.problems for replica in here.replicas):
+        return  # that replica may keep it
+    kept = {(replica.namespace, replica.pages.get("mirrors", {}).get("secret")) for replica in here.replicas}
+    for key in here.remote_secrets:
+        namespace, _, name = key.partition("/")
+        if is_mirror_secret(name) and (namespace, name) not in kept:
+            fix = here.kubectl("delete", "secret", name, "--namespace", namespace)
+            yield found(CheckProblem.MirrorSecretLeft(f"Secret/{key}", "", name, fix))
 
 
 def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:

@@ -50,6 +50,7 @@ class ClusterFacts(Record, frozen=True):
     replicas: tuple[ReplicaFacts, ...] = ()
     problem: str = ""
     ignored: dict[str, tuple[Tree, ...]] = {}
+    remote_secrets: tuple[str, ...] = ()  # `<namespace>/<name>` of those that an istiod says it reads
 
     def items(self, name: str) -> tuple[Tree, ...]:
         """Return the objects of the query *name*; raises UnknownError if they were not read."""

@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from typing import Any
 
 import msgspec
@@ -25,11 +26,12 @@ from peerd.operate.control_plane import (
     Replica,
     find_replicas,
     read_page,
+    read_remote_clusters,
     searched,
 )
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.namespaces import component_namespaces
-from peerd.operate.trees import Tree
+from peerd.operate.trees import Tree, is_ready
 
 _PROBE_SECONDS = 60.0
 """No new dial starts after this many seconds. Each dial takes up to 20 s if there is no answer."""
@@ -100,7 +102,17 @@ async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
         unknown=unknown | ({"peerd": problem} if problem else {}),
         replicas=replicas,
     )
-    return without_tenants(facts, trusted)
+    facts = without_tenants(facts, trusted)
+    pods = filter(is_ready, facts.objects.get("istiod pods", ()))
+    secrets = await asyncio.gather(*(_remote_secrets(cluster, pod) for pod in pods))
+    return msgspec.structs.replace(facts, remote_secrets=tuple(sorted(set().union(*secrets))))
+
+
+async def _remote_secrets(cluster: Cluster, istiod: Tree) -> set[str]:
+    """Ask istiod, so that the command needs no right on Secrets. Its debug pages may be turned off."""
+    with suppress(PageError):
+        return {row.get("secretName", "") for row in await read_remote_clusters(cluster, istiod)} - {""}
+    return set()
 
 
 def without_tenants(facts: ClusterFacts, trusted: frozenset[str]) -> ClusterFacts:

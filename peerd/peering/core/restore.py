@@ -64,8 +64,7 @@ def restore_info(stored: StoredPeer, local: LocalCluster, remote: RemotePeer | N
 
 def _check_origin(origin: Origin | None, remote: RemotePeer) -> None:
     if origin is not None:
-        pins = (remote.issuer,) if remote.issuer else ()
-        check_peer((origin.identity,), origin.issuer, (expected_identity(remote),), pins)
+        check_peer((origin.identity,), origin.issuer, (expected_identity(remote),), remote.issuers)
 
 
 def is_better(offered: StoredPeer, own: StoredPeer | None, local: LocalCluster, remote: RemotePeer) -> bool:

@@ -65,9 +65,8 @@ def check_certificate(peer: RemotePeer, certificate: PeerCertificate | None) -> 
     expected = expected_identity(peer)
     if certificate is None:
         raise PeerRefusedError(f"expected {expected}: the peer showed no certificate")
-    pins = (peer.issuer,) if peer.issuer else ()
     try:
-        check_peer(certificate.uris, certificate.issuer_key_sha256, (expected,), pins)
+        check_peer(certificate.uris, certificate.issuer_key_sha256, (expected,), peer.issuers)
     except PeerRefusedError as error:
         raise PeerRefusedError(
             f"expected {expected}: {error}; correct the address, or the Gateway's annotations"

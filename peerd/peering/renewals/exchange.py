@@ -1,4 +1,4 @@
-"""Exchanges proofs of succession with peers (api/peering/v1/README.md §8.7)."""
+"""Exchanges proofs of succession with peers (api/peering/v1/README.md §8.8)."""
 
 import asyncio
 from collections.abc import Awaitable, Callable

@@ -36,7 +36,9 @@ async def test_only_a_ztunnel_whose_pod_exists_gets_back_in():
     }
     config = ServeConfig("kube", "state")
     parts = Parts(None, clock, kube=await join(server.transport(faults), config, clock, Random(1)))
-    identity = Identity(config, parts, lambda: "cluster.local", None, None, is_gateway=lambda _name: False)
+    identity = Identity(
+        config, parts, lambda: "cluster.local", None, None, ca_address=str, is_gateway=lambda _name: False
+    )
 
     def call(token):
         metadata = {"authorization": f"Bearer {token}"}

@@ -1,6 +1,7 @@
 """peerd's certificate from istiod or another external CA, and the setting for istiod's flags."""
 
 import asyncio
+import itertools
 import random
 import time
 
@@ -38,6 +39,7 @@ class Istiod:
     def __init__(self, root, issuer):
         ca_create.write_new(root / "ca", ca_create.make_cluster_ca(issuer, "east", time.time()))
         self.bundle = load_bundle(root / "ca", time.time())
+        self.issuer = issuer
         self.callers = []
         self.refuse = None
         self.own = OWN
@@ -263,3 +265,25 @@ async def test_a_backdated_certificate_is_used_and_reported(identity, istiod):
         identity.clock.ahead += 10
     assert len(istiod.callers) == 2
     assert [each.code for each in identity.ca_problems(OWN)] == ["CertificateDueOnArrival"]
+
+
+async def test_a_renewed_ca_is_noticed_long_before_the_certificate_is_due(identity, istiod, tmp_path):
+    await identity.look()
+    identity.clock.monotonic = itertools.count(time.monotonic() + 11, 11).__next__
+    tls = await identity.tls(lambda: OWN)
+    first = tls.current()
+    await identity.look()
+    assert tls.current() is first
+    istiod.refuse = StreamClosed(StatusCode.UNAVAILABLE, "restarting")
+    await identity.look()
+    assert not identity.ca_problems(OWN)
+    istiod.refuse, istiod.bundle = None, Istiod(tmp_path / "next", istiod.issuer).bundle
+    await identity.look()
+    assert identity.chain()[0] == istiod.bundle.certificate
+
+
+async def test_a_new_revision_of_istiod_is_asked_at_once(identity, istiod):
+    await identity.look()
+    identity.address = "istiod-canary.istio-system.svc:15012"
+    await identity.look()
+    assert istiod.settings[-1].ca == identity.address

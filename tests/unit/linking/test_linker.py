@@ -57,6 +57,7 @@ class Cluster:
             clock=SimpleNamespace(time=lambda: self.time),
             own=lambda: OWN,
             issuer=lambda: "e" * 64,
+            accepted=lambda pin: (pin.issuer,),
             report=lambda problems: setattr(self, "problems", problems),
         )
         run_to_end(self.linking._steps())

@@ -5,7 +5,7 @@ import pytest
 
 from peerd.model.diagnostic import Level
 from peerd.model.mirror_secret import MirrorsView, MirrorView
-from peerd.operate.check import control_planes
+from peerd.operate.check import certificates, control_planes
 from tests.support.builders.checked_facts import (
     checked,
     cluster,
@@ -13,6 +13,7 @@ from tests.support.builders.checked_facts import (
     metadata,
     one,
     overview,
+    peer_row,
     problems,
     replica,
 )
@@ -157,6 +158,32 @@ def test_a_mirror_that_no_istiod_reads_is_reported_on_its_link():
     here = cluster("east", replicas=(replica("east"), replica("east", mirrors=page)))
     (finding,) = lines(control_planes.mirrors, here)[0].findings
     assert (finding.code, finding.object) == ("MirrorNotRead", "Gateway/istio-system/west")
+
+
+@pytest.mark.provokes("MirrorSecretLeft")
+@pytest.mark.parametrize(
+    ("kept", "left"), [("peerd-mirrors-b", ["peerd-mirrors"]), ("", ["peerd-mirrors", "peerd-mirrors-b"])]
+)
+def test_a_mirrors_secret_of_a_former_revision_or_mode_is_reported(kept, left):
+    here = cluster("east", replicas=(replica("east", mirrors={"secret": kept}),))
+    read = tuple(f"istio-system/{name}" for name in ("peerd-mirrors", "peerd-mirrors-b", "remote"))
+    (line,) = lines(control_planes.mirrors, msgspec.structs.replace(here, remote_secrets=read))
+    assert [finding.object for finding in line.findings] == [f"Secret/istio-system/{name}" for name in left]
+
+
+@pytest.mark.provokes("PinCannotFollow")
+def test_a_pinned_link_to_an_older_peerd_is_reported_before_a_renewal():
+    peers = {
+        "old": (["ab"], False),
+        "new": (["ab"], True),
+        "unheard": (["ab"], None),
+        "unpinned": ([], False),
+    }
+    rows = [
+        peer_row(name, name, pinnedIssuers=pins, followsRenewals=new) for name, (pins, new) in peers.items()
+    ]
+    (line,) = certificates.certs(mesh(cluster("east", replicas=(replica("east", peers=rows),))))
+    assert [finding.object for finding in line.findings if finding.code] == [f"Gateway/{rows[0]['gateway']}"]
 
 
 def test_the_mirrors_secret_is_no_leftover():

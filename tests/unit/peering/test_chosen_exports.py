@@ -21,6 +21,7 @@ from peerd.model.federation import DataPlaneAddress, Member, SharedView
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.resource import ADDRESS, DELTA_METHOD, FEDERATED_SERVICE, MEMBER, VIEW, digest
 from peerd.peering.core.messages import Hello, SyncState, decode_sync, offer
+from peerd.peering.renewals.exchange import Exchange
 from peerd.transport.base import PeerCertificate, StreamClosed
 from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.messages import delta_ack, delta_request, parse_delta_response
@@ -149,7 +150,12 @@ class West(Cluster):
         )
         streams = OpenStreams(None, frozenset, None)
         handlers = self.federation.begin(
-            lambda: parse_spiffe_id(PEERD), self.federation.info, None, streams, set
+            lambda: parse_spiffe_id(PEERD),
+            self.federation.info,
+            None,
+            streams,
+            set,
+            exchange=Exchange(None, None, None),
         )
         self.server = MemoryServer(self.fabric, "west", handlers, certificate=certificate("west"))
 

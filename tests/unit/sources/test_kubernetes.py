@@ -54,7 +54,7 @@ async def test_of_all_config_maps_only_the_mesh_configuration_is_read():
     queries = [json.loads(query) for _, query in requests]
     assert {each.get("fieldSelector") or each["labelSelector"] for each in queries} == {
         "peerd.io/trusted-domain=true",
-        *(f"metadata.name={name}" for name in ("istio", "istio-canary", "istio-ca-crl")),
+        *(f"metadata.name={name}" for name in ("istio", "istio-canary", "istio-ca-crl", "peerd-issuers")),
     }
 
 

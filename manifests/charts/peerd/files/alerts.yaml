@@ -180,6 +180,49 @@ groups:
         labels: {severity: critical}
         annotations: *ends
 
+      - alert: PeerdNextRootMissing
+        expr: max by (cluster, member) (peerd_next_root_missing) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Cluster {{ $labels.member }} has not approved the next root
+          description: >-
+            For an hour this cluster has trusted a new root that cluster {{ $labels.member }} lacks. Everything works
+            until a cluster signs under that root.
+          runbook_url: docs/reference/checks.md#roots
+
+      - alert: PeerdRootUnused
+        expr: max by (cluster) (peerd_roots_unused) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: An old root is still trusted
+          description: >-
+            No linked cluster needs it any more. Until you remove it, whoever has its key can sign any identity.
+          runbook_url: docs/reference/checks.md#roots
+
+      - alert: PeerdCaNotRenewed
+        expr: max by (cluster) (peerd_ca_ends_soon) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate authority of this cluster is overdue for renewal
+          description: >-
+            It has less than 30 days and less than a fifth of its lifetime left. Everything works until it ends.
+            After that, no new connection does.
+          runbook_url: docs/reference/checks.md#certs
+
+      - alert: PeerdMirrorNotRead
+        expr: max by (cluster, peer) (peerd_mirror_taken) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: An istiod does not read the mirror of {{ $labels.peer }}
+          description: >-
+            For 5 minutes an istiod has not read cluster {{ $labels.peer }} from peerd. Its proxies have no endpoints
+            of that cluster, or old ones, and do not fail over.
+          runbook_url: docs/reference/checks.md#mirrors
+
       - alert: PeerdLimit
         expr: sum by (cluster, limit) (increase(peerd_limit_hits_total[5m])) > 0
         for: 10m

@@ -10,11 +10,16 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [list, watch]
-  # The snapshot of imports, which a new Pod reads. Server-side apply needs both create and patch.
+  # The snapshot of imports, and the peers' renewed CAs. Server-side apply needs both create and patch.
   - apiGroups: [""]
     resources: [configmaps]
-    resourceNames: [peerd-imports]
+    resourceNames: [peerd-imports, peerd-issuers]
     verbs: [get, create, patch]
+  # The proof that a renewed CA is still this cluster's.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [peerd-succession]
+    verbs: [get, patch]
   # To read the flags of istiod (D41).
   - apiGroups: [apps]
     resources: [deployments]
