@@ -82,9 +82,7 @@ class ExternalIdentity:
                 if self._is_due(wanted := own()):
                     self._use(await self._request(wanted), wanted)
                 elif self._clock.monotonic() >= self._ask_at:
-                    with suppress(CertificateError):  # the present certificate is still good
-                        if _chain_of(fresh := await self._request(wanted), self._mounted) != self.chain():
-                            self._use(fresh, wanted)
+                    await self._follow_ca(wanted)
             except CertificateError as error:
                 self.problem = str(error)
                 wait = self._backoff.next()
@@ -99,6 +97,12 @@ class ExternalIdentity:
             return True
         # A root that has left the file is still among those that came with the certificate.
         return self._mounted_since != set(self._mounted) or self._signer != self._address()
+
+    async def _follow_ca(self, wanted: SpiffeId) -> None:
+        with suppress(CertificateError):  # the present certificate is still good
+            fresh = await self._request(wanted)
+            if _chain_of(fresh, self._mounted) != self.chain():
+                self._use(fresh, wanted)
 
     async def _request(self, wanted: SpiffeId) -> Identity:
         config = self._config

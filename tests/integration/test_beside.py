@@ -16,11 +16,13 @@ from tests.support.fakes.istiod_stand_in import (
     MULTI_NETWORK,
     RIGHT,
     SELECT,
+    deployment,
     generated,
     short,
 )
 from tests.support.oracles import rbac
 from tests.support.rigs.beside_cluster import linked
+from tests.support.rigs.gateway_objects import GatewayStory, a_gateway
 
 
 @pytest.fixture
@@ -137,6 +139,37 @@ async def test_istiods_flags_decide_the_namespace_of_entries(clusters):
     assert {short(key) for key in generated(east.api)} == {ENTRY, ENDPOINTS}
     east.istiod.flags({**RIGHT, MULTI_NETWORK: "true"})
     await east.until_written(*AWAY)
+
+
+async def test_peerd_and_its_gateway_outlive_their_revision_of_istiod(clusters):
+    east, _ = clusters
+    admin, story = east.api.admin, GatewayStory(east)
+
+    def install(revision):
+        labels, istiod = {"istio.io/rev": revision}, deployment(RIGHT)
+        istiod["metadata"] |= {"name": f"istiod-{revision}", "labels": istiod["metadata"]["labels"] | labels}
+        mesh = {"mesh": f"trustDomain: {revision}.example"}
+        return [
+            admin.create(tree)
+            for tree in (
+                istiod,
+                kube_object("ConfigMap", f"istio-{revision}", SYSTEM, labels=labels, data=mesh),
+            )
+        ]
+
+    def follows(revision):
+        text = str(story.object("Deployment", "edge"))
+        return f"istiod-{revision}.{SYSTEM}.svc:15012" in text and f"{revision}.example" in text
+
+    admin.delete(deployment(RIGHT))
+    old, _ = install("old"), install("new")
+    east.flags += ("--revision=old", "--gateway-image=peerd:test")
+    await east.start("east-0")
+    await story.create(a_gateway("edge"))
+    assert follows("old")
+    for tree in old:
+        admin.delete(tree)
+    await story.until(lambda: follows("new"), "the CA and the mesh configuration of the new revision")
 
 
 async def test_restart_without_state_deletes_nothing(clusters, tmp_path):

@@ -356,6 +356,12 @@ shared-accounts: says what is not protected
 shared-control-plane: says what is not protected
 pinned-issuer:
   - tests/integration/test_peer_identity.py::test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart
+succession-key:
+  - tests/unit/identity/test_succession.py::test_a_pin_skips_renewals_that_it_missed_and_former_cas_count_for_a_while
+pin-follows:
+  - tests/unit/identity/test_succession.py::test_no_other_cluster_under_the_root_moves_the_pin
+  - tests/unit/identity/test_succession.py::test_a_former_ca_names_no_successor
+  - tests/integration/test_renewed_ca.py::test_another_cluster_under_the_root_is_refused_both_ways
 pin-gaps: says what is not protected
 domains-example:
   - tests/real/test_trust_domains.py::test_all_clusters_call_each_other_and_a_policy_tells_them_apart

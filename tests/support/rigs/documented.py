@@ -60,6 +60,10 @@ RUN_BY = {
     ("docs/platform/monitor.md", "See who is up to date"): "tests/e2e/test_guides.py",
     ("docs/platform/monitor.md", "The dashboard"): "tests/e2e/test_guides.py",
     ("docs/platform/troubleshooting.md", "Check the clusters"): "tests/e2e/test_guides.py",
+    (
+        "docs/platform/certificates.md",
+        "Replace the root of a joined mesh",
+    ): "tests/real/joined/test_certificates.py",
     ("docs/platform/upgrade.md", "Upgrade to mirrors"): "tests/real/joined/test_upgrade.py",
     ("docs/platform/upgrade.md", "Go back to a release without mirrors"): "tests/real/joined/test_upgrade.py",
     ("docs/platform/mirrors.md", "See that it is local"): "tests/integration/test_mirrors.py",

@@ -13,7 +13,7 @@ from peerd.model.config import ServeConfig
 from peerd.model.identity import parse_spiffe_id
 from peerd.observe.problems import Problems
 from peerd.transport.tls import public_key_sha256
-from tests.support.builders.audiences import system
+from tests.support.builders.audiences import exported, system
 from tests.support.builders.identities import PEERD, cluster_bundle, material, new_root
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.rigs.clusters import Cluster, put
@@ -31,7 +31,7 @@ class Replica:
     def __init__(self, api):
         loop, start = asyncio.get_running_loop(), time.time() - asyncio.get_running_loop().time()
         self.clock = SimpleNamespace(time=lambda: start + loop.time(), monotonic=loop.time)
-        self.derived, self.problems = Cluster("west", [PINNED]), Problems(None)
+        self.derived, self.problems = Cluster("west", [PINNED, exported("pay", "east")]), Problems(None)
         parts = SimpleNamespace(kube=SimpleNamespace(transport=api.transport()), clock=self.clock)
         pipeline = SimpleNamespace(submit=self.derived.apply)
         self.renewals = Renewals(ServeConfig("kube", "unused"), parts, pipeline, None, float)
@@ -45,8 +45,7 @@ class Replica:
         self.pins.follow("east", Proof(own.proof), parse_spiffe_id(PEERD))
 
     def admitted_at_gateways(self):
-        (importers,) = self.derived.world.audiences.importers.values.values()
-        return set(importers.issuers)
+        return set(self.derived.exports["shop/pay"].audience.issuers)
 
 
 @asynccontextmanager

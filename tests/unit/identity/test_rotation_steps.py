@@ -7,6 +7,7 @@ from peerd import limits
 from peerd.identity.rotation import Member, before_removal, before_signing, stages
 from peerd.model.diagnostic import Level
 from peerd.model.federation import ListedDomain, PeerInfo, Root, Trust
+from peerd.observe.debug import CertificatesView
 from peerd.observe.mesh import mesh_page
 from peerd.observe.metrics import Metrics
 from peerd.observe.page.frame import Facts
@@ -14,7 +15,7 @@ from peerd.observe.page.page import page
 from peerd.observe.page.table import Choice
 from peerd.operate.roots import members
 from peerd.peering.core.session import PeerState
-from tests.support.builders.page_facts import DAY, NAMES, NOW, peer, snapshot
+from tests.support.builders.page_facts import DAY, NAMES, NOW, certificate, peer, snapshot
 
 OLD = Root("a" * 64, "CN=old", NOW + 30 * DAY, "cluster.local", NOW - 300 * DAY)
 NEW = Root("b" * 64, "CN=new", NOW + 3000 * DAY, "cluster.local", NOW - 2 * DAY)
@@ -213,3 +214,26 @@ def test_a_cluster_that_lists_a_trust_domain_takes_part_in_its_rotation():
     east = member("east", msgspec.structs.replace(CHANGED, listed=(ListedDomain("west"),)))
     assert [each.cluster for each in before_removal([east, west(BOTH)], OLD, NOW)] == ["west"]
     assert before_removal([member("east", CHANGED), west(BOTH)], OLD, NOW) == ()
+
+
+def test_metrics_warn_before_a_next_root_signs_and_while_an_old_one_stays():
+    def rendered(ours, theirs, days=300):
+        roots = tuple(certificate(300, key=root.key_sha256) for root in ours.roots)
+        held = CertificatesView(chain=(certificate(days),), roots=roots)
+        state = msgspec.structs.replace(shown(ours, says("west", theirs)), certificates=held)
+        return Metrics(lambda: state).render().decode()
+
+    assert 'peerd_next_root_missing{member="west"} 1.0' in rendered(BOTH, ONLY_OLD)
+    assert "peerd_next_root_missing{" not in rendered(BOTH, BOTH) + rendered(ONLY_OLD, BOTH)
+    assert "peerd_roots_unused 1.0" in rendered(CHANGED, CHANGED)
+    assert "peerd_roots_unused 0.0" in rendered(CHANGED, BOTH)
+    assert "peerd_ca_ends_soon 1.0" in rendered(BOTH, BOTH, days=20)
+    assert "peerd_ca_ends_soon 0.0" in rendered(BOTH, BOTH)
+
+
+def test_the_former_root_of_a_joined_mesh_is_old_though_it_came_after_our_own():
+    ours = Root("c" * 64, "CN=ours", NOW + 900 * DAY, "cluster.local", NOW - 400 * DAY)
+    east = member("east", Trust((ours, OLD, NEW), ours.key_sha256, ours.since, DAY))
+    west = member("west", msgspec.structs.replace(CHANGED, roots=(NEW, ours)))
+    (idle,) = (stage for stage in stages([east, west], NOW) if not stage.in_use)
+    assert (idle.root, idle.is_next, idle.obstacles) == (OLD, False, ())
