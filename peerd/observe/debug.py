@@ -305,6 +305,7 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
         "tokenAudience": snapshot.token_audience,
         "ztunnelAccounts": snapshot.ztunnel_accounts,
         "identity": snapshot.identity,
+        "followsRenewals": True,
         "caAddress": snapshot.ca_address,
         "certificates": {
             "chain": [_certificate(each) for each in snapshot.certificates.chain],

@@ -68,6 +68,7 @@ class Overview(_Part, frozen=True):
     gateway_namespaces: GatewayNamespaces
     cluster_domain: str = "cluster.local"
     global_names: bool = True
+    follows_renewals: bool = False
     ca_address: str = ""  # of the CA that signs; empty if peerd does
     token_audience: str = "istio-ca"  # noqa: S105 (not a secret)
     importers: tuple[str, ...] | None = None  # None: this peerd is too old to restrict them

@@ -186,9 +186,9 @@ def test_with_an_external_ca_peerd_has_no_right_on_secrets_or_roots(mode):
     on_secrets = [
         rule for tree in objects for rule in tree.get("rules", ()) if "secrets" in rule["resources"]
     ]
-    assert [(rule["resourceNames"], rule["verbs"]) for rule in on_secrets] == [
-        (["peerd-succession"], ["get", "patch"])
-    ]
+    assert {(*rule["resourceNames"], *rule["verbs"]) for rule in on_secrets} == {
+        ("peerd-succession", "get", "patch")
+    }
     assert "istio-ca-root-cert" not in rules
     config = resolve(arguments(objects), {}, None)
     assert config.external_ca == config.gateway_ca == OTHER["caAddress"]

@@ -8,9 +8,15 @@ import yaml
 
 from peerd.identity import ca_create, ca_rotate
 from peerd.identity.ca_bundle import load_bundle
+from peerd.limits import SUCCESSION_BYTES
 from peerd.model.keys import EXPORT_TO, IMPORTERS, ISSUER
+from peerd.peering.core.messages import Hello
 from peerd.peering.core.session import PeerState
-from peerd.transport.tls import public_key_sha256
+from peerd.peering.renewals.exchange import SUCCESSION_METHOD
+from peerd.transport.base import StatusCode, StreamClosed
+from peerd.transport.http2 import Http2Channel
+from peerd.transport.tls import FixedTls, public_key_sha256
+from tests.support.builders.identities import material
 from tests.support.waiting import until
 
 
@@ -129,3 +135,23 @@ async def test_a_peer_that_lacks_the_method_still_serves_a_renewed_cluster(pair,
     await east.start()
     await west.start()
     await imports(west, "east")
+
+
+async def test_a_proof_is_read_up_to_its_limit(pair, certs, logs):
+    east, _ = pair
+    await east.start()
+    await until(lambda: any(event["event"] == "serving_peers" for event in logs))
+    channel = Http2Channel(
+        "127.0.0.1", east.peer_port, tls=FixedTls(material(load_bundle(certs / "west", time.time())))
+    )
+
+    async def send(size):
+        stream = await channel.open(SUCCESSION_METHOD, Hello("west", "one").metadata())
+        await stream.send(bytes(size))
+        return await stream.receive()
+
+    assert await send(SUCCESSION_BYTES.value) == b""
+    with pytest.raises(StreamClosed) as refused:
+        await send(SUCCESSION_BYTES.value + 1)
+    await channel.close()
+    assert refused.value.code is StatusCode.RESOURCE_EXHAUSTED

@@ -107,7 +107,7 @@ class SimDisk(Disk):
                 continue
             if len(content) > len(kept) and chance() < 0.5:
                 # The last write is incomplete: its end is missing, or filled with zeros.
-                kept = content[: self._random.randrange(len(kept), len(content))]
+                kept = content[: int(self._random.uniform(len(kept), len(content)))]
                 if chance() < 0.5:
                     kept = kept.ljust(len(content), b"\0")
             break
@@ -126,7 +126,8 @@ class SimDisk(Disk):
 
     def write(self, descriptor, data, place):
         file, fails = self._open[descriptor], self._fails()
-        super().write(descriptor, data[: self._random.randrange(len(data))] if fails else data, place)
+        # Signatures differ in length, and `randrange` would then draw another number of times.
+        super().write(descriptor, data[: int(self._random.random() * len(data))] if fails else data, place)
         self._changed(descriptor)
         if fails:
             self._fail(file)

@@ -3,8 +3,9 @@
 from functools import partial
 
 from peerd.kube.base import NOT_FOUND
-from peerd.kube.resources import GATEWAY, ROOTS_KEY
+from peerd.kube.resources import CONFIG_MAP, GATEWAY, ISSUERS_CONFIG_MAP, ROOTS_KEY
 from peerd.model import keys
+from peerd.model.audience import KnownCluster
 from peerd.model.keys import ISSUER
 from peerd.model.kube.gateway import REMOTE_CLASS
 from peerd.operate import link
@@ -17,7 +18,9 @@ from peerd.operate.join.site import Other, PeerFile, Plan, Site
 from peerd.operate.links import Link, find_links, read_side
 from peerd.operate.overview import read_overview
 from peerd.operate.plan.steps import Action, Later, Wait, Write
-from peerd.operate.trees import annotation
+from peerd.operate.trees import Tree, annotation
+from peerd.peering.renewals.pins import read_records
+from peerd.peering.renewals.stores import KEY
 from peerd.publish import link_manifests
 from peerd.transport.tls import public_key_sha256
 
@@ -37,26 +40,37 @@ async def read_links(site: Site) -> list[Link]:
 
 
 def _issuer(site: Other) -> str:
-    """Return the key of the CA to pin, or "" if a program may replace that CA at any time.
-
-    Requests skip the second of two waypoints only if the link is pinned.
-    """
+    """Return the key of a cluster's CA, or "" if a program may replace that CA at any time."""
     if isinstance(site, PeerFile):
         return site.card.certificates.issuer
     return public_key_sha256(site.ca.bundle.certificate) if site.ca and ROOTS_KEY in site.ca.files else ""
+
+
+async def _accepts(site: Site, other: Other, links: list[Tree]) -> bool:
+    """A pin that has followed a renewal must stay. A new one would refuse the former CA too early."""
+    found = await site.cluster.client.get(CONFIG_MAP, site.istio.namespace, ISSUERS_CONFIG_MAP) or {}
+    records, issuer = read_records((found.get("data") or {}).get(KEY, "").encode()), _issuer(other)
+    for tree in links:
+        pin = annotation(tree, ISSUER.name)
+        followed = records.get(KnownCluster(other.name, pin))
+        if issuer in pin or (followed and issuer == followed.current):
+            return True
+        if pin and isinstance(other, PeerFile) and not link.problem_of(tree):
+            return True  # the file is older than the link's CA
+    return False
 
 
 async def plan_link(plan: Plan, site: Site, other: Other) -> bool:
     """Return whether *site* then has a link to *other*."""
     issuer = _issuer(other)
     links = [each.tree for each in await read_links(site) if each.cluster == other.name]
-    if site.peer(other).linked and any(issuer in annotation(tree, ISSUER.name) for tree in links):
+    if site.peer(other).linked and await _accepts(site, other, links):
         return True
     if site.peer(other).linked and not links:
         ends = (
             f"--from {site} --to {other}" if isinstance(other, Site) else f"{site.cluster.option} --peer FILE"
         )
-        again = f"peerd multicluster link {ends}" + (" --pin" if issuer else "")
+        again = f"peerd multicluster link {ends} --pin"
         plan.notes.append(f"{site}: its link to {other} was deleted; `{again}` makes it again")
         return False
     # Here that namespace may be a tenant's, so only the operator can allow links in it.
@@ -71,7 +85,7 @@ async def plan_link(plan: Plan, site: Site, other: Other) -> bool:
         effect += ". A new connection can fail while ztunnels learn of the second gateway"
     if site.network == other.network:
         effect += f". Both are on network {site.network}, so their Pods must reach each other"
-    title = f"Link to {other}" + (", and accept only its current CA" if issuer else "")
+    title = f"Link to {other}" + (", and accept only its CA and that CA's successors" if issuer else "")
     make = Later(partial(make_link, site, other), like=[] if links else [_sample(site, other)])
     plan.add(site, title, effect, make, site.note(site.peer(other), linked=True))
     return True
@@ -91,11 +105,14 @@ def _sample(site: Site, other: Other) -> Write:
 
 async def read_link(site: Site, other: Other) -> link.PlannedLink:
     """Return the link as it should be. Raises NotDoneError or PageError while a peerd is not ready for it."""
+    side, pin = await read_side(site.cluster), bool(_issuer(other))
     if isinstance(other, PeerFile):
         card = other.card
     else:
-        card = await describe(other.cluster, await read_overview(other.cluster))
-    return await link.plan(await read_side(site.cluster), card, link.Wanted(pin=bool(_issuer(other))))
+        overview = await read_overview(other.cluster)
+        card = await describe(other.cluster, overview)
+        pin |= overview.follows_renewals and side.overview.follows_renewals
+    return await link.plan(side, card, link.Wanted(pin=pin))
 
 
 async def make_link(site: Site, other: Other) -> list[Action]:

@@ -16,6 +16,7 @@ from peerd.operate.join.journal import Part, secret_of
 from peerd.operate.join.site import NO_EFFECT, Other, PeerFile, Plan, Site, manager_of
 from peerd.operate.plan.steps import Write, patch
 from peerd.operate.trees import key_of
+from peerd.operate.trust import of_card
 from peerd.transport.tls import public_key_sha256
 
 Roots = dict[str, x509.Certificate]
@@ -26,7 +27,7 @@ def by_key(roots: Iterable[x509.Certificate]) -> Roots:
 
 
 def own_roots(site: Other) -> Roots:
-    """Return the roots under which a cluster signs. Those that it merely trusts are never passed on."""
+    """Return the roots under which a cluster signs. Those that it merely trusts need an approval."""
     if isinstance(site, PeerFile):
         return by_key(site.roots)
     return by_key(site.ca.bundle.signing_roots if site.ca else site.istio.roots)
@@ -39,36 +40,102 @@ def plan_trust(plan: Plan, site: Site, others: Sequence[Other]) -> None:
         plan.refuse(site, f"{where} has no root, and peerd needs it; let the mesh's CA write it")
     check_loaded(plan, site)
     trusted = by_key(ca.bundle.roots) if ca else served
-    new: Roots = {}
-    owners = []
+    signing = {key for other in others for key in own_roots(other)}
+    new: dict[Other, Roots] = {}
     for other in others:
-        theirs = own_roots(other)
-        if not trusted.keys().isdisjoint(theirs):
+        theirs, wanted = own_roots(other), _approved_next(plan, site, other, signing | trusted.keys())
+        if trusted.keys().isdisjoint(theirs):
+            wanted = theirs | wanted
+        else:
             site.peer(other).roots |= theirs.keys() & _added(site, site.journal.peers)
-        elif obstacle := _obstacle(site, other):
+        if wanted and (obstacle := _obstacle(site, other)):
             plan.refuse(
                 site,
                 f"it does not trust the root of {other}, and {obstacle}; add that root where this mesh's"
                 " roots come from, and restart istiod, the ztunnels and the waypoints",
             )
-        else:
-            site.peer(other).roots.update(theirs)
-            new |= theirs
-            owners.append(f"{other} ({', '.join(theirs)})")
+        elif wanted:
+            site.peer(other).roots.update(wanted)
+            new[other] = wanted
     if ca and new:
-        is_copy = ca.secret["metadata"]["name"] == SELF_SIGNED_CA
-        site.journal.made_cacerts |= is_copy
-        plan.new_roots.update(new)
-        if not site.journal.made_cacerts:
-            plan.notes.append(f"{site}: also add the new roots to the files that {OPERATOR_CA} is made from")
-        copy = ", a new copy of this cluster's CA" if is_copy else ""
-        plan.add(
-            site,
-            f"Add the root of {' and '.join(owners)} to Secret {OPERATOR_CA}{copy}",
-            "none fails. That root can then sign any identity of this mesh",
-            _write(site, ca, (*ca.bundle.roots, *new.values())),
-            stale=("istiod", "ztunnels"),
-        )
+        _plan_addition(plan, site, ca, new)
+    if ca:
+        _plan_retirement(plan, site, ca, others, is_rewritten=bool(new))
+
+
+def _held(other: Other) -> Roots:
+    """Return all roots that a cluster trusts."""
+    if isinstance(other, PeerFile):
+        return by_key((*other.roots, *of_card(other.card).certificates()))
+    return by_key((*other.istio.roots, *(other.ca.bundle.roots if other.ca else ())))
+
+
+def _is_older(root: x509.Certificate, other: Other) -> bool:
+    return any(root.not_valid_before_utc < own.not_valid_before_utc for own in own_roots(other).values())
+
+
+def _approved_next(plan: Plan, site: Site, other: Other, known: set[str]) -> Roots:
+    """Only the operator can tell the next root of *other* from a stranger's root that it trusts."""
+    known = known | (_added(other, other.journal.peers) if isinstance(other, Site) else set())
+    approved = {}
+    for key, root in _held(other).items():
+        if key not in known and key in site.options.approved:
+            approved[key] = root
+        elif key not in known and not _is_older(root, other):
+            plan.notes.append(
+                f"{site}: {other} also trusts a newer root; before it signs under that, run this command"
+                f" with --approve-root {key}"
+            )
+    return approved
+
+
+def _plan_addition(plan: Plan, site: Site, ca: Ca, new: dict[Other, Roots]) -> None:
+    added = {key: root for roots in new.values() for key, root in roots.items()}
+    is_copy = ca.secret["metadata"]["name"] == SELF_SIGNED_CA
+    site.journal.made_cacerts |= is_copy
+    plan.new_roots.update(added)
+    if not site.journal.made_cacerts:
+        plan.notes.append(f"{site}: also add the new roots to the files that {OPERATOR_CA} is made from")
+    owners = " and ".join(f"{other} ({', '.join(roots)})" for other, roots in new.items())
+    copy = ", a new copy of this cluster's CA" if is_copy else ""
+    plan.add(
+        site,
+        f"Add the root of {owners} to Secret {OPERATOR_CA}{copy}",
+        "none fails. That root can then sign any identity of this mesh",
+        _write(site, ca, (*ca.bundle.roots, *added.values())),
+        stale=("istiod", "ztunnels"),
+    )
+
+
+def _plan_retirement(plan: Plan, site: Site, ca: Ca, others: Sequence[Other], *, is_rewritten: bool) -> None:
+    """Remove each root that `join` added, once the clusters for which it came have dropped it themselves."""
+    trusted, needed = by_key(ca.bundle.roots), {name: peer.roots for name, peer in site.journal.peers.items()}
+    for other in others:
+        dropped = trusted.keys() - _held(other).keys()
+        if isinstance(other, PeerFile):  # an outdated file lacks the newest root
+            dropped = {key for key in dropped if _is_older(trusted[key], other)}
+        needed[other.name] = site.peer(other).roots - dropped
+    unused = _added(site, site.journal.peers).difference(own_roots(site), *needed.values())
+    if not unused:
+        return
+    names = " and ".join(sorted(unused))
+    if (owned := _ownership(ca)) or is_rewritten:
+        fix = f"{owned}, so remove it there" if owned else "run this command once more to remove it"
+        plan.notes.append(f"{site}: no peer needs the root {names} any more; {fix}")
+        return
+    plan.add(
+        site,
+        f"Stop trusting the root {names}, which its own cluster has dropped",
+        "those of workloads that still have a certificate under that root FAIL",
+        _write(site, ca, (root for root in ca.bundle.roots if public_key_sha256(root) not in unused)),
+        *(site.note(site.peer(other), roots=needed[other.name]) for other in others),
+        stale=_after_removal(site),
+    )
+
+
+def _after_removal(site: Site) -> tuple[Part, ...]:
+    """With --no-restart, no later run must restart the ztunnels for this."""
+    return ("istiod", "ztunnels") if site.options.restart else ("istiod",)
 
 
 def check_loaded(plan: Plan, site: Site) -> None:
@@ -120,9 +187,7 @@ async def plan_distrust(plan: Plan, site: Site, gone: Collection[str]) -> bool:
     if first and first.files == ca.files | {ROOTS_KEY: write_certificates(*kept)}:
         write = Write(site.cluster, "delete", SECRET, ca.secret)
     title = f"Stop trusting the root {' and '.join(sorted(unused))}"
-    # With --no-restart, no later run must restart the ztunnels for this.
-    stale: tuple[Part, ...] = ("istiod", "ztunnels") if site.options.restart else ("istiod",)
-    plan.add(site, title, NO_EFFECT, write, stale=stale)
+    plan.add(site, title, NO_EFFECT, write, stale=_after_removal(site))
     return True
 
 

@@ -68,7 +68,7 @@ class Pins:
                 self._links[name] = remote.pin, expected_identity(remote)
 
     def take(self, stored: bytes) -> None:
-        self._stored = _read(stored)
+        self._stored = read_records(stored)
         self._known = _newest(self._known, self._stored)
         self._tell()
 
@@ -112,7 +112,7 @@ class Pins:
             self.error = ""
         elif self._clock.monotonic() >= self._due:
             try:
-                self.take(await self.store.update(lambda old: _write(changed(_read(old)))))
+                self.take(await self.store.update(lambda old: _write(changed(read_records(old)))))
             except NotStoredError as error:
                 self.error, self._due = str(error), self._clock.monotonic() + RETRY_SECONDS
 
@@ -131,7 +131,7 @@ def _write(records: _Records) -> bytes:
     return msgspec.json.encode(sorted(records.items()))
 
 
-def _read(text: bytes) -> _Records:
+def read_records(text: bytes) -> _Records:
     try:
         return dict(msgspec.json.decode(text, type=list[tuple[KnownCluster, Followed]]))
     except msgspec.DecodeError:

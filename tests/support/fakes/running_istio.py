@@ -95,6 +95,7 @@ class IstioCluster(Cluster):
         self.api, self._meshes = kinds.cluster(), meshes
         self.releases, self.restarts, self._templates = {}, [], {}
         self.address = "203.0.113.1"  # of peerd's gateway
+        self.follows_renewals = True
         self.problems, self.reads_mirrors = [], True
         self.registered, self._versions = {}, {}  # istiod's cluster ids, and the Secrets that it has seen
         self.dropped = set()  # the peers that istiod has lost at some time
@@ -291,6 +292,7 @@ class Meshes:
             network=values["network"],
             mode=RunMode.ADDON,
             ca_address="istiod:15012",
+            follows_renewals=cluster.follows_renewals,
             certificates=Certificates((Certificate(cluster.issuer),), tuple(roots), text),
             gateway=GatewayPart(
                 cluster.namespace, "istio-eastwest", (Entrance("IPAddress", cluster.address, 15008, 15012),)

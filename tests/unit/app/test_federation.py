@@ -16,6 +16,7 @@ from peerd.model.resource import FEDERATED_SERVICE, PEER_INFO
 from peerd.peering.core.resources import encode_federated_service, encode_peer_info
 from peerd.peering.core.storage import StoredResource
 from peerd.peering.persistence import ImportJournal
+from peerd.peering.renewals.exchange import Exchange
 from peerd.xds.connections import ConnectionRegistry
 from peerd.xds.core.messages import parse_delta_response
 from tests.support.rigs.delta import FakeClock
@@ -210,7 +211,14 @@ async def test_a_trust_domain_that_the_mesh_has_left_is_no_longer_accepted(tmp_p
     own = SpiffeId("old.example", "istio-system", "peerd")
     east = East(tmp_path, linking="automatic", linking_allow=("*", "west=third.example", "north=*"))
     streams = OpenStreams(None, frozenset, None)
-    east.begin(lambda: own, PeerInfo("east", "east-net", "old.example", "lineage"), None, streams, set)
+    east.begin(
+        lambda: own,
+        PeerInfo("east", "east-net", "old.example", "lineage"),
+        None,
+        streams,
+        set,
+        exchange=Exchange(None, None, None),
+    )
     own = msgspec.structs.replace(own, trust_domain="new.example")
     try:
         assert east.accepted_identities() == (

@@ -1,0 +1,89 @@
+"""`peerd join` after a cluster has changed its CA or its root."""
+
+import json
+import time
+
+import pytest
+
+from peerd.identity.ca_create import make_cluster_ca
+from peerd.model.keys import ISSUER
+from peerd.operate.trees import annotation
+from peerd.transport.tls import public_key_sha256
+from tests.support.fakes.running_istio import Meshes, root, root_pem, secret, tree_of
+from tests.unit.operate.joining import JOIN, apart, steps, succeed, with_secrets
+
+
+@pytest.fixture
+def meshes(monkeypatch):
+    return Meshes(monkeypatch)
+
+
+def key(name):
+    return public_key_sha256(root(name).certificate)
+
+
+def sign_under(cluster, name, *also_trusted):
+    files = make_cluster_ca(root(name), "any", time.time()) | {"root-cert.pem": root_pem(name, *also_trusted)}
+    cluster.api.put(secret("cacerts", files))
+    for program in ("istiod", "ztunnel"):
+        cluster._start(program)
+
+
+def pin(cluster, other):
+    return annotation(cluster.get("Gateway", other), ISSUER.name)
+
+
+def test_a_next_root_needs_approval_and_the_old_one_goes_when_its_cluster_has_dropped_it(meshes):
+    east, west = apart(meshes)
+    succeed(meshes, JOIN)
+    sign_under(west, "west", "east", "west's next")
+    approval = "--approve-root " + key("west's next")
+    assert approval in succeed(meshes, JOIN)
+    assert east.trusted == root_pem("east", "west")
+    succeed(meshes, f"{JOIN} {approval}")
+    assert east.trusted == root_pem("east", "west", "west's next")
+    sign_under(west, "west's next", "west", "east")
+    assert "Stop trusting" not in succeed(meshes, JOIN)
+    sign_under(west, "west's next", "east")
+    succeed(meshes, JOIN)
+    assert east.trusted == root_pem("east", "west's next")
+    assert "nothing to do" in succeed(meshes, JOIN)
+    succeed(meshes, "leave --lost west --peers east")
+    assert east.trusted == root_pem("east")
+
+
+def test_a_root_stays_while_a_peer_that_is_not_named_needs_it(meshes):
+    east, west, north = apart(meshes, "east", "west", "north")
+    sign_under(north, "west")
+    succeed(meshes, JOIN.replace("west", "west,north"))
+    sign_under(west, "west's next", "east")
+    for _ in range(2):
+        succeed(meshes, JOIN)
+    assert root_pem("west") in east.trusted
+
+
+@pytest.mark.parametrize("has_followed", [True, False])
+def test_only_a_link_that_has_not_followed_a_renewal_is_pinned_again(meshes, has_followed):
+    east, west = apart(meshes)
+    succeed(meshes, JOIN)
+    first = west.issuer
+    sign_under(west, "west", "east")
+    if has_followed:
+        records = [[{"cluster": "west", "issuer": first}, {"current": west.issuer}]]
+        east.api.put(
+            tree_of("v1", "ConfigMap", "peerd-issuers") | {"data": {"state.json": json.dumps(records)}}
+        )
+    assert bool(steps(succeed(meshes, JOIN))) is not has_followed
+    assert pin(east, "west") == (first if has_followed else west.issuer)
+
+
+@pytest.mark.parametrize("can_follow", [True, False])
+def test_a_ca_of_cert_manager_is_pinned_unless_a_peerd_is_too_old_to_follow(meshes, can_follow):
+    east, west = with_secrets(meshes)
+    succeed(meshes, JOIN.replace("east,west", "west"))
+    data = west.get("Secret", "cacerts")["data"]
+    names = {"tls.crt": "ca-cert.pem", "tls.key": "ca-key.pem", "ca.crt": "root-cert.pem"}
+    west.api.put(secret("cacerts", {}) | {"data": {new: data[old] for new, old in names.items()}})
+    east.follows_renewals = can_follow
+    succeed(meshes, f"{JOIN} --keep-remote-secrets east,west")
+    assert pin(east, "west") == (west.issuer if can_follow else "")
