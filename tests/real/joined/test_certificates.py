@@ -140,7 +140,7 @@ def test_a_mesh_moves_to_a_new_root_and_the_others_refuse_the_old_one(team, tmp_
         with streams.step("east signs under it"):
             run(sign)
             _expect_followed(team, east, new := _ca(east, tmp_path / "new"))
-            at_once(east.roll_out, [east.ztunnel(), east.get("deployment", "door-istio"), *east.gateways()])
+            at_once(east.roll_out, [east.ztunnel(), *east.items("deployments"), *east.gateways()])
         with streams.step("the old root is retired"):
             run(retire)
             until(lambda: admitted(old) == {False}, "west refuses the old root")
