@@ -152,7 +152,8 @@ def like_fake_peers(services: int) -> Kinds:
         "solo.io/service-scope": "global",
         "solo.io/service-takeover": "true",
     }
-    shared = partial(service, labels=labels, ports=(HTTP,), selector={"app": "all"})
+    evenly = {"networking.istio.io/traffic-distribution": "Any"}
+    shared = partial(service, labels=labels, annotations=evenly, ports=(HTTP,), selector={"app": "all"})
     spaces = [namespace_of(n, NAMESPACE_SIZE) for n in range(services)]
     return (
         [namespace(space, {"istio.io/dataplane-mode": "ambient"}) for space in spaces[::NAMESPACE_SIZE]],

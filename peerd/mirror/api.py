@@ -195,6 +195,9 @@ class MirrorApi:
         raise _RefusedError(HTTPStatus.UNAUTHORIZED, "the token is not that of the mirrors' Secret")
 
     async def _read(self, request: _Request, collection: Collection) -> None:
+        # Not Namespaces: an istiod that waits for those would still add the cluster after its removal.
+        if request.plural == "pods" and self._knowledge(request.entry.name).is_withheld:
+            raise _RefusedError(HTTPStatus.TOO_MANY_REQUESTS, "this cluster only wakes istiod")
         theirs = Version.parse(request.query.get("resourceVersion", ""))
         if not await self._catch_up(request, theirs, collection):
             request.send_elsewhere()

@@ -18,8 +18,8 @@ from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS
 _NEW_PATIENCE = 10.0  # istiod asks for a new cluster at once, unless another Secret has its id
 _OLD_PATIENCE = 130.0  # after an outage, client-go may wait a minute for its watch, and another for a list
 _IN_TIME = 20.0  # istiod gives a cluster 30 s to sync
-_WAKE_AFTER = 2.0
-_WAKE_FOR = 30.0  # the removal wakes an istiod that was still busy at first
+_WAKE_AFTER = (2.0, 30.0)  # the second time is for an istiod that was still busy
+_WAKE_FOR = 4.0  # a starting istiod may wait for the empty cluster
 _LONGEST_REQUEST = 64  # characters; each kubeconfig has a copy
 
 
@@ -38,7 +38,7 @@ class Keeper:
         self._added: dict[str, float] = {}  # by seat; without those that this process found at its start
         self._due: dict[str, float] = {}  # by seat: when it counts as ignored
         self._removed_at = clock.monotonic()
-        self._wake_at = math.inf
+        self._wake_at: list[float] = []
 
     @property
     def removal_harms(self) -> bool:
@@ -55,8 +55,8 @@ class Keeper:
             self._by_name[entry.name if entry else key][key] = entry
         if before is not None and before.keys() - entries.keys():
             self._removed_at = now
-        if before is not None and before.keys() != entries.keys() and now >= self._wake_at:
-            self._wake_at = math.inf
+        if before is not None and before.keys() != entries.keys():
+            self._wake_at = [due for due in self._wake_at if due > now]
         seats = [entry.seat for entry in entries.values() if entry]
         added, patience = (-math.inf, _OLD_PATIENCE) if before is None else (now, _NEW_PATIENCE)
         self._added = {seat: self._added.get(seat, added) for seat in seats}
@@ -76,7 +76,7 @@ class Keeper:
         now = self._clock.monotonic()
         may_be_late = entry.name != WAKE and now - self._added.get(entry.seat, now) > _IN_TIME
         if may_be_late and any(map(IGNORES_LATE_CLUSTERS.affects, self.versions)):
-            self._wake_at = now + _WAKE_AFTER
+            self._wake_at = [now + delay for delay in _WAKE_AFTER]
 
     def wake(self) -> dict[str, bytes | None]:
         """Return the changes that wake an istiod. Any replica may write them.
@@ -84,7 +84,8 @@ class Keeper:
         istiod 1.30 keeps a cluster that synced late from its ztunnels, until any cluster comes or goes. An
         empty one does that without a risk for calls.
         """
-        if self._clock.monotonic() < self._wake_at or (credentials := self._current()) is None:
+        is_due = any(due <= self._clock.monotonic() for due in self._wake_at)
+        if not is_due or (credentials := self._current()) is None:
             return {}
         entry = Entry(f"{WAKE}-{int(self._clock.time())}", WAKE, credentials)
         return dict.fromkeys(self.entries_of(WAKE)) | {entry.id: kubeconfig(entry)}

@@ -35,7 +35,7 @@ class Knowledge(Record, frozen=True):
     is_avoided: bool = False
     is_heard_elsewhere: bool = False  # not here, but at another replica
     partly_known_at: float = 0.0  # imports reach the mirror before the first sync counts as complete
-    is_withheld: bool = False  # no istiod may read it
+    is_withheld: bool = False  # no istiod may finish reading it
 
     @property
     def is_enough(self) -> bool:
@@ -44,8 +44,6 @@ class Knowledge(Record, frozen=True):
 
     def is_behind(self, theirs: Version | None, digest: int) -> bool:
         """Whether a caller that has *theirs* should keep it, and not get our collection with *digest*."""
-        if self.is_withheld:
-            return True
         if self.is_avoided or theirs is None or theirs.digest == digest:
             return False
         may_improve = not self.is_synced or self.is_heard_elsewhere

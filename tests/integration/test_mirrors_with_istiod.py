@@ -78,7 +78,7 @@ async def test_an_istiod_that_gave_up_waiting_gets_west_and_keeps_it_while_crede
     second = await rig.start("east-1")
     await rig.service.start()
     await until_weight(istiod, 2, "after peerd's start")
-    await until(lambda: len(rig.kubeconfigs()) == 2, what="the empty cluster comes", pause=0.5)
+    await until(lambda: len(rig.kubeconfigs()) == 2, what="the empty cluster comes", seconds=90, pause=0.5)
     await until(lambda: len(rig.kubeconfigs()) == 1, what="it goes", seconds=90, pause=0.5)
     await asyncio.sleep(2)
     await until_it_follows_entries(rig, istiod)

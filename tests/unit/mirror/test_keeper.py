@@ -128,8 +128,10 @@ def test_an_empty_cluster_comes_and_goes_after_a_first_list_that_may_be_late():
     cluster.keeper.began(cluster.taken["west"])
     assert cluster.run(20) == ["west"]
     cluster.keeper.began(cluster.taken["west"])
-    assert cluster.run(5) == ["peerd-wake", "west"]
-    assert cluster.run(30) == ["west"]
+    for _ in range(2):
+        assert cluster.run(4) == ["peerd-wake", "west"]
+        assert cluster.run(5) == cluster.run(19) == ["west"]
+    assert cluster.run(4) == ["west"]
 
 
 def test_no_id_goes_unasked_while_an_istiod_would_need_a_restart_for_it():
