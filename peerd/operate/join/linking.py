@@ -46,7 +46,7 @@ def _issuer(site: Other) -> str:
     return public_key_sha256(site.ca.bundle.certificate) if site.ca and ROOTS_KEY in site.ca.files else ""
 
 
-async def _accepts(site: Site, other: Other, links: list[Tree]) -> bool:
+async def accepts(site: Site, other: Other, links: list[Tree]) -> bool:
     """A pin that has followed a renewal must stay. A new one would refuse the former CA too early."""
     found = await site.cluster.client.get(CONFIG_MAP, site.istio.namespace, ISSUERS_CONFIG_MAP) or {}
     records, issuer = read_records((found.get("data") or {}).get(KEY, "").encode()), _issuer(other)
@@ -64,7 +64,7 @@ async def plan_link(plan: Plan, site: Site, other: Other) -> bool:
     """Return whether *site* then has a link to *other*."""
     issuer = _issuer(other)
     links = [each.tree for each in await read_links(site) if each.cluster == other.name]
-    if site.peer(other).linked and await _accepts(site, other, links):
+    if site.peer(other).linked and await accepts(site, other, links):
         return True
     if site.peer(other).linked and not links:
         ends = (

@@ -66,7 +66,7 @@ def plan_trust(plan: Plan, site: Site, others: Sequence[Other]) -> None:
 def _held(other: Other) -> Roots:
     """Return all roots that a cluster trusts."""
     if isinstance(other, PeerFile):
-        return by_key((*other.roots, *of_card(other.card).certificates()))
+        return by_key((*other.roots, *of_card(other.card).certificates().values()))
     return by_key((*other.istio.roots, *(other.ca.bundle.roots if other.ca else ())))
 
 

@@ -1,10 +1,18 @@
-"""The calls during changes that a team makes long after `join`."""
+"""Calls and checks for the changes that a team makes long after `join`."""
 
+import asyncio
 import time
+from base64 import b64decode
 
+from peerd.identity import ca_create
+from peerd.identity.ca_bundle import load_bundle
+from peerd.transport.tls import client_context
+from tests.real.clusters import SYSTEM
 from tests.real.joined.streams import Stream, contexts
 from tests.real.joined.team import LOCAL, REMOTE
 from tests.real.with_istiod import shop
+
+HBONE, PEERS = 15008, 15012
 
 
 def ten_and_ten(team):
@@ -20,3 +28,31 @@ def expect_new_service(team):
     service = shop.service(name, shop.EVERYWHERE, {REMOTE: "yes"})
     with team.east.applied(service), team.west.applied(service):
         shop.expect(team.east, [(shop.ordinary(name), "/", {})], [200], "one")
+
+
+def download(cluster, secret, folder):
+    data = cluster.get("secret", secret, SYSTEM)["data"]
+    ca_create.write_new(folder, {name: b64decode(text) for name, text in data.items()})
+    return folder
+
+
+def ca_of(cluster, folder):
+    return load_bundle(download(cluster, "cacerts", folder), time.time())
+
+
+def address_of(cluster, seen_from):
+    return seen_from.link_to(cluster)["spec"]["addresses"][0]["value"]
+
+
+async def admits(address, port, tls):
+    """In TLS 1.3, a client learns of a refusal only when it reads."""
+    context = client_context(tls)
+    context.set_alpn_protocols(["h2"])
+    reader, writer = await asyncio.open_connection(address, port, ssl=context)
+    try:
+        writer.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
+        return bool(await reader.read(1))
+    except OSError:
+        return False
+    finally:
+        writer.transport.abort()

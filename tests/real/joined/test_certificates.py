@@ -3,12 +3,11 @@
 import asyncio
 import json
 import time
-from base64 import b64decode, b64encode
+from base64 import b64encode
 
 import pytest
 
 from peerd.identity import ca_create, pem
-from peerd.identity.ca_bundle import load_bundle
 from peerd.identity.succession import OwnSuccession, extended
 from peerd.model.keys import EXPORT_TO, ISSUER
 from peerd.model.resource import DELTA_METHOD
@@ -16,9 +15,18 @@ from peerd.peering.core.messages import Hello
 from peerd.peering.renewals.exchange import SUCCESSION_METHOD
 from peerd.transport.base import StatusCode, StreamClosed
 from peerd.transport.http2 import Http2Channel
-from peerd.transport.tls import FixedTls, client_context, public_key_sha256
+from peerd.transport.tls import FixedTls, public_key_sha256
 from tests.real.clusters import SYSTEM, at_once, until
-from tests.real.joined.later import expect_new_service, ten_and_ten
+from tests.real.joined.later import (
+    HBONE,
+    PEERS,
+    address_of,
+    admits,
+    ca_of,
+    download,
+    expect_new_service,
+    ten_and_ten,
+)
 from tests.real.joined.streams import Stream, contexts, streaming
 from tests.real.joined.team import COMMON_ROOT, SERVERS, istiod
 from tests.real.operators import ROLES
@@ -27,17 +35,6 @@ from tests.support.builders.identities import DAY, material
 from tests.support.rigs.documented import commands
 
 pytestmark = pytest.mark.timeout(1200)
-HBONE, PEERS = 15008, 15012
-
-
-def _download(cluster, secret, folder):
-    data = cluster.get("secret", secret, SYSTEM)["data"]
-    ca_create.write_new(folder, {name: b64decode(text) for name, text in data.items()})
-    return folder
-
-
-def _ca(cluster, folder):
-    return load_bundle(_download(cluster, "cacerts", folder), time.time())
 
 
 def _refresh_volumes(cluster):
@@ -51,10 +48,6 @@ def _expect_followed(team, renewed, ca):
         until(lambda peer=peer: key in str(peer.get("configmap", "peerd-issuers", SYSTEM)), f"{peer} follows")
         assert peer.link_to(renewed)["metadata"]["annotations"][ISSUER.name] != key
     print(f"\nthe peers followed after {time.monotonic() - began:.0f} s", end="")
-
-
-def _address(cluster, seen_from):
-    return seen_from.link_to(cluster)["spec"]["addresses"][0]["value"]
 
 
 async def _pose_as(cluster, address, tls):
@@ -73,23 +66,9 @@ async def _pose_as(cluster, address, tls):
         await channel.close()
 
 
-async def _admits(address, port, tls):
-    """In TLS 1.3, a client learns of a refusal only when it reads."""
-    context = client_context(tls)
-    context.set_alpn_protocols(["h2"])
-    reader, writer = await asyncio.open_connection(address, port, ssl=context)
-    try:
-        writer.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
-        return bool(await reader.read(1))
-    except OSError:
-        return False
-    finally:
-        writer.transport.abort()
-
-
 def test_links_and_gateways_follow_a_new_intermediate_ca(team, tmp_path):
     east, west, north = team.clusters
-    root = ca_create.load_root(_download(west, COMMON_ROOT, tmp_path / "root"))
+    root = ca_create.load_root(download(west, COMMON_ROOT, tmp_path / "root"))
     files = ca_create.make_cluster_ca(root, "west", time.time())
     data = {name: b64encode(text).decode() for name, text in files.items() if name != "root-cert.pem"}
     chosen = shop.service("chosen", shop.EVERYWHERE, SERVERS)
@@ -105,12 +84,12 @@ def test_links_and_gateways_follow_a_new_intermediate_ca(team, tmp_path):
                 "patch", "secret", "cacerts", "--patch", json.dumps({"data": data}), namespace=SYSTEM
             )
             _refresh_volumes(west)
-            _expect_followed(team, west, renewed := _ca(west, tmp_path / "west"))
+            _expect_followed(team, west, renewed := ca_of(west, tmp_path / "west"))
         with streams.step("all of west's mesh restarts"):
             for workloads in ([istiod(west)], [west.ztunnel()], [west.peerd(), *west.gateways()]):
                 at_once(west.roll_out, workloads)
             expect_new_service(team)
-    address, norths = _address(east, west), material(_ca(north, tmp_path / "north"))
+    address, norths = address_of(east, west), material(ca_of(north, tmp_path / "north"))
     assert asyncio.run(_pose_as(west.id, address, norths)) is StatusCode.PERMISSION_DENIED
     assert asyncio.run(_pose_as(west.id, address, material(renewed))) is StatusCode.OK
 
@@ -119,7 +98,7 @@ def test_a_mesh_moves_to_a_new_root_and_the_others_refuse_the_old_one(team, tmp_
     """Restarts stand in for the days between the guide's steps."""
     east, west, _ = team.clusters
     change, add, sign, retire = commands("docs/platform/certificates.md", "Replace the root of a joined mesh")
-    old, address = _ca(east, tmp_path / "old"), _address(west, east)
+    old, address = ca_of(east, tmp_path / "old"), address_of(west, east)
     ca_create.write_new(
         team.operator.folder / "old-root", {"root-cert.pem": pem.write_certificates(*old.signing_roots)}
     )
@@ -130,7 +109,7 @@ def test_a_mesh_moves_to_a_new_root_and_the_others_refuse_the_old_one(team, tmp_
         at_once(_refresh_volumes, team.clusters)
 
     def admitted(ca):
-        return {asyncio.run(_admits(address, port, material(ca))) for port in (HBONE, PEERS)}
+        return {asyncio.run(admits(address, port, material(ca))) for port in (HBONE, PEERS)}
 
     assert admitted(old) == {True}
     with streaming(ten_and_ten(team)) as streams:
@@ -139,7 +118,7 @@ def test_a_mesh_moves_to_a_new_root_and_the_others_refuse_the_old_one(team, tmp_
             east.roll_out(east.ztunnel())
         with streams.step("east signs under it"):
             run(sign)
-            _expect_followed(team, east, new := _ca(east, tmp_path / "new"))
+            _expect_followed(team, east, new := ca_of(east, tmp_path / "new"))
             at_once(east.roll_out, [east.ztunnel(), *east.items("deployments"), *east.gateways()])
         with streams.step("the old root is retired"):
             run(retire)
