@@ -21,8 +21,15 @@ from tests.simulation.replica import load_ca
 from tests.support.rigs import clusters as objects
 from tests.support.rigs.addon import HTTP, IN_MESH
 
-_PROVOKED = {"CaDoesNotSign", "WatchFails", "PermissionMissing", "SnapshotNotSaved", "MirrorNotRead"}
-"""The errors that faults of istiod and of the API server cause."""
+_PROVOKED = {
+    "CaDoesNotSign",
+    "WatchFails",
+    "PermissionMissing",
+    "SnapshotNotSaved",
+    "MirrorNotRead",
+    "IstiodNeedsRestart",
+}
+"""The errors that faults of istiod and of the API server cause, and new credentials."""
 
 
 class AddonWorld(BaseWorld):
