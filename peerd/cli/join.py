@@ -1,14 +1,17 @@
 """`peerd join` and `peerd leave`."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
+from pathlib import Path
 from typing import IO, Any
 
 import click
 import msgspec
 
+from peerd import __version__
 from peerd.cli.contexts import FINDINGS, Names, Session, contexts_option, with_session
-from peerd.cli.link import approve_root_option
-from peerd.cli.parameters import Duration, InputFile, Text
+from peerd.cli.link import approve_root_option, peer_option, read_cards
+from peerd.cli.manifests import directory_option
+from peerd.cli.parameters import Duration, InputFile, Text, choice
 from peerd.cli.terminal import fail, say
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.kubeconfig import CredentialsError
@@ -16,17 +19,23 @@ from peerd.model import forms
 from peerd.model.documents import UnreadableFileError, read_settings
 from peerd.model.key_values import sha256
 from peerd.operate.clusters import Cluster
+from peerd.operate.install.install_file import CHARTS
+from peerd.operate.join.checks import findings, istio_faults
+from peerd.operate.join.generating import plan_files
 from peerd.operate.join.leaving import FORGET, plan_leave
-from peerd.operate.join.plans import findings, istio_faults, plan_join
-from peerd.operate.join.site import Options, Plan, read_site
+from peerd.operate.join.peer_files import peer_file
+from peerd.operate.join.plans import plan_join
+from peerd.operate.join.site import Options, Plan, Site, read_site
 from peerd.operate.join.values import CONTEXTS, NAMES
-from peerd.operate.plan import executor
+from peerd.operate.plan import executor, gitops, shell
 from peerd.operate.plan.steps import alike
 
 _JOIN = """\b
 Examples:
   peerd join --contexts east,west --image registry.example.com/peerd:0.1.0 --dry-run
   peerd join --contexts east,west --image registry.example.com/peerd:0.1.0 --set-istiod-flags
+  peerd join --context east --peer west.yaml
+  peerd join --context east --image registry.example.com/peerd:0.1.0 --generate > east.sh
 """
 _LEAVE = """\b
 Examples:
@@ -93,6 +102,32 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     help="The contexts that keep their remote secrets for now.",
 )
 @click.option("--force", is_flag=True, help="Remove remote secrets even if some callers lose endpoints.")
+@click.option(
+    "--local-hop",
+    is_flag=True,
+    help="Send calls to other clusters through our own gateway, which retries elsewhere when a cluster dies"
+    " (docs/optional/local-hop.md). Later runs keep this.",
+)
+@peer_option
+@click.option(
+    "--generate",
+    is_flag=True,
+    help="Print peerd's part as a script, list what Istio needs, and change nothing.",
+)
+@click.option(
+    "-o",
+    "--output",
+    type=choice(*gitops.TOOLS),
+    help="With --generate: print the objects of Flux or Argo CD instead of commands.",
+)
+@click.option(
+    "--charts",
+    default="",
+    type=Text(CHARTS, optional=True),
+    show_default="those in the package",
+    help="With --generate: where peerd's charts are, such as oci://registry.example.com/charts.",
+)
+@directory_option
 async def join(
     session: Session,
     *,
@@ -108,6 +143,12 @@ async def join(
     roots: tuple[str, ...],
     keep_remote_secrets: tuple[str, ...],
     force: bool,
+    local_hop: bool,
+    peers: tuple[IO[bytes], ...],
+    generate: bool,
+    output: str | None,
+    charts: str,
+    directory: Path | None,
 ) -> None:
     """Add peerd to clusters that run Istio ambient, and link them with each other.
 
@@ -117,6 +158,15 @@ async def join(
     """
     if wrong := [each for each in names if not all(each.rpartition("="))]:
         fail(f"--name {wrong[0]}: write CONTEXT=NAME")
+    if (output or charts or directory) and not generate:
+        fail("--output, --charts and --dir: can be used only with --generate")
+    if output and not charts.startswith(gitops.REGISTRIES):
+        fail(
+            f"--charts: {gitops.TOOLS[output]} needs peerd's charts in a registry; push them to one, and name it"
+        )
+    if generate and len(contexts) > 1 and not directory:
+        fail("--generate: makes one file for each context; add --dir")
+    files = [peer_file(card) for card in read_cards(peers)]
     options = Options(
         say=say,
         kubeconfig=session.kubeconfig,
@@ -127,6 +177,7 @@ async def join(
         values=_read_values(values) if values else None,
         names=dict(each.rsplit("=", 1) for each in names),
         set_flags=set_istiod_flags,
+        local_hop=local_hop,
         keep_secrets=keep_remote_secrets,
         approved=frozenset(map(sha256, roots)),
     )
@@ -136,10 +187,13 @@ async def join(
     _check_contexts(f"--values: {CONTEXTS}", (options.values or {}).get(CONTEXTS, ()), clusters)
     sites = [await read_site(cluster, options) for cluster in clusters]
     for site in sites:
-        _say_lines("\n".join((f"Found in {site}:", *findings(site))))
+        _say_lines("\n".join((f"Found in {site}:", *findings(site))), error=generate)
         if faults := await istio_faults(site):
-            _say_lines("\n".join((f"Faults of the istiod in {site}:", *faults)))
-    plan = await plan_join(sites)
+            _say_lines("\n".join((f"Faults of the istiod in {site}:", *faults)), error=generate)
+    if generate:
+        _print(await plan_files(sites, files, charts), session, sites, output, directory)
+        return
+    plan = await plan_join(sites, files)
     unapproved = plan.new_roots - options.approved
     if yes and unapproved:
         words = " ".join(f"--approve-root {each}" for each in sorted(unapproved))
@@ -198,10 +252,7 @@ async def _offer(plan: Plan, session: Session, options: Options, *, dry_run: boo
     for number, group in enumerate(alike(plan.steps), 1):
         _say_lines(f"{number:3}. {', '.join(step.context for step in group)}: {group[0].title}", indent=7)
         say(f"     Calls: {group[0].effect}")
-    for note in plan.notes:
-        _say_lines(f"Note: {note}")
-    for problem in plan.problems:
-        _say_lines(f"peerd: error: {problem}", error=True)
+    _say_remarks(plan)
     if not plan.steps and not plan.problems:
         say("There is nothing to do.")
     elif plan.problems or dry_run or not (yes or click.confirm("Carry out this plan?")):
@@ -212,6 +263,35 @@ async def _offer(plan: Plan, session: Session, options: Options, *, dry_run: boo
             await plan.carry_out(options)
         failed = bool(session.codes)
         say("Run the command again to continue from this step." if failed else "Done.", error=failed)
+
+
+def _print(
+    plan: Plan, session: Session, sites: Sequence[Site], tool: str | None, directory: Path | None
+) -> None:
+    _say_remarks(plan, error=True)
+    if plan.problems:
+        session.codes.append(FINDINGS)
+        return
+    for site in sites:
+        steps = [step for step in plan.steps if step.context == str(site)]
+        header = [f"Cluster {site.name}: peerd {__version__} in mode addon, from `peerd join --generate`"]
+        text = gitops.objects(header, steps, tool) if tool else shell.script(header, steps, site.tools)
+        if directory:
+            directory.mkdir(parents=True, exist_ok=True)
+            path = directory / f"{site.name}.{'yaml' if tool else 'sh'}"
+            path.write_text(text)
+            say(f"Wrote {path}")
+        else:
+            click.echo(text, nl=False)
+        if not all(step.actions for step in steps):
+            say(f"Note: {site}: the file lists steps to do BY HAND", error=True)
+
+
+def _say_remarks(plan: Plan, *, error: bool = False) -> None:
+    for note in plan.notes:
+        _say_lines(f"Note: {note}", error=error)
+    for problem in plan.problems:
+        _say_lines(f"peerd: error: {problem}", error=True)
 
 
 def _say_lines(text: str, *, error: bool = False, indent: int = 4) -> None:

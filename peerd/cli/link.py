@@ -32,6 +32,13 @@ Examples:
   peerd multicluster link --contexts east,west --add-trust-domains
   peerd multicluster link --contexts east,west -o values --dir links
 """
+peer_option = click.option(
+    "--peer",
+    "peers",
+    multiple=True,
+    type=InputFile("rb"),
+    help="The peer file of a cluster that you have no access to. Use - for standard input. May be repeated.",
+)
 approve_root_option = partial(
     click.option, "--approve-root", "roots", multiple=True, metavar="SHA256", type=Text(forms.SHA256)
 )
@@ -42,13 +49,7 @@ approve_root_option = partial(
 @contexts_option
 @click.option("--from", "source", metavar="CONTEXT", help="Create the link only in this cluster. Needs --to.")
 @click.option("--to", "target", metavar="CONTEXT", help="The cluster that the --from cluster may call.")
-@click.option(
-    "--peer",
-    "peers",
-    multiple=True,
-    type=InputFile("rb"),
-    help="The peer file of a cluster that you have no access to. Use - for standard input. May be repeated.",
-)
+@peer_option
 @click.option(
     "-n",
     "--namespace",
@@ -121,7 +122,7 @@ async def link(
         )
     consent = Consent(add_trust_domains, frozenset(map(sha256, roots)))
     clusters = await session.open(contexts)
-    wanted = Wanted(tuple(pairs), _read_cards(peers), namespace, pin or one_way, consent)
+    wanted = Wanted(tuple(pairs), read_cards(peers), namespace, pin or one_way, consent)
     links = await plan_links(clusters, wanted, session.attempt)
     if output:
         for file in files(links, values=output == "values"):
@@ -137,7 +138,7 @@ async def link(
         await carry_out_and_tell([Step("", [wait(written, say)])], say, patience)
 
 
-def _read_cards(files: Iterable[IO[bytes]]) -> tuple[Card, ...]:
+def read_cards(files: Iterable[IO[bytes]]) -> tuple[Card, ...]:
     cards = []
     for file in files:
         card, warnings = read_card(file.name, file.read())

@@ -57,6 +57,7 @@ class CertificatesCard(_Part, frozen=True):
     issuer: str
     roots: tuple[str, ...]
     roots_pem: str = ""  # the roots themselves, for a cluster that approves them
+    root: str = ""  # the one under which the cluster signs
 
 
 class Card(_Part, frozen=True):
@@ -70,6 +71,7 @@ class Card(_Part, frozen=True):
     certificates: CertificatesCard
     region: str = ""
     zone: str = ""
+    uid: str = ""  # of the system Namespace; it tells two clusters of one name apart
 
 
 def write_card(card: Card) -> dict[str, Any]:

@@ -1,5 +1,8 @@
 """Read the peer file of a running cluster."""
 
+from contextlib import suppress
+
+from peerd.kube.base import ApiError
 from peerd.kube.resources import GATEWAY
 from peerd.model import keys
 from peerd.model.identity import parse_spiffe_id
@@ -9,6 +12,7 @@ from peerd.operate.card import Address, Card, CertificatesCard, ControlPlane, Ga
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.overview import Overview
+from peerd.operate.trees import NAMESPACE
 
 _MOST_ADDRESSES = 8
 """A NodePort gateway may have many addresses. A peer file needs only a few: the peer announces the rest."""
@@ -42,7 +46,11 @@ async def describe(cluster: Cluster, overview: Overview) -> Card:
     addresses = [each for each in entrance.addresses if (each.port, each.control_port) == ports]
     marks = metadata.get("labels") or {}
     identity = parse_spiffe_id(overview.identity)
+    home = None
+    with suppress(ApiError):  # a link does not need this right
+        home = await cluster.client.get(NAMESPACE, "", overview.system_namespace)
     return Card(
+        uid=home["metadata"]["uid"] if home else "",
         cluster=overview.cluster,
         network=overview.network,
         trust_domain=overview.trust_domain,
@@ -61,5 +69,6 @@ async def describe(cluster: Cluster, overview: Overview) -> Card:
             issuer=overview.certificates.chain[0].key_sha256 if overview.certificates.chain else "",
             roots=overview.roots_of(overview.trust_domain),
             roots_pem=overview.certificates.roots_pem,
+            root=overview.certificates.root,
         ),
     )

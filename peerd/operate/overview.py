@@ -27,6 +27,7 @@ class Certificates(_Part, frozen=True):
     chain: tuple[Certificate, ...] = ()
     roots: tuple[Certificate, ...] = ()
     roots_pem: str = ""  # of its own trust domain
+    root: str = ""  # the one above `chain`
 
 
 class TrustedDomain(_Part, frozen=True):

@@ -21,7 +21,12 @@ from tests.support.waiting import until
 
 def site_of(cluster):
     istio = SimpleNamespace(
-        namespace=SYSTEM, cluster=cluster.context, revision="", domain="cluster.local", mesh=MeshConfig()
+        namespace=SYSTEM,
+        cluster=cluster.context,
+        revision="",
+        domain="cluster.local",
+        mesh=MeshConfig(),
+        versions=[],
     )
     return Site(cluster, Options(print, patience=90), istio, None, "", Journal(cluster.context), None, [], [])
 

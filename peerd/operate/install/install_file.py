@@ -86,7 +86,7 @@ def _choice(what: str, *words: str, fix: str = "write {}") -> Form:
     return Form("|".join(words), f"is not {what}", fix.format(listed), words=words)
 
 
-_CHARTS = Form(
+CHARTS = Form(
     forms.WORD.pattern,
     "is not a location of charts",
     "name a URL, oci://REGISTRY/PATH or a directory",
@@ -147,10 +147,10 @@ _TEXTS = {  # For each text field: its attribute in InstallFile (empty if it has
     ),
     "scalingProfile": ("scaling", _choice("a profile", "Default", "Demo", "Large")),
     "image.repository": ("hub", _REGISTRY),
-    "repository.url": ("istio_charts", _CHARTS),
+    "repository.url": ("istio_charts", CHARTS),
     "gatewayApi.url": ("gateway_api", forms.PATH),
     "peerd.image": ("image", forms.IMAGE),
-    "peerd.charts": ("charts", _CHARTS),
+    "peerd.charts": ("charts", CHARTS),
     "peerd.certificates": ("certificates", forms.PATH),
     "onConflict": ("", _choice("a way to handle conflicts", "Abort", "Force")),
     "trafficCaptureMode": ("", _choice("a way to capture traffic", "Auto", "InitContainer")),

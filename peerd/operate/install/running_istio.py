@@ -27,6 +27,7 @@ from peerd.kube.resources import (
 )
 from peerd.model import keys
 from peerd.model.documents import UnreadableFileError, read_settings, write_yaml
+from peerd.model.istio_faults import Version, version_of_image
 from peerd.model.kube.core import ConfigMap
 from peerd.model.mesh import MeshConfig
 from peerd.model.record import Record
@@ -35,6 +36,7 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import with_defaults
 from peerd.operate.namespaces import OPTION, component_namespaces
+from peerd.operate.times import seconds_of
 from peerd.operate.trees import NAMESPACE, Tree, key_of, label
 
 DEFAULT_CLUSTER = "Kubernetes"
@@ -61,6 +63,11 @@ class Istio(Record, frozen=True):
     uid: str
     """That of the Namespace. It tells two clusters of one name apart."""
     is_openshift: bool
+    is_discovered: bool
+    """Whether istiod's discoverySelectors include its own namespace."""
+    has_mesh_networks: bool
+    roots_changed: float
+    """When `roots` were last written, in Unix seconds."""
 
     @property
     def cluster(self) -> str:
@@ -69,6 +76,11 @@ class Istio(Record, frozen=True):
     @property
     def revision(self) -> str:
         return _revision(self.istiods[0])
+
+    @property
+    def versions(self) -> list[Version]:
+        """Those of the istiods. An unknown one is empty."""
+        return [version_of_image(next(containers(tree))["image"]) for tree in self.istiods]
 
     @property
     def root_namespace(self) -> str:
@@ -122,16 +134,26 @@ async def read_istio(cluster: Cluster) -> Istio:
     if network := (values.get("global") or {}).get("network"):
         variables[PROXY_NETWORK] = network
     home = await client.get(NAMESPACE, "", namespace) or {"metadata": {}}
+    config, labels = _mesh_config(cluster, mesh), home["metadata"].get("labels") or {}
+    roots = (await client.get(CONFIG_MAP, namespace, ROOTS_CONFIG_MAP) or {}).get("metadata", {})
+    writes = [
+        roots.get("creationTimestamp"),
+        *(entry.get("time") for entry in roots.get("managedFields", ())),
+    ]
     return Istio(
         namespace=namespace,
         istiods=tuple(istiods),
         ztunnels=tuple(ztunnels),
         network=label(home, keys.NETWORK),
-        mesh=_mesh_config(cluster, mesh),
+        mesh=config,
         proxy_variables=variables,
         roots=await distributed_roots(cluster, namespace),
         uid=home["metadata"].get("uid", ""),
         is_openshift=(values.get("global") or {}).get("platform") == "openshift",
+        is_discovered=not config.discovery_selectors
+        or any(selector.matches(labels) for selector in config.discovery_selectors),
+        has_mesh_networks=bool((await settings(f"istio{suffix}", "meshNetworks")).get("networks")),
+        roots_changed=max(map(seconds_of, filter(None, writes)), default=0),
     )
 
 

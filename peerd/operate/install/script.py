@@ -49,12 +49,16 @@ def steps(wanted: InstallFile, tools: Tools, *, waits: bool = True) -> Iterator[
     if wanted.keeps_key:
         yield _certificates(wanted, tools)
     for release in planned:
-        upgrade = Upgrade(tools, release, chart(wanted, release), wanted.takes_ownership)
-        yield Step(f"{release.purpose} (release {release.name})", [upgrade])
+        yield release_step(wanted, release, tools)
         # ztunnels are replaced only when their control plane works.
         if waits and (release.name == "peerd" or release is planned[-1]):
             so_far = planned[: planned.index(release) + 1]
             yield Step("Waiting until the Pods are ready", [readiness.wait(so_far, tools)])
+
+
+def release_step(wanted: InstallFile, release: Release, tools: Tools) -> Step:
+    upgrade = Upgrade(tools, release, chart(wanted, release), wanted.takes_ownership)
+    return Step(f"{release.purpose} (release {release.name})", [upgrade])
 
 
 def _commands(title: str, commands: str) -> Step:

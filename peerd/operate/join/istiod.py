@@ -1,6 +1,6 @@
 """The settings that istiod needs: its flags, and a network name for its Envoys."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 import msgspec
 
@@ -50,6 +50,17 @@ async def plan_flags(plan: Plan, site: Site) -> Flags:
     return changes
 
 
+def plan_values(plan: Plan, site: Site) -> Flags:
+    """Plan the missing flags as a step for istiod's owner, and return them."""
+    tree = site.istio.istiods[0]
+    wrong, obstacle = _wrong_flags(site, tree)
+    if wrong:
+        plan.add(site, f"Add {_values(manager_of(tree), wrong)}", "")
+    elif obstacle:
+        plan.refuse(site, obstacle)
+    return {tree["metadata"]["name"]: wrong} if wrong else {}
+
+
 def _wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
     """Return the flags that an istiod needs, and why we cannot set them."""
     container = msgspec.convert(next(containers(tree)), DeployedContainer)
@@ -86,19 +97,23 @@ def plan_former_settings(plan: Plan, site: Site, *, has_secrets: bool) -> Flags:
         flags = {}
     if flags:
         plan.notes.append(f"{site}: if you added istiod's flags to your own values, remove them there too")
-    if site.proxy_config and site.proxy_config["metadata"]["name"] == NAME:
-        if has_secrets and not site.istio.proxy_variables.get(PROXY_NETWORK):
+    if _has_our_proxy_config(site):
+        if has_secrets and needs_proxy_config(site):
             plan.notes.append(f"{site}: ProxyConfig {NAME} stays; delete it when you set global.network")
         else:
-            later = [f"ProxyConfig {key_of(tree)} then BEGINS TO APPLY" for tree in site.proxy_configs[1:]]
-            plan.add(
-                site,
-                f"Delete ProxyConfig {NAME}",
-                later[0] if later else NO_EFFECT,
-                delete(site.cluster, PROXY_CONFIG, site.istio.root_namespace, NAME),
-                stale=("istiod", "gateways"),
-            )
+            _plan_deletion(plan, site)
     return flags
+
+
+def _plan_deletion(plan: Plan, site: Site) -> None:
+    later = [f"ProxyConfig {key_of(tree)} then BEGINS TO APPLY" for tree in site.proxy_configs[1:]]
+    plan.add(
+        site,
+        f"Delete ProxyConfig {NAME}",
+        later[0] if later else NO_EFFECT,
+        delete(site.cluster, PROXY_CONFIG, site.istio.root_namespace, NAME),
+        stale=("istiod", "gateways"),
+    )
 
 
 def _former_flags(site: Site) -> Flags:
@@ -118,17 +133,44 @@ def envoy_network(site: Site) -> str:
     return str((site.istio.proxy_variables | variables).get(PROXY_NETWORK, ""))
 
 
+def _has_our_proxy_config(site: Site) -> bool:
+    return site.proxy_config is not None and site.proxy_config["metadata"]["name"] == NAME
+
+
+def needs_proxy_config(site: Site) -> bool:
+    """Whether Envoys get a network name from nowhere else."""
+    return not (
+        site.istio.proxy_variables.get(PROXY_NETWORK) if _has_our_proxy_config(site) else envoy_network(site)
+    )
+
+
 def plan_network(plan: Plan, site: Site) -> None:
+    """Create our ProxyConfig, or deal with what a team has set since then."""
+    if not envoy_network(site):
+        plan_proxy_config(plan, site)
+    elif not _has_our_proxy_config(site):
+        return
+    elif needs_proxy_config(site):
+        for tree in site.proxy_configs[1:2]:
+            plan.notes.append(
+                f"{site}: istiod ignores ProxyConfig {key_of(tree)}; copy the variable of {NAME} to it, and delete {NAME}"
+            )
+    elif site.options.image:  # an upgrade changes nothing else
+        plan.notes.append(
+            f"{site}: the mesh has a network now, so ProxyConfig {NAME} may keep istiod from deploying gateways; a run without --image deletes it"
+        )
+    else:
+        _plan_deletion(plan, site)
+
+
+def plan_proxy_config(plan: Plan, site: Site) -> None:
     """Give Envoys a network name. Without one, istiod sends them no remote endpoints.
 
     The mesh itself stays without a network name. After a change of the Namespace's label, each ztunnel would
     skip the waypoints of all Services, and so their policies, until it restarts.
     """
-    if envoy_network(site):
-        plan.notes += _side_effects(site)
-        return
     network = site.journal.network
-    if site.proxy_config:
+    if site.proxy_config and not _has_our_proxy_config(site):
         plan.refuse(
             site,
             f"ProxyConfig {key_of(site.proxy_config)}: waypoints need a network name; add"
@@ -147,15 +189,3 @@ def plan_network(plan: Plan, site: Site) -> None:
         Write(site.cluster, "apply", PROXY_CONFIG, manifest),
         stale=("istiod", "gateways"),
     )
-
-
-def _side_effects(site: Site) -> Iterator[str]:
-    """Say how our ProxyConfig disturbs what a team has set since `join`."""
-    if not site.proxy_config or site.proxy_config["metadata"]["name"] != NAME:
-        return
-    command = f"`{site.tools.kubectl} delete proxyconfig {NAME} --namespace {site.istio.root_namespace}`"
-    if site.istio.proxy_variables.get(PROXY_NETWORK):
-        yield f"{site}: the mesh has a network now, so istiod may deploy no gateway until you run {command}"
-    for tree in site.proxy_configs[1:2]:
-        fix = f"copy the variable of {NAME} to it, and run {command}"
-        yield f"{site}: istiod ignores ProxyConfig {key_of(tree)}; {fix}"

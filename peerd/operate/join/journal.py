@@ -54,6 +54,8 @@ class Journal(msgspec.Struct):
     applied: dict[str, Any] | None = None
     """Until Helm has got `values`: what it still has from former files."""
     awaits_mirrors: bool = False
+    lost_cluster: bool = False
+    """A remote cluster has left an istiod that must restart after that."""
     installed: str = ""
     """A digest of the releases, once they are ready."""
 

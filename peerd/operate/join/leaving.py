@@ -5,7 +5,19 @@ from functools import partial
 from itertools import permutations
 
 from peerd.kube.resources import GATEWAY, SECRET
-from peerd.operate.join import istiod, linking, mirrors, releases, remote_secrets, restarts, roots
+from peerd.operate.control_plane import PageError
+from peerd.operate.drain import served_only_by
+from peerd.operate.errors import NotDoneError
+from peerd.operate.join import (
+    istiod,
+    linking,
+    mirrors,
+    releases,
+    remote_secrets,
+    replacement,
+    restarts,
+    roots,
+)
 from peerd.operate.join.journal import NAME
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
 from peerd.operate.links import Link
@@ -18,6 +30,12 @@ async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Col
     """The *staying* clusters undo only what they did for the *leaving* ones, and for those named *lost*."""
     plan = Plan()
     plan.notes += (f"{site}: has not joined" for site in staying if not site.name)
+    plan.notes += (
+        f"{site}: peerd runs there, but NOTHING IS UNDONE without Secret {NAME}; restore that from a backup,"
+        " or remove peerd, links and roots where they come from"
+        for site in (*leaving, *staying)
+        if site.peerd and not site.name
+    )
     sites = [site for site in (*leaving, *staying) if site.name]
     names = {site: site.name or _former_name(plan, site, sites) for site in (*leaving, *sites)}
     links = {site: await linking.read_links(site) for site in sites}
@@ -36,9 +54,9 @@ async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Col
         if names[other] in gone.get(site, ()) and remote_secrets.plan_return(plan, site, other, names[other]):
             served[site].add(names[other])
     for site in sites:
-        for link in links[site]:
-            if link.cluster in gone[site]:
-                _plan_unlink(plan, site, link, has_secret=link.cluster in served[site])
+        await _plan_unlinking(
+            plan, site, [link for link in links[site] if link.cluster in gone[site]], served[site]
+        )
     for site in leaving:
         releases.plan_uninstall(plan, site)
     flags = {}
@@ -49,7 +67,7 @@ async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Col
         await _plan_distrust(plan, site, gone[site], remote)
         if site in leaving:
             flags[site] = istiod.plan_former_settings(plan, site, has_secrets=bool(remote))
-    _plan_restarts(plan, sites, flags)
+    await _plan_restarts(plan, sites, flags, lost)
     # A leaving cluster keeps its name until the others have forgotten it.
     for site in sorted(sites, key=lambda site: site in leaving):
         _plan_forgetting(plan, site, gone[site], lost, leaves=site in leaving)
@@ -101,22 +119,30 @@ def _check_lost(plan: Plan, name: str, links: Mapping[Site, Sequence[Link]]) -> 
             plan.notes.append(f"{site}: delete the remote secret for {name} yourself")
 
 
-def _plan_unlink(plan: Plan, site: Site, gone: Link, *, has_secret: bool) -> None:
-    if manager := "automatic linking" if gone.automatic else manager_of(gone.tree):
-        plan.refuse(site, f"Gateway {gone} belongs to {manager}, which would make it again; remove it there")
-    peer = site.journal.peers.get(gone.cluster)
-    notes = [site.note(peer, linked=False)] if peer else []
-    if has_secret:
+async def _plan_unlinking(plan: Plan, site: Site, links: Sequence[Link], served: set[str]) -> None:
+    """Delete *links*, and name the Services that lose all endpoints. Remote secrets take over *served*."""
+    ending = {link.cluster for link in links} - served
+    try:
+        names = await replacement.names_of(site) if ending else []
+    except (NotDoneError, PageError) as error:
+        plan.notes.append(f"{site}: the Services that run only in other clusters cannot be listed: {error}")
+        names = []
+    for link in links:
+        if manager := "automatic linking" if link.automatic else manager_of(link.tree):
+            plan.refuse(
+                site, f"Gateway {link} belongs to {manager}, which would make it again; remove it there"
+            )
+        lines = [f"Delete the link to {link.cluster}"]
         effect = "none to a Service's cluster-local name fails, because the remote secret takes over"
-    else:
-        effect = f"none goes to {gone.cluster} any more; calls to Services that run only there FAIL"
-    plan.add(
-        site,
-        f"Delete the link to {gone.cluster}",
-        effect,
-        *notes,
-        Write(site.cluster, "delete", GATEWAY, gone.tree),
-    )
+        if link.cluster in ending:
+            there = (
+                name for name in names if any(row["cluster"] == link.cluster for row in name["clusters"])
+            )
+            lines += (f"no remaining cluster serves {host}" for host in served_only_by(there, ending))
+            effect = f"none goes to {link.cluster} any more; calls to Services that run only there FAIL"
+        peer = site.journal.peers.get(link.cluster)
+        notes = [site.note(peer, linked=False)] if peer else []
+        plan.add(site, "\n".join(lines), effect, *notes, Write(site.cluster, "delete", GATEWAY, link.tree))
 
 
 async def _plan_distrust(plan: Plan, site: Site, gone: set[str], remote: set[str]) -> None:
@@ -130,12 +156,17 @@ async def _plan_distrust(plan: Plan, site: Site, gone: set[str], remote: set[str
         plan.notes.append(f"{site}: a removed root stays trusted until all {restarts.renewal(site)}")
 
 
-def _plan_restarts(plan: Plan, sites: Sequence[Site], flags: Mapping[Site, istiod.Flags]) -> None:
+async def _plan_restarts(
+    plan: Plan, sites: Sequence[Site], flags: Mapping[Site, istiod.Flags], lost: Collection[str]
+) -> None:
     for site in sites:
-        restarts.plan_istiod(plan, site, flags.get(site, {}))
+        await restarts.plan_istiod(plan, site, flags.get(site, {}))
         if "istiod" in plan.stale(site):
             roots.check_loaded(plan, site)
     restarts.plan_proxies(plan, sites, adds_trust=False)
+    for site in sites:
+        if site not in flags and roots.only_for(site, lost):  # a leaving cluster has no gateway any more
+            await restarts.plan_own_gateways(plan, site, sorted(lost))
 
 
 def _plan_forgetting(plan: Plan, site: Site, gone: set[str], lost: Collection[str], *, leaves: bool) -> None:

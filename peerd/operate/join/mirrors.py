@@ -32,7 +32,7 @@ def _second_ids(secret: Tree) -> set[str]:
     return {name.strip() for name in annotation(secret, SECOND_IDS).split(",")} - {""}
 
 
-def _in_use(site: Site, peers: Collection[str]) -> set[str]:
+def in_use(site: Site, peers: Collection[str]) -> set[str]:
     """Return the names that istiod has from elsewhere."""
     return {site.istio.cluster, *site.remote_clusters}.intersection(peers)
 
@@ -58,7 +58,7 @@ async def _asked(site: Site) -> set[str]:
 async def plan_second_ids(plan: Plan, site: Site, peers: Collection[str]) -> None:
     """This comes before peerd starts. Otherwise a new istiod could take an empty mirror for the cluster."""
     asked = await _asked(site)
-    missing = sorted(_in_use(site, peers) - asked)
+    missing = sorted(in_use(site, peers) - asked)
     if not missing or _ALL in asked:
         return
     name = mirror_secret(site.revision)
@@ -70,15 +70,16 @@ async def plan_second_ids(plan: Plan, site: Site, peers: Collection[str]) -> Non
 
 async def plan_wait(plan: Plan, site: Site, peers: Sequence[str]) -> None:
     """End each plan that changes *site* with the proof that its istiods read the mirrors of *peers*."""
-    needless = (await _asked(site)).intersection(peers) - _in_use(site, peers)
+    needless = (await _asked(site)).intersection(peers) - in_use(site, peers)
     if not (site in plan.changed or needless or site.journal.awaits_mirrors):
         return
     site.journal.awaits_mirrors = True
+    site.journal.lost_cluster |= bool(needless) and site.restarts_after_removal
 
     async def settle_ids() -> list[Action]:
         return [
             *await _delete_former_secrets(site),
-            set_second_ids(site, add=_in_use(site, peers), remove=peers),
+            set_second_ids(site, add=in_use(site, peers), remove=peers),
         ]
 
     plan.add(

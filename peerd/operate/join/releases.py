@@ -8,6 +8,7 @@ import msgspec
 
 from peerd import __version__
 from peerd.kube.resources import CRD, SECRET
+from peerd.model.keys import LOCAL_HOP
 from peerd.model.mode import RunMode
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import readiness, script, tools
@@ -21,24 +22,27 @@ from peerd.operate.plan.steps import Later, Shell, Upgrade, Write
 from peerd.operate.trees import label
 from peerd.operate.uninstall import StillRunningError, Uninstall
 
+_NO_IMAGE = "--image: is missing; name peerd's image, such as registry.example.com/peerd:0.1.0"
+_HOP = {"peering": {"eastwest": {"annotations": {LOCAL_HOP.name: "true"}}}}
+_COST_OF_HOP = (
+    "with the local hop, the gateway also carries its cluster's outgoing calls. It needs about twice the CPU,"
+    " its rollouts end those connections, and 3 s of silence in the network reset them"
+)
+
 
 async def plan_install(plan: Plan, site: Site) -> None:
     journal, options = site.journal, site.options
     if site.peerd and not journal.image:
         plan.notes.append(f"{site}: peerd is installed already, and stays with its owner")
+        if options.local_hop:
+            plan.refuse(site, f"--local-hop: annotate the Gateway there with {LOCAL_HOP}=true instead")
         return
     live = await asyncio.to_thread(values.read_live, site)
     # After a finished run, another image is somebody's decision, such as `helm rollback`.
     journal.image = options.image or (journal.installed and _image(live)) or journal.image
-    if not journal.image:
-        plan.refuse(site, "--image: is missing; name peerd's image, such as registry.example.com/peerd:0.1.0")
-        return
     own, kept = _choose_values(site, live)
     wanted = _install_file(site, own)
-    try:
-        planned = tuple(release for release in releases(wanted, kept) if release.name in NAMES)
-    except InvalidInstallFileError as error:
-        plan.refuse(site, f"--values: {error}")
+    if not (planned := _releases(plan, site, wanted, kept)):
         return
     after = {release.name: release.values for release in planned}
     if site.peerd and journal.installed and not values.changes(live, after) and not _has_old_chart(site):
@@ -46,17 +50,10 @@ async def plan_install(plan: Plan, site: Site) -> None:
         return
     await _preflight(plan, site, wanted, planned)
     journal.installed = ""
-    if values.may_be_public(after) and not values.may_be_public(live):
-        plan.notes.append(
-            f"{site}: the gateway's load balancer may be OPEN TO THE INTERNET; to restrict it, pass --values"
-            " (docs/platform/load-balancers.md)"
-        )
+    _warn(plan, site, live, after)
     actions = (
         Later(partial(_prepare_helm, site, live)),
-        *(
-            Upgrade(site.tools, release, script.chart(wanted, release), has_all_values=True)
-            for release in planned
-        ),
+        *_upgrades(site, wanted, planned),
         site.note(applied=None),
         readiness.wait(planned, site.tools),
         site.note(installed=sha256(msgspec.json.encode(planned, order="sorted")).hexdigest()),
@@ -66,9 +63,60 @@ async def plan_install(plan: Plan, site: Site) -> None:
         lines = [f"Upgrade {title}", *values.changes(live, after)]
         effect = "if the gateway's Pods change, open connections through it end"
     else:
-        lines = [f"Install {title}", *values.changes({}, own)]
-        effect = "none fails; waypoints of global Services may drain their open connections"
+        lines = [f"Install {title}", *values.changes({}, wanted.values)]
+        effect = "waypoints of global Services may drain their open connections"
     plan.add(site, "\n".join(lines), effect, *actions)
+
+
+def plan_releases(plan: Plan, site: Site, charts: str) -> None:
+    """Plan both releases from the command line alone, so that the same command prints the same file."""
+    if site.journal.image:
+        plan.notes.append(
+            f"{site}: `peerd join` installed peerd; copy the Helm values that must stay to --values"
+        )
+    site.journal.image = site.options.image
+    wanted = msgspec.structs.replace(_install_file(site, values.given(site) or {}), charts=charts)
+    planned = _releases(plan, site, wanted, _found(site))
+    _warn(plan, site, {}, {release.name: release.values for release in planned})
+    plan.add(
+        site,
+        "peerd and its east-west gateway",
+        "",
+        *_upgrades(site, wanted, planned),
+        readiness.wait(planned, site.tools),
+    )
+
+
+def _releases(plan: Plan, site: Site, wanted: InstallFile, kept: Values) -> tuple[Release, ...]:
+    """Return peerd's releases, or none after a refusal."""
+    try:
+        if wanted.image:
+            return tuple(release for release in releases(wanted, kept) if release.name in NAMES)
+        plan.refuse(site, _NO_IMAGE)
+    except InvalidInstallFileError as error:
+        plan.refuse(site, f"--values: {error}")
+    return ()
+
+
+def _upgrades(site: Site, wanted: InstallFile, planned: tuple[Release, ...]) -> list[Upgrade]:
+    return [
+        Upgrade(site.tools, release, script.chart(wanted, release), has_all_values=True)
+        for release in planned
+    ]
+
+
+def _warn(plan: Plan, site: Site, live: Values, after: Values) -> None:
+    if values.may_be_public(after) and not values.may_be_public(live):
+        plan.notes.append(
+            f"{site}: the gateway's load balancer may be OPEN TO THE INTERNET; to restrict it, pass --values"
+            " (docs/platform/load-balancers.md)"
+        )
+    if site.options.local_hop and with_defaults(_HOP, live) != live:
+        plan.notes.append(f"{site}: {_COST_OF_HOP}")
+
+
+def _found(site: Site) -> Values:
+    return {"peerd": {"clusterDomain": site.istio.domain, "settings": {"ca-cluster-id": site.istio.cluster}}}
 
 
 def _image(live: Values) -> str:
@@ -84,8 +132,7 @@ def _has_old_chart(site: Site) -> bool:
 
 def _choose_values(site: Site, live: Values) -> tuple[Values, Values]:
     """Return the values to set, and those to keep otherwise. A file replaces the former files."""
-    journal, istio = site.journal, site.istio
-    found = {"peerd": {"clusterDomain": istio.domain, "settings": {"ca-cluster-id": istio.cluster}}}
+    journal, found = site.journal, _found(site)
     if (given := values.given(site)) is not None:
         # If the last run failed, Helm may have either of two files.
         rest = values.without(values.without(live, journal.values), journal.applied or {})
@@ -121,7 +168,7 @@ def _install_file(site: Site, own: Values) -> InstallFile:
         image=journal.image,
         ca_address=istio.ca_address,
         platform="openshift" if istio.is_openshift else "",
-        values=own,
+        values=with_defaults(_HOP, own) if site.options.local_hop else own,
     )
 
 
@@ -160,6 +207,7 @@ def plan_uninstall(plan: Plan, site: Site) -> None:
             Later(clean),
             *(Shell(f"{site.tools.helm} uninstall {name} {flags}") for name in reversed(NAMES)),
             site.note(image=""),
+            stale=("istiod",) if site.restarts_after_removal else (),
         )
     elif site.peerd:
         plan.notes.append(f"{site}: `peerd join` did not install peerd, so uninstall it yourself afterwards")

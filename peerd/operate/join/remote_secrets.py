@@ -51,6 +51,7 @@ async def plan_removal(plan: Plan, site: Site, other: Site) -> None:
         plan.add(site, title, effect, *_await_replacement(site, other))
     else:
         title = f"Remove the remote secret {key_of(secret)}; {other} keeps it, encrypted, for `peerd leave`"
+        site.journal.lost_cluster |= site.restarts_after_removal
         like = _copy(site, other, b""), Write(site.cluster, "delete", SECRET, secret)
         remove = Later(partial(_remove, site, other, secret), like)
         plan.add(site, title, effect, *_await_replacement(site, other), remove)
@@ -121,7 +122,11 @@ def plan_return(plan: Plan, site: Site, other: Site, name: str) -> bool:
         title = f"Wait until istiod has read {other} through the remote secret"
     else:
         return False
-    effect = "some may FAIL, because --force goes on in any case" if site.options.force else "none fails"
+    effect = (
+        "some may FAIL, because --force goes on in any case"
+        if site.options.force
+        else "the link stays until the remote secret works"
+    )
     force, cluster = site.options.force, other.istio.cluster
     needed = partial(Try, advice="" if force else f", {_ANYWAY}", goes_on=force)
     plan.add(
@@ -138,6 +143,7 @@ def plan_return(plan: Plan, site: Site, other: Site, name: str) -> bool:
         Pause(_PUSH_SECONDS),
         delete(other.cluster, SECRET, other.istio.namespace, copy_name(site.name)),
         site.note(peer, secret_key=""),
+        stale=("istiod",) if site.restarts_after_removal else (),
     )
     return True
 

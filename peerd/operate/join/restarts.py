@@ -3,45 +3,107 @@
 import time
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
+from datetime import UTC, datetime
 from functools import partial
 
 from peerd.gateway.pod_settings import go_seconds
-from peerd.kube.resources import DAEMON_SET, DEPLOYMENT, POD, Resource
+from peerd.kube.base import NOT_FOUND
+from peerd.kube.resources import DAEMON_SET, DEPLOYMENT, POD, WORKLOAD_ENTRY, Resource
 from peerd.model import keys
+from peerd.model.generated import GENERATED_VALUE
+from peerd.model.istio_faults import DEAF_AFTER_REMOVAL
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.readiness import unready_workload
 from peerd.operate.install.running_istio import distributed_roots, read_ca
 from peerd.operate.join.istiod import INGRESS, MULTI_NETWORK, Flags
 from peerd.operate.join.journal import Part
-from peerd.operate.join.roots import by_key
-from peerd.operate.join.site import NO_EFFECT, Plan, Site
+from peerd.operate.join.linking import read_links
+from peerd.operate.join.roots import by_key, own_roots
+from peerd.operate.join.site import NO_EFFECT, Other, Plan, Site
 from peerd.operate.plan.steps import Action, Later, Pause, Try, Wait, Write, patch
-from peerd.operate.times import age, moment
+from peerd.operate.times import age, moment, seconds_of
 from peerd.operate.trees import Tree, annotation, key_of, label
 
 _RESTARTED = "kubectl.kubernetes.io/restartedAt"  # deployment tools leave this annotation alone
 _LIFETIME, _DAY = "SECRET_TTL", 86_400
 _RENEWED = 13 / 24  # proxies renew at about half of a certificate's lifetime
-_CLOSES = "new connections work; OPEN CONNECTIONS through them END when the old Pods stop"
+CLOSES = "new connections work; OPEN CONNECTIONS through them END when the old Pods stop"
 
 
-def plan_istiod(plan: Plan, site: Site, flags: Flags) -> None:
-    actions = _restart_istiod(site, flags, plan.made_at if flags else plan.changed_at(site))
-    effect = "none fails; proxies keep their configuration and reconnect"
-    if changes := {name: value for each in flags.values() for name, value in each.items()}:
-        words = (
-            f"without {name}" if value is None else f"with {name}={value}" for name, value in changes.items()
+async def plan_istiod(plan: Plan, site: Site, flags: Flags) -> None:
+    if not flags and "istiod" not in plan.stale(site):
+        return
+    words = (
+        f" without {name}" if value is None else f" with {name}={value}"
+        for name, value in _all(flags).items()
+    )
+    plan.add(
+        site,
+        f"Restart istiod{','.join(words)}",
+        await effect_of_istiod(site, flags),
+        *_restart_istiod(site, flags, plan.made_at if flags else plan.changed_at(site)),
+        _done(site, "istiod"),
+        stale=("istiod",) if flags else (),
+    )
+
+
+async def plan_after_removal(plan: Plan, site: Site) -> None:
+    if site.journal.lost_cluster:
+        title = f"Restart istiod once more\nIn this release, {DEAF_AFTER_REMOVAL.text}"
+        restart = _restart_istiod(site, {}, datetime.now(UTC).isoformat())
+        plan.add(site, title, await effect_of_istiod(site, {}), *restart, site.note(lost_cluster=False))
+
+
+def _all(flags: Flags) -> dict[str, str | None]:
+    return {name: value for of_one in flags.values() for name, value in of_one.items()}
+
+
+async def effect_of_istiod(site: Site, flags: Flags) -> str:
+    """Say which calls fail when istiod restarts with these *flags*."""
+    changes, harms = _all(flags), []
+    if any(map(_may_stop_all, site.istio.istiods)):
+        harms.append(
+            "those of new Pods FAIL meanwhile, because istiod's rollout strategy keeps no Pod running"
         )
-        if changes.get(INGRESS, "true") != "true":
-            effect += ". Ingress gateways then call no other network, as before `join`"
-        if changes.get(MULTI_NETWORK) == "true":
-            if site.remote_secrets:
-                effect = "those of sidecars through a remote secret FAIL, unless the Service is global"
-            effect += ". Your own WorkloadEntries on other networks then count only for global Services"
-        plan.add(site, f"Restart istiod {', '.join(words)}", effect, *actions, stale=("istiod",))
-    elif "istiod" in plan.stale(site):
-        plan.add(site, "Restart istiod", effect, *actions)
+    if changes.get(INGRESS, "true") != "true":
+        harms.append("ingress gateways then call no other network, as before `join`")
+    if changes.get(MULTI_NETWORK) == "true":
+        if site.remote_secrets:
+            harms.append("those of sidecars through a remote secret FAIL, unless the Service is global")
+        own = f"{keys.GENERATED_LABEL}!={GENERATED_VALUE}"
+        entries = await site.cluster.client.list(WORKLOAD_ENTRY, labels=own, empty_on={NOT_FOUND})
+        if far := [
+            tree for tree in entries if tree["spec"].get("network", "") not in {"", site.istio.network}
+        ]:
+            harms.append(
+                f"those to WorkloadEntries on other networks, such as {key_of(far[0])}, FAIL, unless the Service is global"
+            )
+    return "; ".join(harms) or "none fails; proxies keep their configuration and reconnect"
+
+
+def _may_stop_all(deployment: Tree) -> bool:
+    strategy = deployment["spec"].get("strategy", {})
+    most = strategy.get("rollingUpdate", {}).get("maxUnavailable", 0)
+    is_all = most >= deployment["spec"]["replicas"] > 0 if isinstance(most, int) else most == "100%"
+    return bool(is_all or strategy.get("type") == "Recreate")
+
+
+async def plan_own_gateways(plan: Plan, site: Site, lost: Sequence[str]) -> None:
+    """End the open tunnels and peering sessions of clusters whose root is gone; they outlive it."""
+    names = " and ".join(lost)
+    if not site.options.restart:
+        plan.notes.append(f"{site}: open tunnels of {names} stay until you restart peerd's gateway")
+        return
+    ours = f"{keys.GENERATED_LABEL}={GENERATED_VALUE}"
+    trees = await site.cluster.client.list(DEPLOYMENT, site.gateway_namespace, labels=ours)
+    plan.add(
+        site,
+        f"Restart the Pods of peerd's gateway, which ends the open tunnels of {names}",
+        CLOSES,
+        *(_restart(site, DEPLOYMENT, tree, plan.changed_at(site)) for tree in trees),
+        Wait(partial(_unfinished, site, DEPLOYMENT, trees)),
+    )
 
 
 def plan_proxies(plan: Plan, sites: Sequence[Site], *, adds_trust: bool) -> None:
@@ -53,9 +115,7 @@ def plan_proxies(plan: Plan, sites: Sequence[Site], *, adds_trust: bool) -> None
     for site in sites:
         if "gateways" in plan.stale(site) or ("ztunnels" in plan.stale(site) and site.options.restart):
             restart = Later(partial(_restart_gateways, site))
-            plan.add(
-                site, "Restart waypoints and ingress gateways", _CLOSES, restart, _done(site, "gateways")
-            )
+            plan.add(site, "Restart waypoints and ingress gateways", CLOSES, restart, _done(site, "gateways"))
 
 
 def _plan_ztunnels(plan: Plan, site: Site) -> None:
@@ -64,7 +124,7 @@ def _plan_ztunnels(plan: Plan, site: Site) -> None:
     plan.add(
         site,
         "Restart the ztunnels, so that they get the roots (--no-restart avoids this)",
-        f"{_CLOSES}. Each node needs room for a second ztunnel, or Kubernetes evicts other Pods",
+        f"{CLOSES}. Each node needs room for a second ztunnel, or Kubernetes evicts other Pods",
         *(_restart(site, DAEMON_SET, tree, plan.changed_at(site)) for tree in site.istio.ztunnels),
         Wait(partial(_unfinished, site, DAEMON_SET, site.istio.ztunnels)),
         _done(site, "ztunnels", "gateways"),  # they need the roots too
@@ -99,7 +159,6 @@ def _restart_istiod(site: Site, flags: Flags, changed_at: str) -> list[Action]:
         *(Later(partial(from_live, tree), like=[restart(tree)]) for tree in site.istio.istiods),
         Wait(partial(_unfinished, site, DEPLOYMENT, site.istio.istiods)),
         Wait(partial(_roots_differ, site)),
-        _done(site, "istiod"),
     ]
 
 
@@ -163,8 +222,7 @@ async def _unfinished(site: Site, resource: Resource, workloads: Sequence[Tree])
     for each in workloads:
         namespace = each["metadata"]["namespace"]
         if tree := await client.get(resource, namespace, each["metadata"]["name"]):
-            selector = ",".join(map("=".join, tree["spec"]["selector"].get("matchLabels", {}).items()))
-            pods = [pod | {"kind": POD.kind} for pod in await client.list(POD, namespace, labels=selector)]
+            pods = await _pods(site, tree)
             for unready in unready_workload(tree, pods):
                 return str(unready)
             for pod in pods:
@@ -173,15 +231,50 @@ async def _unfinished(site: Site, resource: Resource, workloads: Sequence[Tree])
     return ""
 
 
+async def _pods(site: Site, workload: Tree) -> list[Tree]:
+    selector = ",".join(map("=".join, workload["spec"]["selector"].get("matchLabels", {}).items()))
+    pods = await site.cluster.client.list(POD, workload["metadata"]["namespace"], labels=selector)
+    return [pod | {"kind": POD.kind} for pod in pods]
+
+
 def renewal(site: Site) -> str:
     return f"proxies have renewed their certificates, {age(_renewal_seconds(site))} after istiod's restart"
 
 
-def note_renewal(site: Site) -> None:
-    """Proxies that have got the roots with new certificates need no restart any more."""
+async def note_stale(plan: Plan, site: Site, others: Sequence[Other]) -> None:
+    """Bring the journal up to date: proxies may have renewed, and a tool may have added a root."""
     journal = site.journal
     if "istiod" not in journal.stale and time.time() > journal.served_since + _renewal_seconds(site):
         journal.stale.discard("ztunnels")
+    if stale := await without_roots(site, others) - journal.stale:
+        journal.stale |= stale
+        journal.changed_at, journal.served_since = plan.made_at, site.istio.roots_changed
+
+
+async def without_roots(site: Site, others: Sequence[Other]) -> set[Part]:
+    """Return the parts that lack the root of a new peer, although somebody else has added it."""
+    linked = {link.cluster for link in await read_links(site)}
+    theirs = {key for other in others if other.name not in linked for key in own_roots(other)} - own_roots(
+        site
+    ).keys()
+    served, changed = by_key(site.istio.roots), site.istio.roots_changed
+    if site.ca and theirs.intersection(by_key(site.ca.bundle.roots)).difference(served):
+        return {"istiod", "ztunnels"}
+    if theirs.isdisjoint(served) or changed <= max(
+        site.journal.served_since, time.time() - _renewal_seconds(site)
+    ):
+        return set()
+    workloads = [tree for kind in (DEPLOYMENT, DAEMON_SET) for tree in await site.cluster.client.list(kind)]
+    for tree in (*site.istio.ztunnels, *filter(_is_gateway, workloads)):
+        for pod in await _pods(site, tree):
+            states = (
+                status.get("state", {}) for status in pod.get("status", {}).get("containerStatuses", ())
+            )
+            if any(
+                seconds_of(state["running"]["startedAt"]) < changed for state in states if "running" in state
+            ):
+                return {"gateways"} if site.options.restart and _is_gateway(tree) else {"ztunnels"}
+    return set()
 
 
 def _renewal_seconds(site: Site) -> float:

@@ -8,6 +8,7 @@ from typing import Any
 from cryptography import x509
 
 from peerd.kube.resources import DEPLOYMENT, SECRET, Resource
+from peerd.model.istio_faults import DEAF_AFTER_REMOVAL
 from peerd.model.mirror_secret import MIRRORS_LABEL
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
@@ -38,6 +39,7 @@ class Options(Record, frozen=True):
     values: dict[str, Any] | None = None
     names: dict[str, str] = {}
     set_flags: bool = False
+    local_hop: bool = False
     keep_secrets: tuple[str, ...] = ()
     approved: frozenset[str] = frozenset()
     """The keys of --approve-root."""
@@ -94,6 +96,11 @@ class Site:
     @property
     def gateway_namespace(self) -> str:
         return self.istio.namespace
+
+    @property
+    def restarts_after_removal(self) -> bool:
+        """Whether an istiod misses changes once it has lost a remote secret's cluster, or a mirror's id."""
+        return any(map(DEAF_AFTER_REMOVAL.affects, self.istio.versions))
 
     def peer(self, other: "Other") -> Peer:
         return self.journal.peers.setdefault(other.name, Peer())

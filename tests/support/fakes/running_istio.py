@@ -28,6 +28,7 @@ from peerd.model.mode import RunMode
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import with_defaults
+from peerd.operate.install.running_istio import read_ca
 from peerd.operate.overview import Certificate, Certificates, Entrance, GatewayPart
 from peerd.operate.trees import annotation, label
 from peerd.transport.tls import public_key_sha256
@@ -41,6 +42,7 @@ _RECORDINGS = Path(__file__).parents[2] / "conformance/golden/installs"
 _KINDS = (
     Definition("apps", "v1", "daemonsets", "DaemonSet"),
     Definition("networking.istio.io", "v1beta1", "proxyconfigs", "ProxyConfig"),
+    Definition("networking.istio.io", "v1", "workloadentries", "WorkloadEntry"),
     Definition(
         "rbac.authorization.k8s.io", "v1", "clusterrolebindings", "ClusterRoleBinding", namespaced=False
     ),
@@ -287,13 +289,14 @@ class Meshes:
             Certificate(public_key_sha256(root), "cluster.local")
             for root in pem.read_certificates(text.encode())
         )
+        own = public_key_sha256((await read_ca(cluster, cluster.namespace)).bundle.signing_roots[0])
         return cards.overview(
             values["clusterId"],
             network=values["network"],
             mode=RunMode.ADDON,
             ca_address="istiod:15012",
             follows_renewals=cluster.follows_renewals,
-            certificates=Certificates((Certificate(cluster.issuer),), tuple(roots), text),
+            certificates=Certificates((Certificate(cluster.issuer),), tuple(roots), text, root=own),
             gateway=GatewayPart(
                 cluster.namespace, "istio-eastwest", (Entrance("IPAddress", cluster.address, 15008, 15012),)
             ),

@@ -32,6 +32,12 @@ def succeed(meshes, line):
     return result.output
 
 
+def refusal(meshes, line):
+    result = meshes.run(line)
+    assert (result.exit_code, meshes.writes) == (1, 0), result.output
+    return result.stderr
+
+
 def steps(output, context="east"):
     """Return the first words of a cluster's steps in the plan."""
     return re.findall(rf"^ *\d+\. (?:\w+, )*{context}(?:, \w+)*: (\w+ (?:the )?\w+)", output, re.MULTILINE)

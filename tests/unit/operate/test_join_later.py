@@ -22,7 +22,7 @@ from tests.support.fakes.running_istio import (
     self_signed,
     tree_of,
 )
-from tests.unit.operate.joining import JOIN, LEAVE, apart, flags, steps, succeed, with_secrets
+from tests.unit.operate.joining import JOIN, LEAVE, apart, flags, refusal, steps, succeed, with_secrets
 
 AGAIN, ALL = "join --contexts east,west", JOIN.replace("west", "west,north")
 INTERNAL = {"metadata": {"annotations": {"networking.gke.io/load-balancer-type": "Internal"}}}
@@ -45,12 +45,6 @@ def values(tmp_path):
 
 def gateway(**fields):
     return {"peering": {"eastwest": fields}}
-
-
-def refusal(meshes, line):
-    result = meshes.run(line)
-    assert (result.exit_code, meshes.writes) == (1, 0), result.output
-    return result.stderr
 
 
 @pytest.mark.parametrize(
@@ -354,9 +348,6 @@ def test_the_plans_say_what_our_proxy_config_disturbs(meshes):
     east, _ = apart(meshes)
     succeed(meshes, JOIN)
     assert "Note" not in succeed(meshes, AGAIN)
-    data = {"values": json.dumps({"global": {"network": "east-net"}})}
-    east.api.put(tree_of("v1", "ConfigMap", "istio-sidecar-injector") | {"data": data})
-    assert "delete proxyconfig peerd-join" in succeed(meshes, AGAIN)
     east.api.put(
         tree_of(
             "networking.istio.io/v1beta1", "ProxyConfig", "team", creationTimestamp="2099-01-01T00:00:00Z"
@@ -364,6 +355,11 @@ def test_the_plans_say_what_our_proxy_config_disturbs(meshes):
     )
     assert "ignores ProxyConfig istio-system/team" in succeed(meshes, AGAIN)
     assert "team then BEGINS TO APPLY" in succeed(meshes, f"{LEAVE} --dry-run")
+    data = {"values": json.dumps({"global": {"network": "east-net"}})}
+    east.api.put(tree_of("v1", "ConfigMap", "istio-sidecar-injector") | {"data": data})
+    assert "without --image deletes it" in succeed(meshes, JOIN)
+    assert steps(succeed(meshes, AGAIN))[0] == "Delete ProxyConfig"
+    assert not east.get("ProxyConfig", "peerd-join")
 
 
 def test_services_whose_waypoint_an_ingress_may_skip_are_listed_before_the_plan(meshes):

@@ -1,0 +1,161 @@
+"""What `join` finds in the clusters, whether they can join, and under which names."""
+
+from collections.abc import Iterator, Sequence
+from itertools import combinations, permutations, product
+
+from peerd.kube.resources import ROOTS_CONFIG_MAP
+from peerd.model import forms, keys
+from peerd.model.istio_faults import (
+    INGRESS_SKIPS_WAYPOINT,
+    advice,
+    asks_alone_for_waypoint,
+    dotted,
+    version_of_image,
+)
+from peerd.model.mode import RunMode
+from peerd.operate.check.facts import containers, variable
+from peerd.operate.install import versions
+from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
+from peerd.operate.join import istiod, roots
+from peerd.operate.join.replacement import global_services
+from peerd.operate.join.site import Other, PeerFile, Plan, Site, manager_of
+from peerd.operate.trees import Tree, key_of
+
+
+def findings(site: Site) -> Iterator[str]:
+    """Describe what is installed."""
+    istio = site.istio
+    yield (
+        f"istiod {_version(istio.istiods[0]) or '(unknown version)'} in {istio.namespace}, revision"
+        f" {istio.revision or 'default'}, installed by {manager_of(istio.istiods[0]) or 'hand'}"
+    )
+    yield f"cluster {istio.cluster}, network {istio.network or '(none)'}, trust domain {istio.trust_domain}"
+    source = f"Secret {site.ca.secret['metadata']['name']}" if site.ca else "an external CA"
+    yield f"root {', '.join(roots.own_roots(site))}, from {source}"
+    if remotes := sorted(site.remote_clusters):
+        yield f"remote secrets for {', '.join(remotes)}; Istio's own east-west gateway stays as it is"
+
+
+def _version(workload: Tree) -> str:
+    return dotted(version_of_image(next(containers(workload))["image"]))
+
+
+async def istio_faults(site: Site) -> list[str]:
+    """Describe the faults of the oldest istiod. The Services that may lose a policy come first."""
+    oldest, lines = min(site.istio.versions), []
+    if INGRESS_SKIPS_WAYPOINT.affects(oldest):
+        lines += [
+            f"Service {key}: ingress gateways may skip its waypoint; {INGRESS_SKIPS_WAYPOINT.remedy}"
+            for key in sorted(await global_services(site, asks_alone_for_waypoint))
+        ]
+    return lines + advice(oldest, RunMode.ADDON)
+
+
+def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[PeerFile]) -> None:
+    for site in sites:
+        _check(plan, site)
+        _check_mesh(plan, site)
+        _name(plan, site, sites)
+    for site, other in (*combinations(sites, 2), *product(sites, files)):
+        _check_pair(plan, site, other)
+    for site, other in (*permutations(sites, 2), *product(sites, files)):
+        _recognize(plan, site, other)
+    for first, second in combinations(files, 2):
+        if first.name == second.name:
+            plan.problems.append(f"--peer: two files are of cluster {first}; pass only the newer one")
+
+
+def _check(plan: Plan, site: Site) -> None:
+    istio = site.istio
+    if site.peerd and (mode := argument(site.peerd, "--mode")) != RunMode.ADDON:
+        plan.refuse(site, f"peerd runs there in mode {mode}; link it with `peerd multicluster link`")
+    if not istio.ztunnels:
+        plan.refuse(site, "it has no ztunnel; install Istio's ambient mode first")
+    for tree in (*istio.istiods, *istio.ztunnels):
+        if not (version := _version(tree)):
+            plan.notes.append(
+                f"{site}: the image of {key_of(tree)} has no version; check that it is supported"
+            )
+        elif problem := next(versions.istio_warnings(version, RunMode.ADDON), ""):
+            plan.refuse(site, f"{key_of(tree)}: {problem}")
+    for tree in istio.ztunnels:
+        if (network := variable(tree, "NETWORK") or "") != istio.network:
+            plan.refuse(
+                site,
+                f"DaemonSet {key_of(tree)} has network {network or '(none)'}, but the label {keys.NETWORK} of"
+                f" {istio.namespace} says {istio.network or '(none)'}; make them equal",
+            )
+
+
+def _check_mesh(plan: Plan, site: Site) -> None:
+    """Look for settings of istiod that peerd does not follow."""
+    istio = site.istio
+    if shared := variable(istio.istiods[0], "SHARED_MESH_CONFIG"):
+        plan.notes.append(
+            f"{site}: peerd does not read ConfigMap {shared}; if that has serviceScopeConfigs or"
+            " discoverySelectors, move them to istiod's meshConfig"
+        )
+    if not istio.is_discovered:
+        plan.notes.append(
+            f"{site}: meshConfig.discoverySelectors leave out {istio.namespace}, so istiod SEES NO LINK"
+            " there; label that Namespace so that they match it"
+        )
+    if istio.has_mesh_networks:
+        plan.notes.append(
+            f"{site}: peerd does not read global.meshNetworks; remove the networks of linked clusters there,"
+            " or Envoys may use other gateways for them"
+        )
+    if (
+        bundle := variable(istio.istiods[0], "PILOT_CA_CERT_CONFIGMAP") or ROOTS_CONFIG_MAP
+    ) != ROOTS_CONFIG_MAP:
+        plan.refuse(
+            site,
+            f"istiod writes its roots to ConfigMap {bundle}, but peerd reads {ROOTS_CONFIG_MAP}; remove global.trustBundleName",
+        )
+
+
+def _name(plan: Plan, site: Site, sites: Sequence[Site]) -> None:
+    """Choose the names that peers see. Istio keeps its own: after a change, ztunnels get no certificates."""
+    journal, istio, context = site.journal, site.istio, site.cluster.context
+    is_new = not journal.name
+    taken = {DEFAULT_CLUSTER, *(other.istio.cluster for other in sites if other is not site)}
+    if site.peerd and is_new:
+        journal.name, journal.network = (argument(site.peerd, each) for each in ("--cluster-id", "--network"))
+    asked = site.options.names.get(context)
+    journal.name = journal.name or asked or (context if istio.cluster in taken else istio.cluster)
+    journal.network = istio.network or journal.network or istiod.envoy_network(site) or f"{site.name}-net"
+    if asked and asked != site.name:
+        plan.refuse(site, f"--name: it has joined as {site.name}; to rename it, run `peerd leave` first")
+    elif not all(forms.fits(forms.NETWORK, each) for each in (site.name, journal.network)):
+        plan.refuse(site, f"{site.name} cannot be a cluster's name; choose one with --name {context}=NAME")
+
+
+def _recognize(plan: Plan, site: Site, other: Other) -> None:
+    """No cluster may take over the name, and with it the link, of another one."""
+    peer, is_new = site.peer(other), isinstance(other, Site) and not other.journal_version
+    uid = other.istio.uid if isinstance(other, Site) else other.card.uid or peer.uid
+    # Journals and peer files of an older release have no UID.
+    if peer.uid != uid if peer.uid else peer.linked and is_new:
+        plan.refuse(
+            site,
+            f"it knows another cluster as {other.name}; join {other} with --name {other}=NAME. If that"
+            f" cluster is gone, first run `peerd leave --lost {other.name} --peers {site}`",
+        )
+    peer.uid = uid
+    if is_new:  # it may have left without this peer, and then gets a gateway with another address
+        peer.linked = False
+
+
+def _check_pair(plan: Plan, site: Site, other: Other) -> None:
+    theirs = other.istio if isinstance(other, Site) else other.card
+    if site.istio.uid == theirs.uid:
+        plan.refuse(site, f"it is the same cluster as {other}; name it once")
+    elif site.name == other.name:
+        plan.refuse(site, f"it has the same name as {other}, {site.name}; choose another with --name")
+    if site.istio.trust_domain != theirs.trust_domain:
+        plan.refuse(
+            site,
+            f"it has trust domain {site.istio.trust_domain}, and {other} has {theirs.trust_domain}."
+            " With istiod's certificates, ztunnels refuse other trust domains; give both the same"
+            " meshConfig.trustDomain, or see docs/optional/trust-domains.md",
+        )

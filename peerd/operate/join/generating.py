@@ -1,0 +1,93 @@
+"""The plans of `join --generate`.
+
+Each has all of peerd's objects, also those that exist, because a deployment tool deletes what a file lacks.
+Steps without actions change Istio's objects, which have their own source.
+"""
+
+from collections.abc import Sequence
+
+from peerd.identity.pem import write_certificates
+from peerd.kube.resources import GATEWAY, OPERATOR_CA, ROOTS_KEY
+from peerd.operate.control_plane import PageError
+from peerd.operate.errors import NotDoneError
+from peerd.operate.join import istiod, linking, mirrors, peer_files, releases, restarts, roots
+from peerd.operate.join.checks import check_and_name
+from peerd.operate.join.site import Other, PeerFile, Plan, Site
+from peerd.operate.plan.steps import Write
+
+
+async def plan_files(sites: Sequence[Site], files: Sequence[PeerFile], charts: str) -> Plan:
+    """A link appears only when both of its clusters are ready for calls. So one generates twice."""
+    plan = Plan()
+    check_and_name(plan, sites, files)
+    if plan.problems:
+        return plan
+    everybody: list[Other] = [*sites, *files]
+    peers = {site: [other for other in everybody if other is not site] for site in sites}
+    for site in sites:
+        if taken := sorted(mirrors.in_use(site, [other.name for other in peers[site]])):
+            plan.refuse(
+                site,
+                f"--generate: istiod knows a cluster {taken[0]} already; replace a remote secret without --generate, or choose another --name",
+            )
+        await _plan_istio(plan, site, peers[site])
+        releases.plan_releases(plan, site, charts)
+    unready = {step.context for step in plan.steps if not step.actions}
+    for site in sites:
+        linked = {link.cluster for link in await linking.read_links(site)}
+        if missing := sorted(linked - {site.name, *(other.name for other in peers[site])}):
+            plan.notes.append(f"{site}: this file LACKS its links to {', '.join(missing)}; name all peers")
+        for other in peers[site]:
+            if other.name in linked:  # an error must stop the command, or the tool would delete the link
+                await _plan_link(plan, site, other)
+            elif obstacle := await _try_link(plan, site, other, unready):
+                plan.add(site, f"Generate this file again for the link to {other}. First, {obstacle}", "")
+    return plan
+
+
+async def _plan_istio(plan: Plan, site: Site, peers: Sequence[Other]) -> None:
+    roots.check_loaded(plan, site)
+    stale = set() if site.options.force else await restarts.without_roots(site, peers)
+    trusted = roots.by_key(site.ca.bundle.roots if site.ca else site.istio.roots)
+    for other in peers:
+        if trusted.keys().isdisjoint(theirs := roots.own_roots(other)):
+            where = f"{ROOTS_KEY} of Secret {OPERATOR_CA}" if site.ca else "the roots of the mesh's CA"
+            title = (
+                f"Add the root of {other} ({', '.join(theirs)}) to {where} (docs/start/join-from-git.md):\n"
+            )
+            plan.add(
+                site,
+                title + write_certificates(*theirs.values()).decode(),
+                "that root can then sign any identity of this mesh",
+            )
+            trusted |= theirs
+            stale |= {"istiod", "ztunnels"}
+    flags = istiod.plan_values(plan, site)
+    if istiod.needs_proxy_config(site):
+        istiod.plan_proxy_config(plan, site)
+    if not istiod.envoy_network(site):
+        stale |= {"istiod", "gateways"}
+    if flags or "istiod" in stale:
+        plan.add(site, "Restart istiod after these changes", await restarts.effect_of_istiod(site, flags))
+    if stale:
+        ztunnels = "the ztunnels, " if "ztunnels" in stale else ""
+        plan.add(site, f"Restart {ztunnels}waypoints and ingress gateways", restarts.CLOSES)
+
+
+async def _try_link(plan: Plan, site: Site, other: Other, unready: set[str]) -> str:
+    """Plan a new link, or return what must happen first."""
+    if isinstance(other, PeerFile) and not peer_files.trusts(other, site):
+        return f"finish the other steps, and {peer_files.exchange(site, other)}"
+    for end in (site, other):
+        if isinstance(end, Site) and (str(end) in unready or not end.peerd):
+            return f"finish the other steps in {end}"
+    try:
+        await _plan_link(plan, site, other)
+    except (NotDoneError, PageError) as error:
+        return f"this must be solved: {error}"
+    return ""
+
+
+async def _plan_link(plan: Plan, site: Site, other: Other) -> None:
+    link = await linking.read_link(site, other)
+    plan.add(site, f"Link to {other}", "", Write(site.cluster, "apply", GATEWAY, link.gateway))

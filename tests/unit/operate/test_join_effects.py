@@ -1,0 +1,139 @@
+"""What the plans of `join` and `leave` say about calls, and which restarts they need."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from peerd.model.generated import GENERATED_VALUE
+from peerd.model.keys import GENERATED_LABEL, LOCAL_HOP
+from tests.support.fakes.running_istio import (
+    REMOTE,
+    SYSTEM,
+    Meshes,
+    ca_files,
+    recorded,
+    root_pem,
+    secret,
+    self_signed,
+    tree_of,
+)
+from tests.unit.operate.joining import JOIN, apart, steps, succeed
+
+ALL = JOIN.replace("west", "west,north")
+MACHINE = tree_of("networking.istio.io/v1", "WorkloadEntry", "vm", "shop") | {"spec": {"network": "far"}}
+
+
+@pytest.fixture
+def meshes(monkeypatch):
+    return Meshes(monkeypatch)
+
+
+def test_a_step_of_all_clusters_is_printed_once(meshes):
+    apart(meshes, "east", "west", "north", "south")
+    output = succeed(meshes, ALL.replace("north", "north,south") + " --dry-run")
+    for title in ("Restart istiod", "Install peerd", "Restart the ztunnels", "Link to west"):
+        assert output.count(title) == 1
+    assert "east, north, south: Link to west" in output
+    assert "give a fleet one root" in output
+
+
+@pytest.mark.parametrize(
+    ("changes", "more", "text"),
+    [
+        ({'"maxUnavailable": "25%"': '"maxUnavailable": 1'}, [], "new Pods FAIL"),
+        ({}, [MACHINE], "such as shop/vm, FAIL"),
+        ({"networks: {}": "networks: {a: {}}"}, [], "global.meshNetworks"),
+        (
+            {"trustDomain: c": "discoverySelectors: [{matchLabels: {a: b}}]\\ntrustDomain: c"},
+            [],
+            "SEES NO LINK",
+        ),
+        ({'"REVISION"': '"PILOT_CA_CERT_CONFIGMAP"'}, [], "remove global.trustBundleName"),
+    ],
+)
+def test_the_plan_names_a_risk_only_where_it_exists(meshes, changes, more, text):
+    apart(meshes)
+    assert text not in succeed(meshes, f"{JOIN} --dry-run")
+    meshes.add("east", *recorded("default", changes), self_signed("east"), *more)
+    assert text in meshes.run(f"{JOIN} --dry-run").output
+
+
+def ago(hours):
+    return f"{datetime.now(UTC) - timedelta(hours=hours):%Y-%m-%dT%H:%M:%SZ}"
+
+
+@pytest.mark.parametrize(
+    ("served", "started", "restarts"), [(None, 2, True), (1, 2, True), (2, 1, False), (14, 15, False)]
+)
+def test_ztunnels_get_a_root_that_a_tool_has_added_before_the_link(meshes, served, started, restarts):
+    """istiod has *served* that root, and the ztunnel has run, for so many hours."""
+    east, _ = apart(meshes)
+    both = root_pem("east", "west")
+    east.api.put(secret("cacerts", ca_files("east") | {"root-cert.pem": both}))
+    if served:
+        east.api.delete("ConfigMap", SYSTEM, "istio-ca-root-cert")
+        roots = tree_of("v1", "ConfigMap", "istio-ca-root-cert", creationTimestamp=ago(served))
+        east.api.put(roots | {"data": {"root-cert.pem": both.decode()}})
+    status = {"containerStatuses": [{"state": {"running": {"startedAt": ago(started)}}}]}
+    east.api.put(tree_of("v1", "Pod", "ztunnel-1", labels={"app": "ztunnel"}) | {"status": status})
+    succeed(meshes, JOIN)
+    assert ("ztunnel" in east.restarts) == restarts
+    assert "nothing to do" in succeed(meshes, JOIN)
+
+
+@pytest.mark.parametrize(("version", "is_deaf"), [("1.30.3", False), ("1.31.0", True)])
+def test_an_istiod_that_goes_deaf_restarts_after_it_has_lost_a_cluster(meshes, version, is_deaf):
+    for name, other in (("east", "west"), ("west", "east")):
+        istio = recorded("multicluster", {'"east': f'"{name}', ":1.30.3": f":{version}"})
+        meshes.add(
+            name,
+            *istio,
+            secret("cacerts", ca_files("common")),
+            secret("remote", {other: b"x"}, labels=REMOTE),
+        )
+    east = meshes.clusters["east"]
+    assert (steps(succeed(meshes, JOIN))[-1] == "Restart istiod") == is_deaf
+    assert east.restarts.count("istiod") == 1 + is_deaf
+    assert "nothing to do" in succeed(meshes, JOIN)
+    succeed(meshes, "leave --context west --peers east")
+    assert east.restarts.count("istiod") == 1 + 2 * is_deaf
+
+
+def test_forgetting_names_the_services_that_end_and_ends_open_tunnels(meshes):
+    east, *_ = apart(meshes, "east", "west", "north")
+    succeed(meshes, ALL)
+    gateway = tree_of("apps/v1", "Deployment", "gateway", labels={GENERATED_LABEL: GENERATED_VALUE})
+    east.api.put(
+        gateway | {"spec": {"replicas": 0, "selector": {}, "template": {"metadata": {}, "spec": {}}}}
+    )
+    servers = {
+        "alone": {"north": 1},
+        "last": {"north": 1, "west": 0},
+        "both": {"north": 1, "west": 1},
+        "idle": {"west": 0},
+    }
+    meshes.names = [
+        {
+            "host": f"{host}.shop",
+            "clusters": [{"cluster": name, "healthy": pods} for name, pods in rows.items()],
+        }
+        for host, rows in servers.items()
+    ]
+    output = succeed(meshes, "leave --lost north --peers east,west")
+    assert [host for host in servers if f"{host}.shop" in output] == ["alone", "last"]
+    assert east.restarts[-3:] == ["ztunnel", "waypoint", "gateway"]
+
+
+def test_leave_says_that_it_needs_its_journal(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    east.api.delete("Secret", SYSTEM, "peerd-join")
+    assert "NOTHING IS UNDONE" in succeed(meshes, "leave --context east")
+
+
+def test_the_local_hop_stays_on(meshes, tmp_path):
+    east, _ = apart(meshes)
+    assert "twice the CPU" in succeed(meshes, f"{JOIN} --local-hop")
+    (tmp_path / "values").write_text("peerd: {replicas: 3}")
+    succeed(meshes, f"{JOIN} --values {tmp_path}/values")
+    assert east.releases["peering"]["eastwest"]["annotations"] == {LOCAL_HOP.name: "true"}
