@@ -162,7 +162,8 @@ async def join(
         fail("--output, --charts and --dir: can be used only with --generate")
     if output and not charts.startswith(gitops.REGISTRIES):
         fail(
-            f"--charts: {gitops.TOOLS[output]} needs peerd's charts in a registry; push them to one, and name it"
+            f"--charts: {gitops.TOOLS[output]} needs peerd's charts in a registry; push them"
+            " to one, and name it"
         )
     if generate and len(contexts) > 1 and not directory:
         fail("--generate: makes one file for each context; add --dir")

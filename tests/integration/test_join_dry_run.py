@@ -1,6 +1,7 @@
-"""`peerd join` with the real helm and kubectl, on an API server that has an admission policy."""
+"""`peerd join` with the real helm and kubectl, on a real API server: its dry run, and its printed script."""
 
 import os
+import re
 
 from peerd.kube.resources import SECRET
 from peerd.operate.clusters import open_clusters
@@ -8,8 +9,9 @@ from peerd.operate.plan.executor import dry_run
 from peerd.operate.plan.steps import Step, Write, delete, patch
 from tests.support.apiserver.client import ApiFailure
 from tests.support.fakes.running_istio import SYSTEM, recorded, root_pem, self_signed, tree_of
-from tests.support.helm import helm
+from tests.support.helm import CHARTS, helm
 from tests.support.helm.build import built
+from tests.support.rigs.documented import run_in_bash
 from tests.support.rigs.operated import peerd, write_kubeconfig
 from tests.support.waiting import until
 
@@ -29,7 +31,14 @@ PROXY_CONFIGS = {
 }
 
 
-def add_istio(api_server, tmp_path):
+@pytest.fixture(autouse=True)
+def _tools(tmp_path, monkeypatch):
+    helm("version")  # skips the test if there is none
+    monkeypatch.setenv("PATH", str(built()), prepend=os.pathsep)
+    monkeypatch.setenv("HOME", str(tmp_path))
+
+
+async def add_istio(api_server, tmp_path):
     """Create the objects of a default Istio, and return a kubeconfig."""
     roots = tree_of("v1", "ConfigMap", "istio-ca-root-cert") | {
         "data": {"root-cert.pem": root_pem("east").decode()}
@@ -38,6 +47,8 @@ def add_istio(api_server, tmp_path):
         for tree in (*recorded("default"), self_signed("east"), roots):
             if tree["kind"] == kind and tree["metadata"].get("namespace", SYSTEM) == SYSTEM:
                 api_server.admin.create(tree)
+    api_server.admin.create(PROXY_CONFIGS)
+    await until(lambda: "InitialNamesAccepted" in str(api_server.admin.get(PROXY_CONFIGS)))
     return write_kubeconfig(tmp_path / "config", {"east": api_server})
 
 
@@ -52,12 +63,9 @@ def forbid(admin, *resources):
         admin.create({"apiVersion": ADMISSION, "kind": kind, "metadata": {"name": "costs"}, "spec": spec})
 
 
-async def test_a_refusal_of_a_late_step_comes_before_the_first_change(new_api_server, tmp_path, monkeypatch):
-    helm("version")  # skips the test if there is none
-    monkeypatch.setenv("PATH", str(built()), prepend=os.pathsep)
-    monkeypatch.setenv("HOME", str(tmp_path))
+async def test_a_refusal_of_a_late_step_comes_before_the_first_change(new_api_server, tmp_path):
     api_server = new_api_server(with_policies=True)
-    config = add_istio(api_server, tmp_path)
+    config = await add_istio(api_server, tmp_path)
     admin = api_server.admin
 
     def state():
@@ -70,8 +78,6 @@ async def test_a_refusal_of_a_late_step_comes_before_the_first_change(new_api_se
         except ApiFailure as error:
             return "cost center" in str(error)
 
-    admin.create(PROXY_CONFIGS)
-    await until(lambda: "InitialNamesAccepted" in str(admin.get(PROXY_CONFIGS)))
     before = state()
     await peerd(*JOIN, "--dry-run", config=config)
     forbid(admin, "proxyconfigs", "poddisruptionbudgets")
@@ -83,7 +89,9 @@ async def test_a_refusal_of_a_late_step_comes_before_the_first_change(new_api_se
 
 
 async def test_no_kind_of_write_is_stored_by_a_dry_run(api_server, tmp_path):
-    config = add_istio(api_server, tmp_path)
+    config = write_kubeconfig(tmp_path / "config", {"east": api_server})
+    api_server.admin.create(tree_of("v1", "Namespace", SYSTEM))
+    api_server.admin.create(self_signed("east"))
     (ca,) = api_server.admin.items("v1", "Secret", SYSTEM)
     async with open_clusters(str(config), ["east"]) as (east,):
         writes = [
@@ -94,3 +102,18 @@ async def test_no_kind_of_write_is_stored_by_a_dry_run(api_server, tmp_path):
         ]
         assert await dry_run([Step("", writes)]) == []
     assert api_server.admin.items("v1", "Secret", SYSTEM) == [ca]
+
+
+async def test_the_printed_script_installs_peerd_and_leaves_istio_alone(api_server, tmp_path):
+    config, admin = await add_istio(api_server, tmp_path), api_server.admin
+    (istiod,) = admin.items("apps/v1", "Deployment", SYSTEM)
+    script = (await peerd(*JOIN, "--generate", config=config)).stdout
+    without_waits = re.sub(".* --timeout 5m", "", script)  # no Pod starts here
+    done = run_in_bash(
+        without_waits, tmp_path, os.environ | {"KUBECONFIG": str(config), "charts": str(CHARTS)}
+    )
+    assert done.returncode == 0, done.stdout
+    same, ours = admin.items("apps/v1", "Deployment", SYSTEM)
+    assert (same, ours["metadata"]["name"]) == (istiod, "peerd")
+    assert admin.get(tree_of("networking.istio.io/v1beta1", "ProxyConfig", "peerd-join"))
+    assert (await peerd(*JOIN, "--generate", config=config)).stdout.count("--filename - <<") == 1

@@ -110,7 +110,8 @@ def _check_mesh(plan: Plan, site: Site) -> None:
     ) != ROOTS_CONFIG_MAP:
         plan.refuse(
             site,
-            f"istiod writes its roots to ConfigMap {bundle}, but peerd reads {ROOTS_CONFIG_MAP}; remove global.trustBundleName",
+            f"istiod writes its roots to ConfigMap {bundle}, but peerd reads {ROOTS_CONFIG_MAP}; remove"
+            " global.trustBundleName",
         )
 
 

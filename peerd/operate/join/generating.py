@@ -28,7 +28,8 @@ async def plan_files(sites: Sequence[Site], files: Sequence[PeerFile], charts: s
         if taken := sorted(mirrors.in_use(site, [other.name for other in peers[site]])):
             plan.refuse(
                 site,
-                f"--generate: istiod knows a cluster {taken[0]} already; replace a remote secret without --generate, or choose another --name",
+                f"--generate: istiod knows a cluster {taken[0]} already; replace a remote secret without"
+                " --generate, or choose another --name",
             )
         await _plan_istio(plan, site, peers[site])
         releases.plan_releases(plan, site, charts)
@@ -47,7 +48,9 @@ async def plan_files(sites: Sequence[Site], files: Sequence[PeerFile], charts: s
 
 async def _plan_istio(plan: Plan, site: Site, peers: Sequence[Other]) -> None:
     roots.check_loaded(plan, site)
-    stale = set() if site.options.force else await restarts.without_roots(site, peers)
+    stale = await restarts.without_roots(site, peers) - {
+        "gateways"
+    }  # nothing shows that these have restarted
     trusted = roots.by_key(site.ca.bundle.roots if site.ca else site.istio.roots)
     for other in peers:
         if trusted.keys().isdisjoint(theirs := roots.own_roots(other)):

@@ -153,11 +153,13 @@ def plan_network(plan: Plan, site: Site) -> None:
     elif needs_proxy_config(site):
         for tree in site.proxy_configs[1:2]:
             plan.notes.append(
-                f"{site}: istiod ignores ProxyConfig {key_of(tree)}; copy the variable of {NAME} to it, and delete {NAME}"
+                f"{site}: istiod ignores ProxyConfig {key_of(tree)}; copy the variable of {NAME} to it,"
+                f" and delete {NAME}"
             )
     elif site.options.image:  # an upgrade changes nothing else
         plan.notes.append(
-            f"{site}: the mesh has a network now, so ProxyConfig {NAME} may keep istiod from deploying gateways; a run without --image deletes it"
+            f"{site}: the mesh has a network now, so ProxyConfig {NAME} may keep istiod from deploying"
+            " gateways; a run without --image deletes it"
         )
     else:
         _plan_deletion(plan, site)

@@ -41,7 +41,8 @@ async def plan_link(plan: Plan, site: Site, file: PeerFile) -> bool:
     """Link only to a peer that trusts us already: its peerd learns a root before its ztunnels do."""
     if not trusts(file, site):
         plan.notes.append(
-            f"{site}: NOT LINKED YET, because {file} does not trust its root. After this run, {exchange(site, file)}"
+            f"{site}: NOT LINKED YET, because {file} does not trust its root. After this run,"
+            f" {exchange(site, file)}"
         )
         return False
     addresses = ", ".join(address.value for address in file.card.gateway.addresses)

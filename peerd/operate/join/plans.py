@@ -72,5 +72,6 @@ async def _plan_istiods(plan: Plan, sites: Sequence[Site], everybody: Sequence[O
         await restarts.plan_istiod(plan, site, await istiod.plan_flags(plan, site))
     if len(plan.new_roots) > _FEW_ROOTS:
         plan.notes.append(
-            "each further root restarts the proxies of all clusters; give a fleet one root (docs/platform/certificates.md)"
+            "each further root restarts the proxies of all clusters; give a fleet one root"
+            " (docs/platform/certificates.md)"
         )

@@ -77,7 +77,8 @@ async def effect_of_istiod(site: Site, flags: Flags) -> str:
             tree for tree in entries if tree["spec"].get("network", "") not in {"", site.istio.network}
         ]:
             harms.append(
-                f"those to WorkloadEntries on other networks, such as {key_of(far[0])}, FAIL, unless the Service is global"
+                f"those to WorkloadEntries on other networks, such as {key_of(far[0])}, FAIL, unless the"
+                " Service is global"
             )
     return "; ".join(harms) or "none fails; proxies keep their configuration and reconnect"
 
@@ -252,7 +253,7 @@ async def note_stale(plan: Plan, site: Site, others: Sequence[Other]) -> None:
 
 
 async def without_roots(site: Site, others: Sequence[Other]) -> set[Part]:
-    """Return the parts that lack the root of a new peer, although somebody else has added it."""
+    """Return the parts that may lack the root of a new peer, although somebody else has added it."""
     linked = {link.cluster for link in await read_links(site)}
     theirs = {key for other in others if other.name not in linked for key in own_roots(other)} - own_roots(
         site
@@ -264,17 +265,15 @@ async def without_roots(site: Site, others: Sequence[Other]) -> set[Part]:
         site.journal.served_since, time.time() - _renewal_seconds(site)
     ):
         return set()
-    workloads = [tree for kind in (DEPLOYMENT, DAEMON_SET) for tree in await site.cluster.client.list(kind)]
-    for tree in (*site.istio.ztunnels, *filter(_is_gateway, workloads)):
-        for pod in await _pods(site, tree):
-            states = (
-                status.get("state", {}) for status in pod.get("status", {}).get("containerStatuses", ())
-            )
-            if any(
-                seconds_of(state["running"]["startedAt"]) < changed for state in states if "running" in state
-            ):
-                return {"gateways"} if site.options.restart and _is_gateway(tree) else {"ztunnels"}
-    return set()
+    pods = [pod for tree in site.istio.ztunnels for pod in await _pods(site, tree)]
+    states = (
+        status.get("state", {})
+        for pod in pods
+        for status in pod.get("status", {}).get("containerStatuses", ())
+    )
+    if any(seconds_of(state["running"]["startedAt"]) < changed for state in states if "running" in state):
+        return {"ztunnels"}
+    return {"gateways"} if site.options.restart else set()  # tenants' Pods must not decide the plan
 
 
 def _renewal_seconds(site: Site) -> float:

@@ -42,7 +42,6 @@ _RECORDINGS = Path(__file__).parents[2] / "conformance/golden/installs"
 _KINDS = (
     Definition("apps", "v1", "daemonsets", "DaemonSet"),
     Definition("networking.istio.io", "v1beta1", "proxyconfigs", "ProxyConfig"),
-    Definition("networking.istio.io", "v1", "workloadentries", "WorkloadEntry"),
     Definition(
         "rbac.authorization.k8s.io", "v1", "clusterrolebindings", "ClusterRoleBinding", namespaced=False
     ),

@@ -30,6 +30,13 @@ RUN_BY = {
     ("docs/start/add-to-istio.md", "Join the clusters"): "tests/real/test_join.py",
     ("docs/start/add-to-istio.md", "Share a Service"): "tests/real/test_join.py",
     ("docs/start/add-to-istio.md", "Remove peerd"): "tests/real/test_join.py",
+    ("docs/start/add-to-istio.md", "Forget a lost cluster"): "tests/real/joined/test_lost_cluster.py",
+    (
+        "docs/start/join-two-teams.md",
+        "Install and exchange",
+    ): "tests/real/joined/test_without_shared_access.py",
+    ("docs/start/join-two-teams.md", "Link"): "tests/real/joined/test_without_shared_access.py",
+    ("docs/start/join-from-git.md", "Generate the files"): "tests/real/joined/test_without_shared_access.py",
     ("docs/start/replace-remote-secrets.md", "Move the first cluster"): "tests/real/test_join.py",
     ("docs/start/replace-remote-secrets.md", "Move the next cluster"): "tests/real/test_join.py",
     ("docs/start/replace-remote-secrets.md", "Go back"): "tests/real/test_join.py",

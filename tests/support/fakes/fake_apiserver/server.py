@@ -471,7 +471,10 @@ def _selected(query, key, labels):
     held = dict(labels)
     for term in filter(None, query.get("labelSelector", "").split(",")):
         label, equals, value = term.partition("=")
-        if label not in held or (equals and held[label] != value):
+        if label.endswith("!"):
+            if held.get(label[:-1]) == value:
+                return False
+        elif label not in held or (equals and held[label] != value):
             return False
     return True
 

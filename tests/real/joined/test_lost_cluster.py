@@ -1,0 +1,90 @@
+"""North dies, the others forget it, and a new north joins. This computer must reach the gateways."""
+
+import re
+import time
+
+import pytest
+from tests.real.joined.later import HBONE, PEERS, address_of, admits, admitted_connection, ca_of, ten_and_ten
+
+from tests.real import istio
+from tests.real.clusters import GATEWAYS, SYSTEM, at_once
+from tests.real.empty import names, wipe
+from tests.real.joined.streams import streaming
+from tests.real.joined.team import SERVERS
+from tests.real.operators import ROLES
+from tests.real.with_istiod import shop
+from tests.support.builders.identities import material
+from tests.support.rigs.documented import commands
+
+FAR = "far"
+"""A Service with Pods only in north."""
+
+
+def _kill(cluster):
+    """Its mesh gets no time to say goodbye."""
+    cluster.kubectl("delete", "deployments,replicasets", "--all", "--cascade=orphan", namespace=SYSTEM)
+    cluster.kubectl(
+        "delete", "pods", "--selector=pod-template-hash", "--grace-period=1", "--wait=false", namespace=SYSTEM
+    )
+
+
+def _rebuild(team):
+    """Give north a new Istio, with a root of its own."""
+    folder = team.operator.folder / f"north-{time.time():.0f}"
+    team.run(f"peerd certs root --dir {folder}\npeerd certs cluster north --root {folder} --dir {folder}")
+    wipe(team.north, names(team.north, "crd"))
+    istio.install(team.north, "north", "north-net", ca=folder / "north")
+    team.open_shop(team.north)
+
+
+def _call_north(team):
+    team.north.apply(shop.service(FAR, shop.EVERYWHERE, SERVERS))
+    shop.expect(team.east, [(shop.ordinary(FAR), "/", {})], [200], "one")
+
+
+def _is_open(connection):
+    connection.settimeout(1)
+    try:
+        while connection.recv(4096):
+            pass
+    except OSError as error:
+        return isinstance(error, TimeoutError)
+    return False
+
+
+@pytest.mark.timeout(1800)
+def test_a_lost_cluster_is_forgotten_and_a_new_one_takes_its_name(team):
+    east, west, north = team.clusters
+    if ca_of(north).signing_roots == ca_of(west).signing_roots:
+        team.run("peerd leave --context north --peers east,west --yes")
+        _rebuild(team)
+        team.join()
+    stolen = material(ca_of(north))
+    doors = [(address_of(cluster, north), port) for cluster in (east, west) for port in (HBONE, PEERS)]
+    (forget,) = commands("docs/start/add-to-istio.md", "Forget a lost cluster")
+    with east.applied(shop.service(FAR, shop.EVERYWHERE)), streaming(ten_and_ten(team)) as streams:
+        _call_north(team)
+        assert all(admits(*door, stolen) for door in doors)
+        with streams.step("north dies and is forgotten"), admitted_connection(*doors[0], stolen) as tunnel:
+            _kill(north)
+            assert _is_open(tunnel)
+            works = lambda: team.run(f"{forget.rstrip()} <<< y", only=ROLES[:2]), lambda: _rebuild(team)
+            plan, _ = at_once(lambda work: work(), works)
+            still_open, admitting = _is_open(tunnel), [door for door in doors if admits(*door, stolen)]
+            for cluster in (east, west):
+                assert not cluster.items(GATEWAYS, "--selector=topology.istio.io/cluster=north", "-A")
+            assert "north" not in str(east.get("service", FAR)["status"])
+        with streams.step("a new north joins"):
+            team.join()
+            _call_north(team)
+    assert f"no remaining cluster serves {shop.ordinary(FAR)}" in plan
+    assert (still_open, admitting) == (False, [])
+    assert not any(admits(*door, stolen) for door in doors)
+
+
+def test_a_new_image_changes_only_the_image(team):
+    plan = team.run(
+        f"peerd join --contexts {','.join(ROLES)} --image registry.example.com/peerd:next --dry-run"
+    )
+    assert re.findall(r"^ +\d+\. .*?: (\w+)", plan, re.MULTILINE) == ["Upgrade", "Wait"]
+    assert set(re.findall(r"(\S+)\.\w+: .* -> ", plan)) == {"peerd.image"}

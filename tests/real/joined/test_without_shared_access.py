@@ -1,0 +1,176 @@
+"""East and west, with a root each, are joined by two teams, and then from generated files alone."""
+
+import json
+import re
+from base64 import b64decode, b64encode
+from contextlib import ExitStack
+
+import pytest
+import yaml
+from tests.real.joined.later import expect_new_service, ten_and_ten
+
+from tests.real.clusters import SYSTEM, at_once, until
+from tests.real.empty import helm
+from tests.real.joined.streams import streaming
+from tests.real.joined.team import LOCAL, ROOT, istiod
+from tests.real.operators import NAMES, NEW_IMAGE, ROLES
+from tests.real.pods import named
+from tests.support.rigs.documented import commands
+
+pytestmark = pytest.mark.timeout(1500)
+TEAMS, GIT = "docs/start/join-two-teams.md", "docs/start/join-from-git.md"
+
+
+@pytest.fixture
+def apart(with_istio):
+    with_istio.run(f"peerd leave --contexts {','.join(ROLES)} --yes")
+    return with_istio
+
+
+def _ours(text):
+    return text.replace("registry.example.com/peerd:0.1.0", f"{NEW_IMAGE} --values small.yaml")
+
+
+def _local_calls(team):
+    """Remote calls can begin only with the link."""
+    return {title: stream for title, stream in ten_and_ten(team).items() if title.endswith(LOCAL)}
+
+
+def _expect_linked(team, again):
+    with streaming(ten_and_ten(team)) as streams, streams.step("the last step runs again"):
+        again()
+        expect_new_service(team)
+
+
+def test_two_teams_join_without_each_others_kubeconfig(apart):
+    def run(block):
+        return apart.run(f"{{ {_ours(block)} }} <<< y", only=[re.search(r"--context (\w+)", block)[1]])
+
+    def again():
+        assert "nothing to do" in run(blocks[-1])
+
+    blocks = commands(TEAMS, "Install and exchange") + commands(TEAMS, "Link")
+    with streaming(_local_calls(apart)) as streams, streams.step("two teams join"):
+        links = ["connected and in sync" in run(block) for block in blocks]
+    assert links == [False, False, True, True]
+    assert not any("PRIVATE" in (apart.operator.folder / f"{name}.yaml").read_text() for name in NAMES)
+    _expect_linked(apart, again)
+
+
+def _sync(cluster, text, folder, undo):
+    """Apply a file as its tool does: Flux runs Helm, and Argo CD applies what Helm renders.
+
+    The charts come from this checkout instead of a registry.
+    """
+    values = folder / f"{cluster}.json"
+
+    def run(*verb, name, chart, namespace, given):
+        values.write_text(json.dumps(given))
+        return helm(cluster, *verb, name, ROOT / "manifests/charts" / chart, "-n", namespace, "-f", values)
+
+    def apply(objects, namespace):
+        flags = "--server-side", "--force-conflicts", "--field-manager=argocd-controller"
+        cluster.kubectl("apply", *flags, "--filename=-", text=objects, namespace=namespace)
+        undo.callback(
+            cluster.kubectl, "delete", "--ignore-not-found", "--filename=-", text=objects, namespace=namespace
+        )
+
+    for tree in yaml.safe_load_all(text):
+        spec = tree["spec"]
+        if tree["kind"] == "HelmRelease":
+            name, namespace = spec["releaseName"], spec["targetNamespace"]
+            run(
+                "upgrade",
+                "--install",
+                "--reset-values",
+                name=name,
+                chart=spec["chart"]["spec"]["chart"],
+                namespace=namespace,
+                given=spec["values"],
+            )
+            undo.callback(
+                helm, cluster, "uninstall", name, "-n", namespace, "--ignore-not-found", "--no-hooks"
+            )
+        elif tree["kind"] == "Application":
+            source, namespace = spec["source"], spec["destination"]["namespace"]
+            version = json.loads(cluster.kubectl("get", "--raw=/version"))["gitVersion"]
+            verb = "template", "--include-crds", "--no-hooks", f"--kube-version={version}"
+            objects = run(
+                *verb,
+                name=source["helm"]["releaseName"],
+                chart=source["chart"],
+                namespace=namespace,
+                given=source["helm"]["valuesObject"],
+            )
+            apply(objects, namespace)
+        elif tree["kind"] != "HelmRepository":
+            apply(json.dumps(tree), tree["metadata"]["namespace"])
+
+
+def _do_by_hand(cluster, text, undo):
+    """Do what the file's comments say."""
+    comments = "".join(line[2:] for line in text.splitlines(keepends=True) if line.startswith("# "))
+    (root,) = re.findall(r"-----BEGIN.*?END CERTIFICATE-----\n", comments, re.DOTALL)
+    secret = cluster.get("secret", "cacerts", SYSTEM)
+    data = (secret or cluster.get("secret", "istio-ca-secret", SYSTEM))["data"]
+    if not secret:
+        data = {key: data[key] for key in ("ca-cert.pem", "ca-key.pem")}
+        data |= {"cert-chain.pem": "", "root-cert.pem": data["ca-cert.pem"]}
+        cluster.apply(named("v1", "Secret", "cacerts", None, SYSTEM) | {"data": data})
+
+    def trust(more):
+        roots = b64encode(b64decode(data["root-cert.pem"]) + more.encode()).decode()
+        cluster.kubectl(
+            "patch", "secret/cacerts", "-p", json.dumps({"data": {"root-cert.pem": roots}}), namespace=SYSTEM
+        )
+
+    trust(root)
+    undo.callback(trust, "")
+    if flags := re.findall(r"^  ([A-Z_]+): '(\w+)'$", comments, re.MULTILINE):
+        cluster.kubectl("set", "env", "deployment/istiod", *map("=".join, flags), namespace=SYSTEM)
+        cluster.settle(istiod(cluster))
+    else:
+        cluster.roll_out(istiod(cluster))
+    until(
+        lambda: root in cluster.get("configmap", "istio-ca-root-cert", SYSTEM)["data"]["root-cert.pem"],
+        "istiod has the root",
+    )
+    at_once(
+        cluster.roll_out,
+        [cluster.ztunnel(), *cluster.items("deployments", "--selector=gateway.istio.io/managed")],
+    )
+
+
+def test_two_clusters_join_from_generated_files_alone(apart, tmp_path):
+    """East's file is Flux's, and west's is Argo CD's."""
+    (command,), both = commands(GIT, "Generate the files"), apart.clusters[:2]
+
+    def generate():
+        files = {}
+        for cluster, name, tool in zip(both, NAMES, ("flux", "argocd"), strict=True):
+            apart.run(_ours(command).replace("flux", tool))
+            files[cluster] = (apart.operator.folder / "clusters" / f"{name}.yaml").read_text()
+        return files
+
+    def sync(files):
+        at_once(lambda cluster: _sync(cluster, files[cluster], tmp_path, undo), both)
+
+    def complete():
+        files = generate()
+        print(*re.findall("BY HAND.*", "".join(files.values())), sep="\n")
+        return "BY HAND" not in "".join(files.values()) and files
+
+    def clean_up(role):
+        cluster = both[NAMES.index(role)]
+        apart.run(f"peerd uninstall --context {role}")
+        cluster.roll_out(istiod(cluster))
+
+    with ExitStack() as undo:
+        undo.callback(at_once, clean_up, NAMES)
+        with streaming(_local_calls(apart)) as streams, streams.step("the files are applied"):
+            sync(first := generate())
+            at_once(lambda cluster: _do_by_hand(cluster, first[cluster], undo), both)
+            sync(second := until(complete, "the files have their links", pause=5))
+        _expect_linked(apart, lambda: sync(second))
+        assert generate() == second
+        assert not any(cluster.get("secret", "peerd-join", SYSTEM) for cluster in both)
