@@ -3,6 +3,8 @@
 import os
 import re
 
+import pytest
+
 from peerd.kube.resources import SECRET
 from peerd.operate.clusters import open_clusters
 from peerd.operate.plan.executor import dry_run

@@ -8,12 +8,14 @@ from collections.abc import Sequence
 
 from peerd.identity.pem import write_certificates
 from peerd.kube.resources import GATEWAY, OPERATOR_CA, ROOTS_KEY
+from peerd.model.keys import ISSUER
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError
 from peerd.operate.join import istiod, linking, mirrors, peer_files, releases, restarts, roots
 from peerd.operate.join.checks import check_and_name
 from peerd.operate.join.site import Other, PeerFile, Plan, Site
 from peerd.operate.plan.steps import Write
+from peerd.operate.trees import annotation
 
 
 async def plan_files(sites: Sequence[Site], files: Sequence[PeerFile], charts: str) -> Plan:
@@ -93,4 +95,9 @@ async def _try_link(plan: Plan, site: Site, other: Other, unready: set[str]) -> 
 
 async def _plan_link(plan: Plan, site: Site, other: Other) -> None:
     link = await linking.read_link(site, other)
+    for present in link.side.links_to(other.name)[:1]:
+        if (pin := annotation(present.tree, ISSUER.name)) and await linking.accepts(
+            site, other, [present.tree]
+        ):
+            link.gateway["metadata"]["annotations"][ISSUER.name] = pin  # it may have followed a renewal
     plan.add(site, f"Link to {other}", "", Write(site.cluster, "apply", GATEWAY, link.gateway))

@@ -1,14 +1,18 @@
 """North dies, the others forget it, and a new north joins. This computer must reach the gateways."""
 
+import asyncio
 import re
+import socket
 import time
 
 import pytest
-from tests.real.joined.later import HBONE, PEERS, address_of, admits, admitted_connection, ca_of, ten_and_ten
 
+from peerd.transport.tls import client_context
 from tests.real import istio
 from tests.real.clusters import GATEWAYS, SYSTEM, at_once
 from tests.real.empty import names, wipe
+from tests.real.joined.access import run_seeing
+from tests.real.joined.later import HBONE, PEERS, address_of, admits, ca_of, ten_and_ten
 from tests.real.joined.streams import streaming
 from tests.real.joined.team import SERVERS
 from tests.real.operators import ROLES
@@ -34,12 +38,20 @@ def _rebuild(team):
     team.run(f"peerd certs root --dir {folder}\npeerd certs cluster north --root {folder} --dir {folder}")
     wipe(team.north, names(team.north, "crd"))
     istio.install(team.north, "north", "north-net", ca=folder / "north")
-    team.open_shop(team.north)
+    team._open_shop(team.north)
 
 
 def _call_north(team):
     team.north.apply(shop.service(FAR, shop.EVERYWHERE, SERVERS))
     shop.expect(team.east, [(shop.ordinary(FAR), "/", {})], [200], "one")
+
+
+def _connect(address, port, tls):
+    context = client_context(tls)
+    context.set_alpn_protocols(["h2"])
+    connection = context.wrap_socket(socket.create_connection((address, port), 10))
+    connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
+    return connection
 
 
 def _is_open(connection):
@@ -53,24 +65,27 @@ def _is_open(connection):
 
 
 @pytest.mark.timeout(1800)
-def test_a_lost_cluster_is_forgotten_and_a_new_one_takes_its_name(team):
+def test_a_lost_cluster_is_forgotten_and_a_new_one_takes_its_name(team, tmp_path):
     east, west, north = team.clusters
-    if ca_of(north).signing_roots == ca_of(west).signing_roots:
+    if ca_of(north, tmp_path / "north").signing_roots == ca_of(west, tmp_path / "west").signing_roots:
         team.run("peerd leave --context north --peers east,west --yes")
         _rebuild(team)
         team.join()
-    stolen = material(ca_of(north))
+    stolen = material(ca_of(north, tmp_path / "stolen"))
     doors = [(address_of(cluster, north), port) for cluster in (east, west) for port in (HBONE, PEERS)]
     (forget,) = commands("docs/start/add-to-istio.md", "Forget a lost cluster")
     with east.applied(shop.service(FAR, shop.EVERYWHERE)), streaming(ten_and_ten(team)) as streams:
         _call_north(team)
-        assert all(admits(*door, stolen) for door in doors)
-        with streams.step("north dies and is forgotten"), admitted_connection(*doors[0], stolen) as tunnel:
+        assert all(asyncio.run(admits(*door, stolen)) for door in doors)
+        with streams.step("north dies and is forgotten"), _connect(*doors[0], stolen) as tunnel:
             _kill(north)
             assert _is_open(tunnel)
-            works = lambda: team.run(f"{forget.rstrip()} <<< y", only=ROLES[:2]), lambda: _rebuild(team)
+            works = lambda: run_seeing(team, ROLES[:2], forget), lambda: _rebuild(team)
             plan, _ = at_once(lambda work: work(), works)
-            still_open, admitting = _is_open(tunnel), [door for door in doors if admits(*door, stolen)]
+            still_open, admitting = (
+                _is_open(tunnel),
+                [door for door in doors if asyncio.run(admits(*door, stolen))],
+            )
             for cluster in (east, west):
                 assert not cluster.items(GATEWAYS, "--selector=topology.istio.io/cluster=north", "-A")
             assert "north" not in str(east.get("service", FAR)["status"])
@@ -79,7 +94,7 @@ def test_a_lost_cluster_is_forgotten_and_a_new_one_takes_its_name(team):
             _call_north(team)
     assert f"no remaining cluster serves {shop.ordinary(FAR)}" in plan
     assert (still_open, admitting) == (False, [])
-    assert not any(admits(*door, stolen) for door in doors)
+    assert not any(asyncio.run(admits(*door, stolen)) for door in doors)
 
 
 def test_a_new_image_changes_only_the_image(team):

@@ -7,10 +7,11 @@ from contextlib import ExitStack
 
 import pytest
 import yaml
-from tests.real.joined.later import expect_new_service, ten_and_ten
 
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm
+from tests.real.joined.access import run_seeing
+from tests.real.joined.later import expect_new_service, ten_and_ten
 from tests.real.joined.streams import streaming
 from tests.real.joined.team import LOCAL, ROOT, istiod
 from tests.real.operators import NAMES, NEW_IMAGE, ROLES
@@ -44,7 +45,7 @@ def _expect_linked(team, again):
 
 def test_two_teams_join_without_each_others_kubeconfig(apart):
     def run(block):
-        return apart.run(f"{{ {_ours(block)} }} <<< y", only=[re.search(r"--context (\w+)", block)[1]])
+        return run_seeing(apart, [re.search(r"--context (\w+)", block)[1]], _ours(block))
 
     def again():
         assert "nothing to do" in run(blocks[-1])
@@ -162,7 +163,7 @@ def test_two_clusters_join_from_generated_files_alone(apart, tmp_path):
 
     def clean_up(role):
         cluster = both[NAMES.index(role)]
-        apart.run(f"peerd uninstall --context {role}")
+        apart.run(f"peerd uninstall --kubeconfig $KUBECONFIG --context {role}")
         cluster.roll_out(istiod(cluster))
 
     with ExitStack() as undo:
