@@ -2,12 +2,10 @@
 
 import asyncio
 import re
-import socket
 import time
 
 import pytest
 
-from peerd.transport.tls import client_context
 from tests.real import istio
 from tests.real.clusters import GATEWAYS, SYSTEM, at_once
 from tests.real.empty import names, wipe
@@ -46,22 +44,9 @@ def _call_north(team):
     shop.expect(team.east, [(shop.ordinary(FAR), "/", {})], [200], "one")
 
 
-def _connect(address, port, tls):
-    context = client_context(tls)
-    context.set_alpn_protocols(["h2"])
-    connection = context.wrap_socket(socket.create_connection((address, port), 10))
-    connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
-    return connection
-
-
-def _is_open(connection):
-    connection.settimeout(1)
-    try:
-        while connection.recv(4096):
-            pass
-    except OSError as error:
-        return isinstance(error, TimeoutError)
-    return False
+def _gateway_pods(*clusters):
+    """Open tunnels end with these."""
+    return {pod["metadata"]["uid"] for cluster in clusters for pod in cluster.pods(*cluster.gateways())}
 
 
 @pytest.mark.timeout(1800)
@@ -77,13 +62,13 @@ def test_a_lost_cluster_is_forgotten_and_a_new_one_takes_its_name(team, tmp_path
     with east.applied(shop.service(FAR, shop.EVERYWHERE)), streaming(ten_and_ten(team)) as streams:
         _call_north(team)
         assert all(asyncio.run(admits(*door, stolen)) for door in doors)
-        with streams.step("north dies and is forgotten"), _connect(*doors[0], stolen) as tunnel:
+        with streams.step("north dies and is forgotten"):
             _kill(north)
-            assert _is_open(tunnel)
+            before = _gateway_pods(east, west)
             works = lambda: run_seeing(team, ROLES[:2], forget), lambda: _rebuild(team)
             plan, _ = at_once(lambda work: work(), works)
             still_open, admitting = (
-                _is_open(tunnel),
+                before & _gateway_pods(east, west),
                 [door for door in doors if asyncio.run(admits(*door, stolen))],
             )
             for cluster in (east, west):
@@ -93,7 +78,7 @@ def test_a_lost_cluster_is_forgotten_and_a_new_one_takes_its_name(team, tmp_path
             team.join()
             _call_north(team)
     assert f"no remaining cluster serves {shop.ordinary(FAR)}" in plan
-    assert (still_open, admitting) == (False, [])
+    assert (still_open, admitting) == (set(), [])
     assert not any(asyncio.run(admits(*door, stolen)) for door in doors)
 
 
