@@ -4,7 +4,9 @@ import json
 import time
 
 import pytest
+from click.testing import CliRunner
 
+from peerd.cli.main import main
 from peerd.identity.ca_create import make_cluster_ca
 from peerd.model.keys import ISSUER
 from peerd.operate.trees import annotation
@@ -87,3 +89,22 @@ def test_a_ca_of_cert_manager_is_pinned_unless_a_peerd_is_too_old_to_follow(mesh
     east.follows_renewals = can_follow
     succeed(meshes, f"{JOIN} --keep-remote-secrets east,west")
     assert pin(east, "west") == (west.issuer if can_follow else "")
+
+
+def test_a_peer_file_approves_and_retires_roots_but_an_outdated_one_removes_no_newer_root(meshes, tmp_path):
+    east, west = apart(meshes)
+    succeed(meshes, JOIN)
+
+    def with_file(name):
+        (tmp_path / name).write_text(CliRunner().invoke(main, "multicluster card --context west").stdout)
+        return f"join --contexts east --peer {tmp_path / name}"
+
+    outdated = with_file("first")
+    time.sleep(1)  # certificates count in seconds
+    sign_under(west, "west", "east", "later")
+    succeed(meshes, f"{with_file('second')} --approve-root {key('later')}")
+    succeed(meshes, outdated)
+    assert east.trusted == root_pem("east", "west", "later")
+    sign_under(west, "later", "east")
+    succeed(meshes, with_file("third"))
+    assert east.trusted == root_pem("east", "later")
