@@ -136,7 +136,8 @@ def _recognize(plan: Plan, site: Site, other: Other) -> None:
     peer, is_new = site.peer(other), isinstance(other, Site) and not other.journal_version
     uid = other.istio.uid if isinstance(other, Site) else other.card.uid or peer.uid
     # Journals and peer files of an older release have no UID.
-    if peer.uid != uid if peer.uid else peer.linked and is_new:
+    is_another = peer.uid != uid if peer.uid else peer.linked and is_new
+    if is_another:
         plan.refuse(
             site,
             f"it knows another cluster as {other.name}; join {other} with --name {other}=NAME. If that"

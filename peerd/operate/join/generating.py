@@ -50,9 +50,8 @@ async def plan_files(sites: Sequence[Site], files: Sequence[PeerFile], charts: s
 
 async def _plan_istio(plan: Plan, site: Site, peers: Sequence[Other]) -> None:
     roots.check_loaded(plan, site)
-    stale = await restarts.without_roots(site, peers) - {
-        "gateways"
-    }  # nothing shows that these have restarted
+    # Without a journal, nothing shows that the gateways have restarted.
+    stale = await restarts.without_roots(site, peers) - {"gateways"}
     trusted = roots.by_key(site.ca.bundle.roots if site.ca else site.istio.roots)
     for other in peers:
         if trusted.keys().isdisjoint(theirs := roots.own_roots(other)):

@@ -25,7 +25,7 @@ from peerd.publish import link_manifests
 from peerd.transport.tls import public_key_sha256
 
 
-def _namespaces(site: Site) -> set[str]:
+def trusted_namespaces(site: Site) -> set[str]:
     """Return the namespaces in which a link has an effect."""
     running = argument(site.peerd, "--trusted-gateway-namespaces") if site.peerd else DEFAULT_NAMESPACE
     gateways = site.journal.values.get("peerd", {}).get("gateways") or {}
@@ -35,7 +35,9 @@ def _namespaces(site: Site) -> set[str]:
 async def read_links(site: Site) -> list[Link]:
     """Return the links that name their cluster. This needs no running peerd."""
     client = site.cluster.client
-    lists = [await client.list(GATEWAY, each, empty_on={NOT_FOUND}) for each in sorted(_namespaces(site))]
+    lists = [
+        await client.list(GATEWAY, each, empty_on={NOT_FOUND}) for each in sorted(trusted_namespaces(site))
+    ]
     return [each for trees in lists for each in find_links(trees, {}) if each.cluster]
 
 
@@ -74,7 +76,7 @@ async def plan_link(plan: Plan, site: Site, other: Other) -> bool:
         plan.notes.append(f"{site}: its link to {other} was deleted; `{again}` makes it again")
         return False
     # Here that namespace may be a tenant's, so only the operator can allow links in it.
-    if other.gateway_namespace not in _namespaces(site):
+    if other.gateway_namespace not in trusted_namespaces(site):
         plan.refuse(
             site,
             f"istiod needs the link to {other} in the namespace of that gateway, {other.gateway_namespace};"

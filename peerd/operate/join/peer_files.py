@@ -11,10 +11,8 @@ from peerd.operate.trust import of_card
 
 def peer_file(card: Card) -> PeerFile:
     """Find the cluster's own root among those that it trusts. Raises NotDoneError."""
-    where, fix = (
-        f'the peer file of cluster "{card.cluster}"',
-        "make it again with this release's `peerd multicluster card`",
-    )
+    where = f'the peer file of cluster "{card.cluster}"'
+    fix = "make it again with this release's `peerd multicluster card`"
     for field, name in (("cluster", card.cluster), ("network", card.network)):
         if not forms.fits(forms.NETWORK, name):
             raise NotDoneError(f"{where}: {field}: {name!r} cannot be the value of a label; {fix}")

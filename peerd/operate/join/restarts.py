@@ -18,7 +18,7 @@ from peerd.operate.install.readiness import unready_workload
 from peerd.operate.install.running_istio import distributed_roots, read_ca
 from peerd.operate.join.istiod import INGRESS, MULTI_NETWORK, Flags
 from peerd.operate.join.journal import Part
-from peerd.operate.join.linking import read_links
+from peerd.operate.join.linking import read_links, trusted_namespaces
 from peerd.operate.join.roots import by_key, own_roots
 from peerd.operate.join.site import NO_EFFECT, Other, Plan, Site
 from peerd.operate.plan.steps import Action, Later, Pause, Try, Wait, Write, patch
@@ -93,11 +93,15 @@ def _may_stop_all(deployment: Tree) -> bool:
 async def plan_own_gateways(plan: Plan, site: Site, lost: Sequence[str]) -> None:
     """End the open tunnels and peering sessions of clusters whose root is gone; they outlive it."""
     names = " and ".join(lost)
-    if not site.options.restart:
-        plan.notes.append(f"{site}: open tunnels of {names} stay until you restart peerd's gateway")
+    client, ours = site.cluster.client, f"{keys.GENERATED_LABEL}={GENERATED_VALUE}"
+    trees = [
+        tree
+        for namespace in sorted(trusted_namespaces(site))
+        for tree in await client.list(DEPLOYMENT, namespace, labels=ours)
+    ]
+    if not (trees and site.options.restart):
+        plan.notes.append(f"{site}: open tunnels of {names} stay until you restart the east-west gateway")
         return
-    ours = f"{keys.GENERATED_LABEL}={GENERATED_VALUE}"
-    trees = await site.cluster.client.list(DEPLOYMENT, site.gateway_namespace, labels=ours)
     plan.add(
         site,
         f"Restart the Pods of peerd's gateway, which ends the open tunnels of {names}",

@@ -23,17 +23,13 @@ def objects(header: Iterable[str], steps: Sequence[Step], tool: str) -> str:
     upgrades: list[Upgrade] = []
     trees: list[Tree] = []
     for step in steps:
-        before = len(upgrades), len(trees)
-        upgrades += (action for action in step.actions if isinstance(action, Upgrade))
-        trees += (
-            action.manifest for action in step.actions if isinstance(action, Write) and action.verb == "apply"
-        )
-        if before == (len(upgrades), len(trees)):
-            text += left_out(step)
-    planned, takes = (
-        [upgrade.release for upgrade in upgrades],
-        any(upgrade.takes_ownership for upgrade in upgrades),
-    )
+        own = [action for action in step.actions if isinstance(action, Upgrade)]
+        applied = [action for action in step.actions if isinstance(action, Write) and action.verb == "apply"]
+        text += "" if own or applied else left_out(step)
+        upgrades += own
+        trees += (write.manifest for write in applied)
+    planned = [upgrade.release for upgrade in upgrades]
+    takes = any(upgrade.takes_ownership for upgrade in upgrades)
     releases = _flux(planned, takes_ownership=takes) if tool == "flux" else _argocd(planned)
     return text + write_yaml([*releases, *trees])
 

@@ -67,10 +67,8 @@ def test_a_lost_cluster_is_forgotten_and_a_new_one_takes_its_name(team, tmp_path
             before = _gateway_pods(east, west)
             works = lambda: run_seeing(team, ROLES[:2], forget), lambda: _rebuild(team)
             plan, _ = at_once(lambda work: work(), works)
-            still_open, admitting = (
-                before & _gateway_pods(east, west),
-                [door for door in doors if asyncio.run(admits(*door, stolen))],
-            )
+            still_open = before & _gateway_pods(east, west)
+            admitting = [door for door in doors if asyncio.run(admits(*door, stolen))]
             for cluster in (east, west):
                 assert not cluster.items(GATEWAYS, "--selector=topology.istio.io/cluster=north", "-A")
             assert "north" not in str(east.get("service", FAR)["status"])
