@@ -2,7 +2,7 @@
 
 import click
 
-from peerd.operate.install.charts import own_charts
+from peerd.operate.plan.charts import own_charts
 
 
 @click.command(epilog="Example: peerd charts")

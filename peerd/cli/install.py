@@ -17,8 +17,8 @@ from peerd.operate.install import script
 from peerd.operate.install.gitops import gitops
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.preflight import Preflight
-from peerd.operate.install.tools import Tools
 from peerd.operate.plan.executor import carry_out, dry_run
+from peerd.operate.plan.tools import Tools
 
 _AGAIN = "Fix this, and run the command again."
 _EXAMPLES = """\b

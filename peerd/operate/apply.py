@@ -10,10 +10,8 @@ from peerd.model.keys import PREFERRED_SERVICE_TYPE
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError, refusals_of
-from peerd.operate.plan.steps import Step, Write
+from peerd.operate.plan.steps import MANAGER, Step, Write
 from peerd.operate.trees import NAMESPACE, Tree, key_of
-
-MANAGER = "peerd-cli"
 
 _AND = " and "
 

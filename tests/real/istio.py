@@ -7,8 +7,9 @@ import shlex
 import subprocess
 
 from peerd.operate.install.install_file import read_install_file
-from peerd.operate.install.releases import Release, with_defaults
+from peerd.operate.install.releases import with_defaults
 from peerd.operate.install.script import chart
+from peerd.operate.plan.steps import Release
 from tests.real.clusters import GATEWAYS, SYSTEM, until
 from tests.real.operators import PLACES
 from tests.real.pods import named

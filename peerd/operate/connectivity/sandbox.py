@@ -7,11 +7,11 @@ from collections.abc import Callable, Mapping, Sequence
 from peerd.kube import resources
 from peerd.kube.base import CONFLICT, FORBIDDEN, ApiError, ApiUnreachableError
 from peerd.model.keys import TEST_RUN
-from peerd.operate.apply import MANAGER
 from peerd.operate.connectivity import objects
 from peerd.operate.connectivity.plan import ROLES, Direction, Member
 from peerd.operate.errors import NotDoneError, explain
 from peerd.operate.install.readiness import why_not_ready
+from peerd.operate.plan.steps import MANAGER
 from peerd.operate.trees import NAMESPACE, Tree, conditions, is_ready, label
 
 _PULL_SECRET_TYPES = frozenset({"kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg"})

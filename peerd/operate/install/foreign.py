@@ -14,7 +14,7 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.install.install_file import InstallFile
 from peerd.operate.install.running_istio import Istio, NoIstiodError, read_istio
 from peerd.operate.install.script import ISTIODS, MANAGER
-from peerd.operate.install.tools import Tools, ask
+from peerd.operate.plan.tools import Tools, ask
 from peerd.operate.trees import NAMESPACE
 
 

@@ -7,10 +7,11 @@ import msgspec
 
 from peerd.model import keys
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError
-from peerd.operate.install.releases import Release, releases
+from peerd.operate.install.releases import releases
 from peerd.operate.install.script import headline, release_step
-from peerd.operate.install.tools import Tools
 from peerd.operate.plan.gitops import REGISTRIES, TOOLS, objects
+from peerd.operate.plan.steps import Release
+from peerd.operate.plan.tools import Tools
 
 
 def gitops(wanted: InstallFile, tool: str) -> str:

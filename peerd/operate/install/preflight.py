@@ -14,10 +14,11 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
 from peerd.operate.install.foreign import foreign_mesh
 from peerd.operate.install.install_file import InstallFile
-from peerd.operate.install.releases import Release, releases, with_defaults
+from peerd.operate.install.releases import releases, with_defaults
 from peerd.operate.install.script import NO_CA, chart, mode_guard, running_arguments
-from peerd.operate.install.tools import GATEWAYS, Tools, ask, run
 from peerd.operate.plan.shell import inline
+from peerd.operate.plan.steps import Release
+from peerd.operate.plan.tools import GATEWAYS, Tools, ask, run
 
 _CLUSTER_KINDS = ("namespaces", "customresourcedefinitions", "clusterroles", "clusterrolebindings")
 _KINDS = ("secrets", "configmaps", "serviceaccounts", "services", "deployments", "daemonsets")

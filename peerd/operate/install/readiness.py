@@ -8,9 +8,8 @@ from collections.abc import Iterator, Sequence
 from peerd.model import keys
 from peerd.model.record import Record
 from peerd.operate.errors import NotDoneError
-from peerd.operate.install.releases import Release
-from peerd.operate.install.tools import GATEWAYS, Tools
-from peerd.operate.plan.steps import Wait
+from peerd.operate.plan.steps import Release, Wait
+from peerd.operate.plan.tools import GATEWAYS, Tools
 from peerd.operate.trees import Tree, conditions
 
 _PAUSE_SECONDS = 2

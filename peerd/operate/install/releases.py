@@ -7,23 +7,12 @@ from peerd import __version__
 from peerd.derive.generated.istiod_flags import installed_flags
 from peerd.model.record import Record
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError
+from peerd.operate.plan.steps import Release
 
 Values = dict[str, Any]
 
 # The charts of Istio 1.30 name registry.istio.io, which Istio retires in December 2026.
 _HUB = {"hub": "docker.io/istio"}
-
-
-class Release(Record, frozen=True):
-    """One release. `charts` is the location of `chart`: a repository, an OCI registry or a directory."""
-
-    name: str
-    purpose: str
-    charts: str
-    chart: str
-    version: str
-    namespace: str
-    values: Values
 
 
 class _Scale(Record, frozen=True):

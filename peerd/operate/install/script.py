@@ -8,10 +8,10 @@ from peerd import __version__
 from peerd.model import keys
 from peerd.operate.install import readiness
 from peerd.operate.install.install_file import GATEWAY_API, OLDER_GATEWAY_API, InstallFile
-from peerd.operate.install.releases import Release, releases
-from peerd.operate.install.tools import GATEWAYS, Tools
+from peerd.operate.install.releases import releases
 from peerd.operate.plan import shell
-from peerd.operate.plan.steps import Shell, Step, Upgrade
+from peerd.operate.plan.steps import Release, Shell, Step, Upgrade
+from peerd.operate.plan.tools import GATEWAYS, Tools
 
 MANAGER = "peerd-install"
 ISTIODS = "--all-namespaces --selector 'app=istiod,app.kubernetes.io/name!=peerd'"

@@ -11,9 +11,9 @@ import msgspec
 
 from peerd.kube.base import CONFLICT, ApiError
 from peerd.kube.resources import SECRET
-from peerd.operate.apply import MANAGER
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
+from peerd.operate.plan.steps import MANAGER
 
 NAME = "peerd-join"
 """The name of the journal's Secret, and of the ProxyConfig."""

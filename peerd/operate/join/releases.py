@@ -11,14 +11,15 @@ from peerd.kube.resources import CRD, SECRET
 from peerd.model.keys import LOCAL_HOP
 from peerd.model.mode import RunMode
 from peerd.operate.errors import NotDoneError
-from peerd.operate.install import readiness, script, tools
+from peerd.operate.install import readiness, script
 from peerd.operate.install.install_file import GATEWAY_API, InstallFile, InvalidInstallFileError
 from peerd.operate.install.preflight import Preflight
-from peerd.operate.install.releases import Release, Values, releases, with_defaults
+from peerd.operate.install.releases import Values, releases, with_defaults
 from peerd.operate.join import values
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import NAMES
-from peerd.operate.plan.steps import Later, Shell, Upgrade, Write
+from peerd.operate.plan import tools
+from peerd.operate.plan.steps import Later, Release, Shell, Upgrade, Write
 from peerd.operate.trees import label
 from peerd.operate.uninstall import StillRunningError, Uninstall
 

@@ -15,10 +15,10 @@ from peerd.operate.apply import owner_of
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
 from peerd.operate.install.running_istio import Ca, Istio, read_ca, read_istio
-from peerd.operate.install.tools import Tools
 from peerd.operate.join.journal import Journal, Part, Peer, journal_version, read_journal, write_journal
 from peerd.operate.plan.executor import carry_out
 from peerd.operate.plan.steps import Action, Later, Step, alike
+from peerd.operate.plan.tools import Tools
 from peerd.operate.trees import Tree, label
 
 PROXY_CONFIG = Resource("networking.istio.io", "v1beta1", "proxyconfigs", "ProxyConfig")

@@ -7,9 +7,9 @@ from typing import Any
 
 from peerd.model.urls import without_secrets
 from peerd.operate.errors import NotDoneError
-from peerd.operate.install import tools
 from peerd.operate.install.releases import Values, with_defaults
 from peerd.operate.join.site import Plan, Site
+from peerd.operate.plan import tools
 
 NAMES = ("peerd", "peering")
 CONTEXTS = "contexts"

@@ -15,13 +15,14 @@ from peerd.kube.resources import SERVICE, SERVICE_ACCOUNT, Resource
 from peerd.model import forms, keys
 from peerd.model.generated import is_generated
 from peerd.model.keys import MACHINES
-from peerd.operate.apply import MANAGER, apply, owner_of
+from peerd.operate.apply import apply, owner_of
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import find_replicas, read_page
 from peerd.operate.errors import NotDoneError, refusals_of
 from peerd.operate.machines.folder import Access, files_of, read_owner, write_folder
 from peerd.operate.machines.objects import Machine, objects_of, read_machine
 from peerd.operate.overview import Overview, read_overview
+from peerd.operate.plan.steps import MANAGER
 from peerd.operate.trees import NAMESPACE, Tree, key_of, label
 from peerd.transport.address import join_address
 

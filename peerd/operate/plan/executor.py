@@ -7,11 +7,9 @@ from collections.abc import Callable, Iterable, Sequence
 
 from peerd.kube.base import NOT_FOUND, ApiError
 from peerd.kube.client import KubeClient
-from peerd.operate.apply import MANAGER
 from peerd.operate.errors import NotDoneError, explain
-from peerd.operate.install import tools
-from peerd.operate.plan import shell
-from peerd.operate.plan.steps import Action, Later, Pause, Shell, Step, Try, Upgrade, Wait, Write
+from peerd.operate.plan import shell, tools
+from peerd.operate.plan.steps import MANAGER, Action, Later, Pause, Shell, Step, Try, Upgrade, Wait, Write
 
 _REFUSAL = re.compile("denied (the )?request|is forbidden")
 

@@ -3,9 +3,8 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from peerd.model.documents import write_yaml
-from peerd.operate.install.releases import Release
 from peerd.operate.plan.shell import comment, left_out
-from peerd.operate.plan.steps import Step, Upgrade, Write
+from peerd.operate.plan.steps import Release, Step, Upgrade, Write
 from peerd.operate.trees import Tree
 
 TOOLS = {"flux": "Flux", "argocd": "Argo CD"}

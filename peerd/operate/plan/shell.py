@@ -5,9 +5,8 @@ from typing import Any
 
 from peerd.model.documents import write_yaml
 from peerd.model.printable import printable
-from peerd.operate.apply import MANAGER
-from peerd.operate.install.tools import Tools
-from peerd.operate.plan.steps import Action, Shell, Step, Upgrade, Wait, Write
+from peerd.operate.plan.steps import MANAGER, Action, Shell, Step, Upgrade, Wait, Write
+from peerd.operate.plan.tools import Tools
 
 _REUSING = """\
 set -eu

@@ -7,9 +7,11 @@ from typing import Literal
 from peerd.kube.resources import Resource
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
-from peerd.operate.install.releases import Release, with_defaults
-from peerd.operate.install.tools import Tools
+from peerd.operate.plan.tools import Tools
 from peerd.operate.trees import Tree
+
+MANAGER = "peerd-cli"
+"""The field manager of all commands' writes."""
 
 
 class Write(Record, frozen=True):
@@ -28,11 +30,23 @@ class Write(Record, frozen=True):
 def patch(cluster: Cluster, resource: Resource, target: Tree, changes: Tree) -> Write:
     """Return a merge patch of the object *target*."""
     names = {key: value for key, value in target["metadata"].items() if key in {"name", "namespace"}}
-    return Write(cluster, "patch", resource, with_defaults(changes, {"metadata": names}))
+    return Write(cluster, "patch", resource, changes | {"metadata": names | changes.get("metadata", {})})
 
 
 def delete(cluster: Cluster, resource: Resource, namespace: str, name: str) -> Write:
     return Write(cluster, "delete", resource, {"metadata": {"name": name, "namespace": namespace}})
+
+
+class Release(Record, frozen=True):
+    """One release. `charts` is the location of `chart`: a repository, an OCI registry or a directory."""
+
+    name: str
+    purpose: str
+    charts: str
+    chart: str
+    version: str
+    namespace: str
+    values: Tree
 
 
 class Upgrade(Record, frozen=True):

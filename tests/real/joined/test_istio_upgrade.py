@@ -6,8 +6,8 @@ import shlex
 
 import pytest
 
-from peerd.operate.install.releases import Release
 from peerd.operate.install.script import chart
+from peerd.operate.plan.steps import Release
 from tests.real.clusters import SYSTEM, until
 from tests.real.empty import helm
 from tests.real.istio import MULTI_NETWORK, SOURCES

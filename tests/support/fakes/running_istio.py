@@ -216,7 +216,7 @@ class Meshes:
         for name, value in {
             "cli.contexts.open_clusters": self._open,
             "operate.install.preflight.Preflight.look_at": lambda *_: None,  # first: it imports `run`
-            "operate.install.tools.run": self._helm,
+            "operate.plan.tools.run": self._helm,
             "operate.install.readiness._look": lambda *_: [],
             "operate.join.linking.read_overview": self._overview,
             "operate.links.read_overview": self._overview,

@@ -8,7 +8,7 @@ from typing import Any
 
 from peerd.model.record import Record
 from peerd.operate.errors import NotDoneError
-from peerd.operate.install.charts import own_charts
+from peerd.operate.plan.charts import own_charts
 
 GATEWAYS = "gateways.gateway.networking.k8s.io"
 _ANSWER_SECONDS = 120
