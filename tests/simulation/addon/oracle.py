@@ -33,6 +33,12 @@ def stale_mirrors(world, istiod):
     """Yield what differs between the istiod and any replica, and each move that has not ended."""
     peers = [remote for remote in istiod.served().values() if remote.peer in world.clusters]
     linked = sorted(world.truth.links[istiod.cluster.name])
+    # A peer that has gone may keep its id, with an empty mirror.
+    peers = [
+        remote
+        for remote in peers
+        if remote.peer in linked or any(kind.objects for kind in remote.kinds.values())
+    ]
     if sorted(remote.peer for remote in peers) != linked:
         yield f"{istiod.name} serves {sorted(istiod.served())} of {sorted(istiod.remotes)}, not {linked}"
     for replica in istiod.cluster.replicas:
@@ -59,7 +65,7 @@ def wrong_calls(world, istiod):
     remotes = [
         RemoteCluster(key, [tree for kind in remote.kinds.values() for tree in kind.objects.values()])
         for key, remote in istiod.served().items()
-        if remote.peer in world.clusters
+        if remote.peer in world.truth.links[cluster.name]
     ]
     ztunnel = Ztunnel(model(allocated(local), FLAGS, cluster=cluster.name, remotes=remotes).values())
     envoys = Envoys(local, remotes)
