@@ -54,9 +54,9 @@ class Team:
             self.run("peerd certs root --dir certs")
             self.run("peerd certs cluster west north --root certs --dir certs")
             at_once(install, bare)
-        at_once(self._open_shop, self.clusters)
+        at_once(self.open_shop, self.clusters)
 
-    def _open_shop(self, cluster):
+    def open_shop(self, cluster):
         sample.install(cluster, 0, [])
         until(lambda: cluster.get("serviceaccount", "default"), "the namespace has its account")
         cluster.kubectl("delete", "pod", f"--selector=app={CALLER['app']}")
@@ -85,6 +85,14 @@ class Team:
     def run(self, text, source=ROOT):
         """Run commands with the peerd of the checkout *source*."""
         return self.operator.run(f"export PYTHONPATH='{source}'; {text}")
+
+    def run_seeing(self, roles, text):
+        """Run commands with a kubeconfig that has only the contexts *roles*, and confirm their plan."""
+        copies = (
+            f"kubectl config view --minify --flatten --context {role} > {role}.config; " for role in roles
+        )
+        files = ":".join(f"$PWD/{role}.config" for role in roles)
+        return self.run(f"umask 077; {''.join(copies)}export KUBECONFIG={files}; {{ {text} }} <<< y")
 
     def join(self, image=NEW_IMAGE, source=ROOT, section=("README.md", "Install")):
         (text,) = (block for block in commands(*section) if "peerd join" in block)

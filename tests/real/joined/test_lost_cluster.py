@@ -9,7 +9,6 @@ import pytest
 from tests.real import istio
 from tests.real.clusters import GATEWAYS, SYSTEM, at_once
 from tests.real.empty import names, wipe
-from tests.real.joined.access import run_seeing
 from tests.real.joined.later import HBONE, PEERS, address_of, admits, ca_of, ten_and_ten
 from tests.real.joined.streams import streaming
 from tests.real.joined.team import SERVERS
@@ -36,7 +35,7 @@ def _rebuild(team):
     team.run(f"peerd certs root --dir {folder}\npeerd certs cluster north --root {folder} --dir {folder}")
     wipe(team.north, names(team.north, "crd"))
     istio.install(team.north, "north", "north-net", ca=folder / "north")
-    team._open_shop(team.north)
+    team.open_shop(team.north)
 
 
 def _call_north(team):
@@ -65,7 +64,7 @@ def test_a_lost_cluster_is_forgotten_and_a_new_one_takes_its_name(team, tmp_path
         with streams.step("north dies and is forgotten"):
             _kill(north)
             before = _gateway_pods(east, west)
-            works = lambda: run_seeing(team, ROLES[:2], forget), lambda: _rebuild(team)
+            works = lambda: team.run_seeing(ROLES[:2], forget), lambda: _rebuild(team)
             plan, _ = at_once(lambda work: work(), works)
             still_open = before & _gateway_pods(east, west)
             admitting = [door for door in doors if asyncio.run(admits(*door, stolen))]

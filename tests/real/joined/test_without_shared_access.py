@@ -10,7 +10,6 @@ import yaml
 
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm
-from tests.real.joined.access import run_seeing
 from tests.real.joined.later import expect_new_service, ten_and_ten
 from tests.real.joined.streams import streaming
 from tests.real.joined.team import LOCAL, ROOT, istiod
@@ -45,7 +44,7 @@ def _expect_linked(team, again):
 
 def test_two_teams_join_without_each_others_kubeconfig(apart):
     def run(block):
-        return run_seeing(apart, [re.search(r"--context (\w+)", block)[1]], _ours(block))
+        return apart.run_seeing([re.search(r"--context (\w+)", block)[1]], _ours(block))
 
     def again():
         assert "nothing to do" in run(blocks[-1])
