@@ -13,6 +13,7 @@ from tests.real.empty import helm
 from tests.real.joined.streams import listed, streaming
 from tests.real.joined.team import LOCAL, REMOTE, istiod
 from tests.real.with_istiod import shop
+from tests.support.rigs.documented import commands
 
 pytestmark = pytest.mark.timeout(900)
 MIRROR_PORT = 15019
@@ -157,5 +158,8 @@ def test_no_call_fails_when_token_and_key_are_replaced(team):
 
     with streaming(team.usual_calls()) as streams, streams.step("token and key are replaced"):
         at_once(replace, team.callers)
-        at_once(lambda cluster: cluster.roll_out(istiod(cluster)), team.callers)  # as the guide says
+        (restart,) = commands("docs/platform/mirrors.md", "Restart istiod after an id goes")
+        for role in ("east", "north"):
+            team.run(restart.replace("kubectl", f"kubectl --context {role}"))
+        at_once(lambda cluster: cluster.settle(istiod(cluster)), team.callers)
         _expect_news(team)
