@@ -44,7 +44,7 @@ class AddonLimits:
         self._steering = calls.steering.table
         self._scope = IstiodScope(given)
         self._gateways = given.gateways
-        self._hops = calls.hop.entrances
+        self._hops = calls.hop.in_use
         labelled = engine.filter(
             "Services with the label for ingress",
             (given.inputs.services,),

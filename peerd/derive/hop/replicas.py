@@ -53,7 +53,8 @@ class _Hop(Record, frozen=True):
 class Replicas:
     """`probed` has the form of `Commit.paths`.
 
-    Under `ONLY`, `usable` has the replicas that get calls, and `service` has their Service while that works.
+    Under `ONLY`, `usable` has the replicas that get calls, `service` has their Service, and
+    `service_works` a record while that may get calls.
     """
 
     def __init__(self, engine: Engine, given: Given, *, links: HopLinks) -> None:
@@ -61,13 +62,14 @@ class Replicas:
         self._inputs = given.inputs
         self._links = links
         self._needs_service = given.settings.mode.has_mirrors
+        self.service = engine.derive_many("Service of the hop", links.gateways, self._service)
         ready = engine.derive(
             "ready replicas of hops", links.gateways, self._ready, joined=(given.inputs.probes,)
         )
         self.probed = engine.derive_many("probed replicas of hops", ready, _probed)
         every = engine.index("all replicas of hops", ready, lambda _key, _hop: (ONLY,))
         self.usable = engine.derive("usable replicas of hops", every, _usable)
-        self.service = engine.derive("usable Service of the hop", every, _usable_service)
+        self.service_works = engine.derive("usable Service of the hop", every, _service_works)
         self.diagnostics = engine.derive_many("hops without replicas", ready, self._check)
 
     def _ready(self, ctx: Context, _key: str, gateway: Gateway) -> _Hop | None:
@@ -76,27 +78,30 @@ class Replicas:
         replicas = tuple(
             Replica(
                 pod.name,
-                self._entrance(ctx, gateway, pod.addresses[0], HOP_PORT),
+                self._judged(ctx, self._entrance(ctx, gateway, pod.addresses[0], HOP_PORT)),
                 ctx.get(self._inputs.localities, pod.node),
                 hbone_port(gateway),
             )
             for pod in self._links.pods(ctx, gateway)
             if pod.healthy and not pod.terminating
         )
-        return _Hop(replicas, self._service(ctx, gateway) if self._needs_service else None)
+        service = ctx.get(self.service, ONLY)
+        return _Hop(replicas, service and self._judged(ctx, service))
 
-    def _service(self, ctx: Context, gateway: Gateway) -> NetworkGateway | None:
+    def _service(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, NetworkGateway]:
+        if not self._needs_service:
+            return {}
         meta = gateway.metadata
         service = ctx.get(self._inputs.services, f"{meta.namespace}/{hop_service(meta.name)}")
         if service is None or (address := parse_ip(service.spec.cluster_ip)) is None:
-            return None
+            return {}
         if all((port.port, port.target_port) != (HBONE_PORT, HOP_PORT_NAME) for port in service.spec.ports):
-            return None
-        return self._entrance(ctx, gateway, address, HBONE_PORT)
+            return {}
+        return {ONLY: self._entrance(ctx, gateway, address, HBONE_PORT)}
 
     def _entrance(self, ctx: Context, gateway: Gateway, address: bytes, port: int) -> NetworkGateway:
-        mesh, probed = self._mesh.of(ctx), ctx.same(self._inputs.probes) or Probed()
-        hop = NetworkGateway(
+        mesh = self._mesh.of(ctx)
+        return NetworkGateway(
             network=mesh.network,
             address=GatewayAddress(NetworkAddress(mesh.network, address), port),
             namespace=gateway.metadata.namespace,
@@ -105,6 +110,9 @@ class Replicas:
             gateway=gateway.key,
             value=ip_text(address),
         )
+
+    def _judged(self, ctx: Context, hop: NetworkGateway) -> NetworkGateway:
+        probed = ctx.same(self._inputs.probes) or Probed()
         health = {result.address: result.health for result in probed.addresses}
         return msgspec.structs.replace(hop, health=health.get(address_text(hop), Health.GOOD))
 
@@ -134,9 +142,5 @@ def _usable(_ctx: Context, _key: str, hops: tuple[_Hop, ...]) -> tuple[Replica, 
     return tuple(replica for replica in replicas if replica.gateway.health is best)
 
 
-def _usable_service(_ctx: Context, _key: str, hops: tuple[_Hop, ...]) -> NetworkGateway | None:
-    """Health is left out, so that the end of a recovery does not derive all names again."""
-    service = hops[0].service
-    if service is None or not hops[0].replicas or hops[0].fault_of_service:
-        return None
-    return msgspec.structs.replace(service, health=Health.GOOD)
+def _service_works(_ctx: Context, _key: str, hops: tuple[_Hop, ...]) -> bool | None:
+    return any(hop.replicas and not hop.fault_of_service for hop in hops) or None

@@ -31,7 +31,7 @@ class Targets:
     """`table` has the hop's targets, by the key of their link. `addresses` are for ztunnels.
 
     `relay` is for peerd itself, and has at most one record. `known` has the keys of `table`, and `names` the
-    names that need a route. In mode addon, `entrances` has the hop's Service for each link that uses it now.
+    names that need a route. In mode addon, `in_use` has the links whose calls go to `service` now.
     """
 
     def __init__(self, engine: Engine, given: GivenNames, links: HopLinks, replicas: Replicas) -> None:
@@ -56,16 +56,16 @@ class Targets:
         self.relay = engine.derive("the hop for peerd", links.table, self._relay)
         self.known = engine.derive("which targets the hop has", self.table, lambda _ctx, _key, _target: True)
         self.names = engine.derive("names of the hop", given.global_services.names, self._imported)
-        self.entrances = engine.derive(
-            "the hop for istiod", remote, self._entrance, joined=(given.inputs.views,)
+        self.service = replicas.service
+        self.in_use = engine.derive(
+            "the hop for istiod", remote, self._is_in_use, joined=(given.inputs.views,)
         )
 
     def _imported(self, ctx: Context, _key: str, name: GlobalName) -> GlobalName | None:
         return name if name.peers and ctx.get(self.links.table, ONLY) is not None else None
 
-    def _entrance(self, ctx: Context, link: str, _gateways: object) -> NetworkGateway | None:
-        is_used = self.links.host(ctx, link) and self._serving(ctx)
-        return ctx.get(self._replicas.service, ONLY) if is_used else None
+    def _is_in_use(self, ctx: Context, link: str, _gateways: object) -> bool | None:
+        return bool(self.links.host(ctx, link) and self._serving(ctx)) or None
 
     def _relay(self, ctx: Context, _key: str, links: Links) -> HopRelay:
         hosts: set[str] = set()
@@ -123,7 +123,7 @@ class Targets:
         view, callers = ctx.same(self._views), ctx.get(self.links.callers, ONLY)
         if view is None or view.info is None or callers is None or not callers.issuers:
             return ()
-        if self._needs_service and ctx.get(self._replicas.service, ONLY) is None:
+        if self._needs_service and not ctx.get(self._replicas.service_works, ONLY):
             return ()
         return ctx.get(self._replicas.usable, ONLY) or ()
 

@@ -1,8 +1,8 @@
 """The networks and gateways of each mirror. Only addresses that answer probes are in it.
 
 A link is a gateway for istiod too, but with all its addresses, and for all clusters of its network. So a peer
-gets network names of its own wherever istiod would otherwise use the link. With a local hop, the gateway of
-`private_network` is the hop's Service.
+gets network names of its own wherever istiod would otherwise use the link. With a local hop, the Envoys'
+gateway of `private_network` is the hop's Service.
 """
 
 from collections.abc import Iterator, Sequence
@@ -37,6 +37,15 @@ def switched_network(cluster: str) -> str:
     return label_value(f"peerd-healthy.{cluster}")
 
 
+def _hop_network(cluster: str) -> str:
+    """Return the network of ztunnels while they take the local hop.
+
+    Its gateway exists before and after that. If one address replaced another, ztunnels would lose the old
+    gateway while their endpoints still name it.
+    """
+    return label_value(f"peerd-hop.{cluster}")
+
+
 def sidecar_network(cluster: str) -> str:
     return label_value(f"peerd-sidecars.{cluster}")
 
@@ -50,12 +59,17 @@ class _Peer(Record, frozen=True):
     sidecar_port: int
     is_avoided: bool
     hop: NetworkGateway | None
+    takes_hop: bool
 
     @property
     def network_of_ztunnels(self) -> str:
+        return _hop_network(self.cluster) if self.takes_hop else self.direct_network
+
+    @property
+    def direct_network(self) -> str:
         """For ztunnels, istiod ignores the port of a mirror's gateway. Another port needs the link."""
         ports = {gateway.address.hbone_mtls_port for gateway in self.gateways}
-        return private_network(self.cluster) if self.hop or ports == {HBONE_PORT} else self.network
+        return private_network(self.cluster) if ports == {HBONE_PORT} else self.network
 
 
 class MirrorNetworks:
@@ -65,10 +79,13 @@ class MirrorNetworks:
         self._mesh = given.mesh
         self._views = given.inputs.views
         self._gateways = gateways = given.gateways
-        self._hops = calls.hop.entrances
+        self._hop = calls.hop
         self._bypassed = calls.hop_names.bypassed
         links = engine.derive(
-            "peers of links", gateways.remote, self._peer, joined=(self._views, gateways.health, self._hops)
+            "peers of links",
+            gateways.remote,
+            self._peer,
+            joined=(self._views, gateways.health, calls.hop.in_use),
         )
         self.mirrors = engine.derive("mirrors", links, lambda _c, _k, to: Mirror(to.cluster, to.is_avoided))
         by_cluster = engine.index(
@@ -117,18 +134,19 @@ class MirrorNetworks:
             health=health,
             sidecar_port=0 if info is None else info.sidecar_port,
             is_avoided=health is Health.FAILING or not remaining_share(gateway, info),
-            hop=ctx.same(self._hops),
+            hop=ctx.get(self._hop.service, ONLY) if gateways else None,
+            takes_hop=bool(gateways) and ctx.same(self._hop.in_use) is not None,
         )
 
     def _is_outdone(self, ctx: Context, _cluster: str, peer: _Peer) -> bool | None:
-        if peer.hop and not ctx.get(self._bypassed, ONLY):
+        if peer.takes_hop and not ctx.get(self._bypassed, ONLY):
             return None  # no entry needs the switch, which would cost istiod a full push
         better = (health for health in Health if health < peer.health)
         return any(ctx.get(self._healths, health) is not None for health in better) or None
 
     def _check_port(self, ctx: Context, _cluster: str, peer: _Peer) -> dict[str, Diagnostic]:
         ports = {gateway.address.hbone_mtls_port for gateway in peer.gateways} - {HBONE_PORT}
-        if not ports or (peer.hop and not ctx.get(self._bypassed, ONLY)):
+        if not ports or (peer.takes_hop and not ctx.get(self._bypassed, ONLY)):
             return {}
         where = f"Gateway/{peer.link}", "spec.listeners"
         return keyed([AddonProblem.EnvoysDialOtherPort(*where, peer.cluster, min(ports))])
@@ -139,8 +157,10 @@ class MirrorNetworks:
         # A gateway that comes or goes makes istiod send each Envoy its whole configuration.
         if self._mesh.settings.global_names and not ctx.same(self.switched_off):
             ways.append((switched_network(cluster), ENVOYS))
-        if peer.network_of_ztunnels != peer.network:
+        if peer.direct_network != peer.network:
             ways.append((private_network(cluster), ZTUNNELS))
+        if peer.hop:
+            ways.append((_hop_network(cluster), ZTUNNELS))
         if peer.sidecar_port:
             ways.append((sidecar_network(cluster), SIDECARS))
         return {
@@ -152,8 +172,9 @@ class MirrorNetworks:
 
 def _by_port(peer: _Peer, network: str, callers: str) -> Iterator[tuple[str, MirrorGateway]]:
     """Yield the gateways, each with the namespace of its account."""
-    if (hop := peer.hop) and network == private_network(peer.cluster):
-        port = HBONE_PORT if callers == ZTUNNELS else port_of_link(peer.link)
+    for_envoys = peer.takes_hop and (network, callers) == (private_network(peer.cluster), ENVOYS)
+    if (hop := peer.hop) and (for_envoys or network == _hop_network(peer.cluster)):
+        port = port_of_link(peer.link) if for_envoys else HBONE_PORT
         yield hop.namespace, MirrorGateway(network, (hop.value,), port, hop.service_account, callers)
         return
     addresses: dict[int, set[str]] = {}

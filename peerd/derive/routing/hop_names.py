@@ -83,7 +83,7 @@ class HopNames:
 
     def _name(self, ctx: Context, key: str, name: GlobalName) -> HopName | None:
         imports = list(self.imports(ctx, key))
-        hopping = {to.origin.peer for to in imports if ctx.get(self._targets.entrances, to.origin.peer)}
+        hopping = {to.origin.peer for to in imports if ctx.get(self._targets.in_use, to.origin.peer)}
         serving = [to for to in imports if self.may_serve(ctx, to, key)]
         links = frozenset(hopping.intersection(to.origin.peer for to in serving))
         if not links:

@@ -112,7 +112,9 @@ def test_no_new_connection_fails_when_a_peer_is_cut_off(many, plans):
         (f"{door}.", f"GET /hang HTTP/1.1\r\nhost: {host}\r\nto: {host}\r\n\r\n")
         for door, host in ((remote, remote), (held, held), (DOOR, remote))
     ]
-    with _served(many, "held", BEHIND_WAYPOINT, west), _hop(east), streaming(plans) as streams:
+    with _served(many, "held", BEHIND_WAYPOINT, west), ExitStack() as hop, streaming(plans) as streams:
+        with streams.step("the hop is turned on"):
+            hop.enter_context(_hop(east))
         for title, state in {
             "with peerd": nullcontext(),
             "without peerd": faults.peerd_stopped(east),

@@ -4,7 +4,7 @@ import pytest
 
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders.kube_objects import kube_object
-from tests.support.rigs.addon import ORDINARY, for_envoys, mesh_of, ours
+from tests.support.rigs.addon import ORDINARY, for_envoys, for_ztunnels, mesh_of, ours
 from tests.support.rigs.clusters import gone, put, remote_gateway, system
 from tests.support.rigs.hop import SERVICE_IP, choices, codes, gateway, hop_of_addon, replica
 from tests.support.rigs.routing import FAILING, GOOD, HOST, change, notes, pods, scale
@@ -122,6 +122,20 @@ def test_the_service_and_the_routes_stay_until_the_last_replica_has_gone():
     assert choices(mesh.east, ORDINARY)
     mesh.east.apply([gone("Pod", "istio-system", f"own-{number}") for number in (1, 2)])
     assert (mesh.east.hop_services, mesh.east.hop_routes) == ({}, {})
+
+
+def test_ztunnels_keep_all_gateways_while_they_switch():
+    """Istiod updates their endpoints later than the gateways."""
+    mesh = mesh_of(ours(), *hop_of_addon("per-link"))
+
+    def gateways():
+        return {uid for uid in for_ztunnels(mesh.east) if uid.startswith("NetworkGateway/")}
+
+    before = gateways()
+    assert any(SERVICE_IP in uid for uid in before)
+    for value, shares in (("true", HOP), ("false", PEERS)):
+        mesh.east.apply([gateway(value)])
+        assert (mesh.percent(), gateways()) == (shares, before)
 
 
 @pytest.mark.provokes("HopOnOtherGateway")
