@@ -23,7 +23,7 @@ TEAMS, GIT = "docs/start/join-two-teams.md", "docs/start/join-from-git.md"
 
 @pytest.fixture
 def apart(with_istio):
-    with_istio.run(f"peerd leave --contexts {','.join(ROLES)} --yes")
+    with_istio.run(f"peerd leave --contexts {','.join(ROLES)} --yes --no-restart")  # each join restarts
     return with_istio
 
 
