@@ -46,18 +46,32 @@ def _served(team, name, labels, *serving):
 
 
 def _cut_off(team, streams, *lost):
-    """Cut off one cluster after the other. Return when the first fault began."""
+    """Cut off one cluster after the other. Return when that began, and the new calls that went wrong.
+
+    A call that is under way at a cut has an open connection, which no retry can save.
+    """
     with ExitStack() as stack:
         cuts = []
         for cluster in lost:
             others = [other for other in team.clusters if other is not cluster]
             cuts.append(stack.enter_context(faults.cut_off(cluster, faults.VANISH, others)))
             time.sleep(12)
-        seen = [call for calls in streams.calls(cuts[0].began).values() for call in calls]
-    late = {call.answer.split()[0] for call in seen if call.answer and call.began > cuts[-1].complete + 1}
-    assert late.isdisjoint(contexts(*lost)), "the fault did not work"
-    print(f"\nthe slowest call took {max(call.seconds for call in seen):.2f} s")
-    return cuts[0].began
+        late = [call for calls in streams.calls(cuts[-1].complete + 1).values() for call in calls]
+    assert contexts(*lost).isdisjoint(call.answer.partition(" ")[0] for call in late), (
+        "the fault did not work"
+    )
+    streams.at_rest()
+    began = cuts[0].began
+    seconds = [call.seconds for calls in streams.calls(began).values() for call in calls]
+    wrong = [
+        (title, round(call.began - began, 2), call.error or call.answer)
+        for title, calls in streams.wrong(began).items()
+        for call in calls
+        if not any(cut.began - call.seconds < call.began < cut.complete for cut in cuts)
+    ]
+    print(f"\nwithout {lost}: {len(seconds)} calls, the slowest took {max(seconds):.2f} s; wrong: {wrong}")
+    print(f"with those under way: {listed(streams.wrong(began - 5))}")
+    return began, wrong
 
 
 def test_both_names_and_equal_waypoints_keep_their_meaning(team):
@@ -83,13 +97,12 @@ def test_both_names_and_equal_waypoints_keep_their_meaning(team):
         with streaming(plans) as streams:
             with streams.step("the hop is turned on"):
                 hop.enter_context(_hop(east))
-            with streams.step("west is cut off"):
-                _cut_off(team, streams, west)
+            _, without_west = _cut_off(team, streams, west)
         with streaming(with_own_pods) as streams:
-            with streams.step("both peers are cut off"):
-                _cut_off(team, streams, west, north)
+            _, without_peers = _cut_off(team, streams, west, north)
             with streams.step("the hop is turned off"):
                 hop.close()
+    assert not without_west + without_peers
 
 
 @pytest.fixture(scope="module")
@@ -107,7 +120,7 @@ def plans(many):
 
 def test_no_new_connection_fails_when_a_peer_is_cut_off(many, plans):
     east, west, _ = many.clusters
-    remote, held, hung = ordinary(REMOTE), ordinary("held"), {}
+    remote, held, hung, wrong = ordinary(REMOTE), ordinary("held"), {}, {}
     requests = [
         (f"{door}.", f"GET /hang HTTP/1.1\r\nhost: {host}\r\nto: {host}\r\n\r\n")
         for door, host in ((remote, remote), (held, held), (DOOR, remote))
@@ -119,11 +132,12 @@ def test_no_new_connection_fails_when_a_peer_is_cut_off(many, plans):
             "with peerd": nullcontext(),
             "without peerd": faults.peerd_stopped(east),
         }.items():
-            with streams.step(title), state, holding(east, requests * 3) as ends:
-                began = _cut_off(many, streams, west)
+            with state, holding(east, requests * 3) as ends:
+                began, wrong[title] = _cut_off(many, streams, west)
                 ended = until(ends, "the open connections have ended", 60)
                 hung[title] = round(min(ended) - began, 2), round(max(ended) - began, 2)
                 print(f"the first and the last open connection ended after (limit: 4 s): {hung[title]}")
+    assert not any(wrong.values()), wrong
     assert all(0 < first <= last <= 4 for first, last in hung.values()), hung
 
 
