@@ -119,7 +119,7 @@ class Portions:
                 weight=weights.get(portion.cluster, 0),
                 envoy_weight=weights.get(portion.cluster, 0) * factor or int(portion.link in reserves),
                 sidecar_weight=sidecars.get(portion.cluster, 0),
-                keeps_locality=not (plan and (reserves or plan.weighted)),
+                keeps_locality=portion.keeps_locality and not (plan and (reserves or plan.weighted)),
             )
             for portion in portions
         }
@@ -199,8 +199,10 @@ def _portion(target: Target, imported: Import, members: Sequence[Workload]) -> P
 
 def _with_hop(portion: Portion, hop: HopName | None) -> Portion:
     """Any cluster may answer a call that a ztunnel has meant for this peer, so it must accept all of them."""
-    if hop is None or portion.link not in hop.links:
+    if hop is None or (portion.link not in hop.links and portion.link not in hop.prepared):
         return portion
+    if hop.prepared and not hop.obstacle:
+        portion = replace(portion, keeps_locality=False)  # as in `shown`
     if portion.for_envoys and not hop.obstacle:
         portion = replace(portion, network=private_network(portion.cluster))
     return replace(portion, identities=hop.identities or portion.identities, is_steady=hop.is_steady)

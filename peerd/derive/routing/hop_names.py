@@ -32,10 +32,13 @@ _IS_WAYPOINT = "it is a waypoint"
 
 
 class HopName(Record, frozen=True):
-    """A name whose calls to some peers take the hop now."""
+    """A name that the hop can serve."""
 
     host: str
-    links: frozenset[str]  # of those peers
+    links: frozenset[str]  # whose calls take the hop now
+    # These have their Pods for the hop long before and after that. If Pods are replaced while the network
+    # changes, istiod drops the old ones first, and a name without Pods of ours has no endpoint for seconds.
+    prepared: frozenset[str]
     identities: tuple[str, ...]  # of all clusters that a retry may reach; empty if these are too many
     obstacle: str  # why Envoys call the peers directly
     # The hop alone shares the calls, so each link keeps the weight 1 in istiod, whether it gets calls or not.
@@ -60,7 +63,7 @@ class HopNames:
         bypassed = engine.index(
             "names that Envoys call past the hop",
             self.table,
-            lambda _key, name: () if name.obstacle in {"", _IS_WAYPOINT} else (ONLY,),
+            lambda _key, name: (ONLY,) if name.links and name.obstacle not in {"", _IS_WAYPOINT} else (),
         )
         self.bypassed = engine.derive("any name past the hop", bypassed, lambda _ctx, _key, _names: True)
         self.diagnostics = engine.derive_many("Envoys without the hop", bypassed, self._report)
@@ -86,7 +89,7 @@ class HopNames:
         hopping = {to.origin.peer for to in imports if ctx.get(self._targets.in_use, to.origin.peer)}
         serving = [to for to in imports if self.may_serve(ctx, to, key)]
         links = frozenset(hopping.intersection(to.origin.peer for to in serving))
-        if not links:
+        if not serving:
             return None
         identities = {identity for to in serving for identity in to.service.identities}
         is_mixed = ctx.same(self._hostnames) is not None and self._exports.count_endpoints(ctx, key) > 0
@@ -96,6 +99,7 @@ class HopNames:
         return HopName(
             host=name.host,
             links=links,
+            prepared=frozenset(() if is_mixed else (to.origin.peer for to in serving)),
             identities=tuple(sorted(identities)) if len(identities) <= SELECTED_ACCOUNTS.value else (),
             obstacle=obstacle,
             is_steady=len(hopping) == len(imports) and not (is_mixed or obstacle),

@@ -138,6 +138,18 @@ def test_ztunnels_keep_all_gateways_while_they_switch():
         assert (mesh.percent(), gateways()) == (shares, before)
 
 
+def test_no_pod_is_replaced_while_ztunnels_switch():
+    mesh = mesh_of(ours(), *hop_of_addon("per-link"))
+    change(mesh, "north", *pods("north", account="other", node="n"))
+    seen = []
+    for value in ("per-link", "true", "false"):
+        mesh.east.apply([gateway(value)])
+        seen.append({item for item in mesh.east.mirrored.items() if item[0][1] == "pods"})
+    before, during, after = seen
+    assert during
+    assert during <= before == after
+
+
 @pytest.mark.provokes("HopOnOtherGateway")
 def test_only_the_gateway_that_peers_know_has_the_hop():
     mesh = mesh_of(ours(), *hop_of_addon(), gateway(name="second"))
