@@ -56,9 +56,10 @@ def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[PeerFile])
         _check(plan, site)
         _check_mesh(plan, site)
         _name(plan, site, sites)
-    for site, other in (*combinations(sites, 2), *product(sites, files)):
+    with_files: list[tuple[Site, Other]] = list(product(sites, files))
+    for site, other in (*combinations(sites, 2), *with_files):
         _check_pair(plan, site, other)
-    for site, other in (*permutations(sites, 2), *product(sites, files)):
+    for site, other in (*permutations(sites, 2), *with_files):
         _recognize(plan, site, other)
     for first, second in combinations(files, 2):
         if first.name == second.name:

@@ -19,7 +19,7 @@ from peerd.operate.join import values
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import NAMES
 from peerd.operate.plan import tools
-from peerd.operate.plan.steps import Later, Release, Shell, Upgrade, Write
+from peerd.operate.plan.steps import Action, Later, Release, Shell, Upgrade, Write
 from peerd.operate.trees import label
 from peerd.operate.uninstall import StillRunningError, Uninstall
 
@@ -27,7 +27,8 @@ _NO_IMAGE = "--image: is missing; name peerd's image, such as registry.example.c
 _HOP = {"peering": {"eastwest": {"annotations": {LOCAL_HOP.name: "true"}}}}
 _COST_OF_HOP = (
     "with the local hop, the gateway also carries its cluster's outgoing calls. It needs about twice the CPU,"
-    " its rollouts end those connections, and 3 s of silence in the network reset them"
+    " its rollouts end those connections, and 3 s of silence in the network reset them. Turning it on in a"
+    " running mesh can lose calls for a few seconds"
 )
 
 
@@ -52,7 +53,7 @@ async def plan_install(plan: Plan, site: Site) -> None:
     await _preflight(plan, site, wanted, planned)
     journal.installed = ""
     _warn(plan, site, live, after)
-    actions = (
+    actions: tuple[Action, ...] = (
         Later(partial(_prepare_helm, site, live)),
         *_upgrades(site, wanted, planned),
         site.note(applied=None),
