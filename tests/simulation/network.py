@@ -129,9 +129,15 @@ class Host:
     async def handshake(self, ip, _port):
         fault = self.fabric.fault(self.name, ip)
         identities = self.fabric.pods[ip][1:] if ip in self.fabric.pods else GATEWAYS
-        await asyncio.sleep(_PROBE_SECONDS if fault == "vanish" else self.fabric.handshake_seconds(ip))
+        if fault == "vanish":
+            for wait in (1, 2, _PROBE_SECONDS - 3):  # TCP sends the packet again, and may then be refused
+                await asyncio.sleep(wait)
+                if self.fabric.fault(self.name, ip) == "refuse":
+                    break
+            raise ProbeError("no answer")
+        await asyncio.sleep(self.fabric.handshake_seconds(ip))
         if fault:
-            raise ProbeError("no answer" if fault == "vanish" else "nobody listens")
+            raise ProbeError("nobody listens")
         return identities
 
     partial_handshake = handshake
