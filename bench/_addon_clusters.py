@@ -61,6 +61,7 @@ class Site:
         token.write_text(self.server.token(SYSTEM, "peerd", audiences=["istio-ca"]))
         return self.peerd(
             "--mode=addon",
+            "--log-level=error",
             f"--global-names={'on' if global_names else 'off'}",
             "--mirror-addr=127.0.0.1:15019",
             f"--istiod-addr={self.ca.address}",

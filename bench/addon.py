@@ -45,7 +45,7 @@ from tests.support.waiting import until
 
 PODS, PEERS, REPLICAS = 10_000, 2, 2
 BAR = 0.2
-FAKE = ((2, 5_000, 0), (100, 20, 0), (10, 20, 1))  # peers, Services, global names
+FAKE = ((2, 5_000, 0), (100, 20, 0), (30, 20, 1))  # peers, Services, global names
 CHANGES = 3
 SETTLE_SECONDS, PATIENCE = 5.0, 600.0
 ALONE, SECRETS, MIRRORS, NAMES = "alone", "remote-secrets", "mirrors", "global-names"
