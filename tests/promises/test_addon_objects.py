@@ -72,21 +72,19 @@ async def test_endpoints_go_after_their_replacements_and_before_what_they_need()
 
 async def test_an_endpoint_stays_while_its_replacement_is_refused():
     upgrade = Upgrade()
-    of_envoys = upgrade.left("/autogen.west.")
+    of_envoys = upgrade.left("/autogen.west.") - upgrade.left(".cart.")  # with a Pod here, it needs none
     upgrade.untaken, upgrade.refused = set(), "workloadentries"
     await upgrade.work()
     assert (upgrade.left("/autogen.west."), upgrade.left("/autogensvc.")) == (of_envoys, set())
 
 
-@pytest.mark.parametrize(
-    ("plural", "apps"), [("workloadentries", ["cart", "reviews"]), ("gateways", ["reviews"])]
-)
-async def test_a_refused_write_shows_on_the_services_whose_calls_it_affects(plural, apps):
+@pytest.mark.parametrize("plural", ["workloadentries", "gateways"])
+async def test_a_refused_write_shows_on_the_services_whose_calls_it_affects(plural):
     replica = Replica(addon_mesh("gateways").east)
     replica.refused = plural
     await replica.work()
     shown = [problem for problem in replica.entries.problems if problem.object.startswith("Service/")]
-    assert [problem.object for problem in shown] == [f"Service/shop/{app}" for app in apps]
+    assert [problem.object for problem in shown] == ["Service/shop/reviews"]
     assert shown[0] == Reported("GlobalNameNotWritten", "exceeded quota")
     replica.refused = ""
     await replica.work(30)
