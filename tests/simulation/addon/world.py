@@ -96,7 +96,7 @@ class AddonWorld(BaseWorld):
         )
         if not is_ready or replica.cluster.api.is_down:
             raise CertificateError("no istiod reviews the token")
-        if not replica.peerd.identity.proof.is_certified:
+        if replica.running and not replica.peerd.identity.proof.is_certified:
             replica.disturbed_at = self.loop.time()
         who = str(applicant.identity)
         tls = OwnTls(lambda: self._ca, lambda ca, now: identity_certificate(ca, who, now), clock).current()
