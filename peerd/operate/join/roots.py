@@ -6,15 +6,16 @@ Envoys, peerd and its gateway get the same roots. So that Secret is the one plac
 
 import base64
 from collections.abc import Collection, Iterable, Sequence
+from functools import partial
 
 from cryptography import x509
 
 from peerd.identity.pem import write_certificates
 from peerd.kube.resources import OPERATOR_CA, ROOTS_CONFIG_MAP, ROOTS_KEY, SECRET, SELF_SIGNED_CA
-from peerd.operate.install.running_istio import Ca, read_ca
+from peerd.operate.install.running_istio import Ca, read_ca, read_istio
 from peerd.operate.join.journal import Part, secret_of
 from peerd.operate.join.site import NO_EFFECT, Other, PeerFile, Plan, Site, manager_of
-from peerd.operate.plan.steps import Write, patch
+from peerd.operate.plan.steps import Wait, Write, patch
 from peerd.operate.trees import key_of
 from peerd.operate.trust import of_card
 from peerd.transport.tls import public_key_sha256
@@ -67,7 +68,7 @@ def _held(other: Other) -> Roots:
     """Return all roots that a cluster trusts."""
     if isinstance(other, PeerFile):
         return by_key((*other.roots, *of_card(other.card).certificates().values()))
-    return by_key((*other.istio.roots, *(other.ca.bundle.roots if other.ca else ())))
+    return by_key(other.ca.bundle.roots if other.ca else other.istio.roots)
 
 
 def _is_older(root: x509.Certificate, other: Other) -> bool:
@@ -127,10 +128,22 @@ def _plan_retirement(plan: Plan, site: Site, ca: Ca, others: Sequence[Other], *,
         site,
         f"Stop trusting the root {names}, which its own cluster has dropped",
         "those of workloads that still have a certificate under that root FAIL",
+        *(
+            Wait(partial(_still_served, other, unused & site.peer(other).roots))
+            for other in others
+            if isinstance(other, Site)
+        ),
         _write(site, ca, (root for root in ca.bundle.roots if public_key_sha256(root) not in unused)),
         *(site.note(site.peer(other), roots=needed[other.name]) for other in others),
         stale=_after_removal(site),
     )
+
+
+async def _still_served(site: Site, dropped: set[str]) -> str:
+    """An istiod that has not loaded its changed Secret may still sign under a dropped root."""
+    if dropped.isdisjoint(by_key((await read_istio(site.cluster)).roots)):
+        return ""
+    return f"the istiod of {site} still hands out that root; restart it"
 
 
 def _after_removal(site: Site) -> tuple[Part, ...]:

@@ -24,10 +24,10 @@ def key(name):
     return public_key_sha256(root(name).certificate)
 
 
-def sign_under(cluster, name, *also_trusted):
+def sign_under(cluster, name, *also_trusted, restart=("istiod", "ztunnel")):
     files = make_cluster_ca(root(name), "any", time.time()) | {"root-cert.pem": root_pem(name, *also_trusted)}
     cluster.api.put(secret("cacerts", files))
-    for program in ("istiod", "ztunnel"):
+    for program in restart:
         cluster._start(program)
 
 
@@ -46,7 +46,10 @@ def test_a_next_root_needs_approval_and_the_old_one_goes_when_its_cluster_has_dr
     assert east.trusted == root_pem("east", "west", "west's next")
     sign_under(west, "west's next", "west", "east")
     assert "Stop trusting" not in succeed(meshes, JOIN)
-    sign_under(west, "west's next", "east")
+    sign_under(west, "west's next", "east", restart=())
+    assert "still hands out that root" in meshes.run(JOIN).stderr
+    assert root_pem("west") in east.trusted
+    west._start("istiod")
     succeed(meshes, JOIN)
     assert east.trusted == root_pem("east", "west's next")
     assert "nothing to do" in succeed(meshes, JOIN)
