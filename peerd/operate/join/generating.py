@@ -88,7 +88,7 @@ async def _try_link(plan: Plan, site: Site, other: Other, unready: set[str]) -> 
     try:
         await _plan_link(plan, site, other)
     except (NotDoneError, PageError) as error:
-        return f"this must be solved: {error}"
+        return f"give peerd two minutes to learn new roots and addresses. If this stays, solve it: {error}"
     return ""
 
 
