@@ -71,6 +71,11 @@ async def carry_out(step: Step, say: Callable[[str], None], patience: float) -> 
                             raise NotDoneError(f"{error}{action.advice}") from None
                         say(f"  warning: {error}{action.advice}")
                         await run(action.otherwise)
+                case Write():
+                    try:
+                        await _write(action.cluster.client, action)
+                    except ApiError as error:
+                        raise NotDoneError(_placed(step, explain(error))) from error
                 case _:
                     if failure := await _do(action, patience):
                         raise NotDoneError(_placed(step, failure))
@@ -88,14 +93,9 @@ async def carry_out_and_tell(steps: Sequence[Step], say: Callable[[str], None], 
             say(line)
 
 
-async def _do(action: Write | Upgrade | Shell | Wait | Pause, patience: float) -> str:
+async def _do(action: Upgrade | Shell | Wait | Pause, patience: float) -> str:
     """Return why the action failed, or ""."""
     match action:
-        case Write():
-            try:
-                await _write(action.cluster.client, action)
-            except ApiError as error:
-                return explain(error)
         case Upgrade() | Shell():
             try:
                 await asyncio.to_thread(tools.run, shell.preamble([action]) + shell.commands(action))
