@@ -10,6 +10,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from peerd.identity.ca_create import write_new
+from peerd.kube.base import ApiError, Response
 from peerd.model.problems.addon import AddonProblem
 from peerd.operate.install.foreign import refusals
 from peerd.operate.install.install_file import InstallFile
@@ -167,6 +168,18 @@ def test_either_command_finishes_after_an_interruption_at_any_write(meshes, star
         if is_done:
             break
     assert write > 15
+
+
+@pytest.mark.parametrize("write", range(1, 7))
+def test_a_write_that_is_refused_on_the_way_has_the_exit_code_3(meshes, write):
+    def refuse_a_later_write():
+        meshes.writes += 1
+        if meshes.writes == write:
+            raise ApiError("patch", Response(403, b"{}"))
+
+    apart(meshes)
+    meshes.before_write = refuse_a_later_write
+    assert meshes.run(JOIN).exit_code == 3
 
 
 def test_without_a_restart_the_link_waits_for_new_certificates(meshes, monkeypatch):
