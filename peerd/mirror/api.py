@@ -195,7 +195,8 @@ class MirrorApi:
         raise _RefusedError(HTTPStatus.UNAUTHORIZED, "the token is not that of the mirrors' Secret")
 
     async def _read(self, request: _Request, collection: Collection) -> None:
-        # Not Namespaces: an istiod that waits for those would still add the cluster after its removal.
+        # Refuse only the Pods. If istiod waited for the Namespaces, it would register the cluster too late,
+        # after we had removed it.
         if request.plural == "pods" and self._knowledge(request.entry.name).is_withheld:
             raise _RefusedError(HTTPStatus.TOO_MANY_REQUESTS, "this cluster only wakes istiod")
         theirs = Version.parse(request.query.get("resourceVersion", ""))

@@ -19,7 +19,7 @@ _NEW_PATIENCE = 10.0  # istiod asks for a new cluster at once, unless another Se
 _OLD_PATIENCE = 130.0  # after an outage, client-go may wait a minute for its watch, and another for a list
 _IN_TIME = 20.0  # istiod gives a cluster 30 s to sync
 _WAKE_AFTER = (2.0, 30.0)  # the second time is for an istiod that was still busy
-_WAKE_FOR = 4.0  # a starting istiod may wait for the empty cluster
+_WAKE_FOR = 4.0  # short, because the empty cluster can delay the start of an istiod
 _LONGEST_REQUEST = 64  # characters; each kubeconfig has a copy
 
 
@@ -30,7 +30,7 @@ class Keeper:
         self._readers = readers
         self._clock = clock
         self.url = ""
-        self.versions: Sequence[Version] = [()]  # of the istiods
+        self.versions: Sequence[Version] = [()]  # of the istiods; () means unknown
         self._entries: Entries | None = None
         self._by_name: dict[str, dict[str, Entry | None]] = {}
         self._request = ""

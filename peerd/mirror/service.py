@@ -196,7 +196,7 @@ class Mirrors:
     def _knowledge(self, name: str) -> Knowledge:
         now, links = self._clock.time(), self._links.get(name)
         if not links:  # istiod should have nothing of it
-            # A cluster wakes istiod without being read, and then its removal does no harm.
+            # If istiod never finishes reading the empty cluster, removing that cluster does no harm.
             return Knowledge(now, is_withheld=name == WAKE and self._keeper.removal_harms)
         through = (self._of_link(ObjectKey.parse(link)) for link in links)
         best = max(through, key=lambda found: (found.is_heard, found.has_imports, found.known_at))

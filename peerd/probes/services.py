@@ -99,7 +99,7 @@ class Group:
         self._answering: Target | None = None
 
     def share(self, target: Target) -> list[Target]:
-        """Add a service to `shared`. Return it, and the others that `awaits` begins to hold for."""
+        """Add a service to `shared`. Return it, and any others that now need a first check."""
         self.shared[target], before = None, len(self._samples)
         self._samples.setdefault(shared(target.namespace), target)
         return list(self._samples.values()) if before == SAMPLE < len(self._samples) else [target]

@@ -36,8 +36,8 @@ class HopName(Record, frozen=True):
 
     host: str
     links: frozenset[str]  # whose calls take the hop now
-    # These have their Pods for the hop long before and after that. If Pods are replaced while the network
-    # changes, istiod drops the old ones first, and a name without Pods of ours has no endpoint for seconds.
+    # The links whose mirrored Pods stay the same when calls switch to the hop or back. If Pods changed at
+    # that moment, istiod would drop the old ones first, and the name would have no endpoint for seconds.
     prepared: frozenset[str]
     identities: tuple[str, ...]  # of all clusters that a retry may reach; empty if these are too many
     obstacle: str  # why Envoys call the peers directly

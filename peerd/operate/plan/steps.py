@@ -83,7 +83,7 @@ class Pause(Record, frozen=True):
 class Later(Record, frozen=True):
     """Work that depends on earlier steps, as a link needs a gateway's address. It may return more actions.
 
-    The dry run takes the writes `like` in its place.
+    A dry run cannot call `work`, so it tries the similar writes in `like`.
     """
 
     work: Callable[[], Awaitable["Sequence[Action] | None"]]

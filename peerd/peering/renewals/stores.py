@@ -53,7 +53,7 @@ class OnDisk:
 
 
 class InObject:
-    """A ConfigMap, or a Secret. That must exist, because the right to create one can buy any token."""
+    """A ConfigMap, or a Secret. We create no Secret, because that right gives any account's token."""
 
     def __init__(self, client: KubeClient, resource: Resource, namespace: str, name: str) -> None:
         self.where = f"{resource.kind}/{namespace}/{name}"
