@@ -11,6 +11,7 @@ import msgspec
 import pytest
 import yaml
 
+from peerd import __version__
 from peerd.identity import local_tokens
 from peerd.inventories.settings import read_inventories
 from peerd.operate.card import read_card, write_card
@@ -52,7 +53,10 @@ def test_a_released_description_installs_the_same_releases_with_the_same_values(
     }
     for release in now.values() if file.parent == SECOND else ():
         release["charts"] = earlier.get(release["charts"], release["charts"])
-    assert contains(now, json.loads(file.with_name("description-releases.json").read_text())[file.name])
+    then = json.loads(file.with_name("description-releases.json").read_text())[file.name]
+    for name in then.keys() & {"peerd", "peering"}:
+        then[name]["version"] = __version__  # each release installs its own charts
+    assert contains(now, then)
 
 
 def test_a_released_machine_is_recognised():

@@ -23,7 +23,7 @@ from peerd.operate.plan.steps import Action, Later, Release, Shell, Upgrade, Wri
 from peerd.operate.trees import label
 from peerd.operate.uninstall import StillRunningError, Uninstall
 
-_NO_IMAGE = "--image: is missing; name peerd's image, such as registry.example.com/peerd:0.1.0"
+_NO_IMAGE = "--image: is missing; name peerd's image, such as registry.example.com/peerd:0.5.0"
 _HOP = {"peering": {"eastwest": {"annotations": {LOCAL_HOP.name: "true"}}}}
 _COST_OF_HOP = (
     "with the local hop, the gateway also carries its cluster's outgoing calls. It needs about twice the CPU,"

@@ -96,7 +96,7 @@ class Team:
 
     def join(self, image=NEW_IMAGE, source=ROOT, section=("README.md", "Install")):
         (text,) = (block for block in commands(*section) if "peerd join" in block)
-        text = text.replace("east,west", ",".join(ROLES)).replace("registry.example.com/peerd:0.1.0", image)
+        text = text.replace("east,west", ",".join(ROLES)).replace("registry.example.com/peerd:0.5.0", image)
         self.run(f"{text.rstrip()} --values small.yaml <<< y", source)
         at_once(lambda cluster: cluster.settle(cluster.peerd()), self.clusters)
 

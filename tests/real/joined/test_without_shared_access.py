@@ -28,7 +28,7 @@ def apart(with_istio):
 
 
 def _ours(text):
-    return text.replace("registry.example.com/peerd:0.1.0", f"{NEW_IMAGE} --values small.yaml")
+    return text.replace("registry.example.com/peerd:0.5.0", f"{NEW_IMAGE} --values small.yaml")
 
 
 def _local_calls(team):

@@ -31,7 +31,7 @@ def find(name: str) -> Image | None:
     """Return the image with that name and tag, or None if no registry would have it."""
     repository, _, tag = name.removeprefix("docker.io/").partition("@")[0].rpartition(":")
     match repository.rpartition("/")[2], tag:
-        case "peerd", peerd.__version__:
+        case "peerd", peerd.__version__ | "0.1.0":  # the charts of earlier releases name 0.1.0
             return _ours()
         case "envoy", _ if repository == "envoyproxy/envoy":
             return Image(
