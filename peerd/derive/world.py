@@ -14,7 +14,7 @@ This file connects the collections, in dependency order. The rules are in these 
     differences/  how clusters differ in the policies of a service
     routing/      where calls go
     mirrors/      what istiod sees of each peer in mode addon
-    generated/    objects that peerd writes into its own cluster
+    objects/      objects that peerd writes into its own cluster
     incremental/  the engine that runs all of them
 """
 
@@ -41,9 +41,6 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.exports.suspects import Suspects
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
-from peerd.derive.generated.generation import Generation
-from peerd.derive.generated.istiod_limits import LostFields, MisreadPolicies, SidecarCallers
-from peerd.derive.generated.placement import Placement
 from peerd.derive.given import Given
 from peerd.derive.hop.links import HopLinks
 from peerd.derive.hop.replicas import Replicas
@@ -62,6 +59,9 @@ from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 from peerd.derive.local.services import Services
 from peerd.derive.local.waypoints import Waypoints
 from peerd.derive.names.segments import Segments
+from peerd.derive.objects.generation import Generation
+from peerd.derive.objects.istiod_limits import LostFields, MisreadPolicies, SidecarCallers
+from peerd.derive.objects.placement import Placement
 from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import UnlistedDomains
 from peerd.derive.problems import fault, keyed

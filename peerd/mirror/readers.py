@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from peerd.derive.generated.istiod_flags import has_istiods_labels
+from peerd.derive.objects.istiod_flags import has_istiods_labels
 from peerd.mirror.kubeconfigs import Entry
 from peerd.mirror.secret import REPORT, Report
 from peerd.model.changes import ObjectChange

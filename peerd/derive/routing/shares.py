@@ -35,7 +35,7 @@ class Plan(Record, frozen=True):
     routes: dict[str, ClusterRoute]  # of the candidates, by peer
     # It is not enough to leave clusters out. The endpoints need weights, and no preference may come first.
     weighted: bool
-    # The peers that are next in line, if all candidates are behind gateways (generated/standby_endpoints.py).
+    # The peers that are next in line, if all candidates are behind gateways (objects/standby_endpoints.py).
     reserves: frozenset[str] = frozenset()
 
 

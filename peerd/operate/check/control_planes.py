@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from peerd.derive.generated.istiod_flags import istiod_flags, needed_flags
+from peerd.derive.objects.istiod_flags import istiod_flags, needed_flags
 from peerd.model.diagnostic import Level
 from peerd.model.generated import IstiodFlags
 from peerd.model.istio_faults import advice

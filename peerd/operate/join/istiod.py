@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from peerd.derive.generated.istiod_flags import flag_problem, needed_flags
+from peerd.derive.objects.istiod_flags import flag_problem, needed_flags
 from peerd.model.documents import write_yaml
 from peerd.model.kube.core import DeployedContainer
 from peerd.model.mode import RunMode

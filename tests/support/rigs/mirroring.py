@@ -3,7 +3,7 @@
 import base64
 from contextlib import asynccontextmanager
 
-from peerd.derive.generated.istiod_flags import installed_flags
+from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.model.mode import RunMode
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.fakes.balancer import Balancer

@@ -6,7 +6,7 @@ from functools import partial
 import msgspec
 import pytest
 
-from peerd.derive.generated.istiod_flags import installed_flags, istiod_flags
+from peerd.derive.objects.istiod_flags import installed_flags, istiod_flags
 from peerd.model.changes import IstiodChange, UptakeChange
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode

@@ -3,8 +3,8 @@
 import msgspec
 import pytest
 
-from peerd.derive.generated.istiod_flags import istiod_flags
-from peerd.derive.generated.istiod_limits import check_flags
+from peerd.derive.objects.istiod_flags import istiod_flags
+from peerd.derive.objects.istiod_limits import check_flags
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode

@@ -1,6 +1,6 @@
 """Objects for a bare API server, where no controller makes EndpointSlices or the Pods of a Gateway."""
 
-from peerd.derive.generated.istiod_flags import installed_flags
+from peerd.derive.objects.istiod_flags import installed_flags
 from peerd.model.mode import RunMode
 from peerd.operate.trees import Tree
 from tests.support.apiserver import ApiServer

@@ -7,12 +7,12 @@ only while there are none. In mode addon it only adds the weights that a mirror 
 
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.generated.placement import Placement
-from peerd.derive.generated.service_entries import PROTOCOLS, Target
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.generated_names import LOCAL, label_value, private_selector, service_entry_name
 from peerd.derive.names.global_names import GlobalName
+from peerd.derive.objects.placement import Placement
+from peerd.derive.objects.service_entries import PROTOCOLS, Target
 from peerd.derive.problems import keyed
 from peerd.derive.routing.decision import Routing
 from peerd.model.address import Workload

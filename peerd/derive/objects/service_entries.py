@@ -8,7 +8,6 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.generated.placement import Place, Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
 from peerd.derive.names.generated_names import (
@@ -22,6 +21,7 @@ from peerd.derive.names.generated_names import (
 from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
+from peerd.derive.objects.placement import Place, Placement
 from peerd.derive.problems import keyed
 from peerd.derive.routing.shares import Plan
 from peerd.model import keys

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 import msgspec
 
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.generated.placement import Placement
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.mirrors.pod_counts import most_pods
+from peerd.derive.objects.placement import Placement
 from peerd.derive.problems import keyed
 from peerd.derive.routing.shares import Plan
 from peerd.derive.routing.steering_policies import SteeringPolicy

@@ -3,22 +3,22 @@
 from typing import Any
 
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.generated.addon_limits import AddonLimits
-from peerd.derive.generated.global_detours import GlobalDetours
-from peerd.derive.generated.istiod_limits import check_flags, check_takeover
-from peerd.derive.generated.istiod_weights import IstiodWeights
-from peerd.derive.generated.local_name_entries import LocalNameEntries
-from peerd.derive.generated.peer_entries import PeerEntries
-from peerd.derive.generated.placement import Placement
-from peerd.derive.generated.remote_sidecars import RemoteSidecars
-from peerd.derive.generated.service_entries import GeneratedServices, Target
-from peerd.derive.generated.service_imports import ServiceImports
-from peerd.derive.generated.standby_endpoints import StandbyEndpoints
-from peerd.derive.generated.waypoint_loops import WaypointLoops
-from peerd.derive.generated.workload_entries import GeneratedWorkloads
 from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.mirrors.mirrors import Mirrors
 from peerd.derive.names.segments import Segments
+from peerd.derive.objects.addon_limits import AddonLimits
+from peerd.derive.objects.global_detours import GlobalDetours
+from peerd.derive.objects.istiod_limits import check_flags, check_takeover
+from peerd.derive.objects.istiod_weights import IstiodWeights
+from peerd.derive.objects.local_name_entries import LocalNameEntries
+from peerd.derive.objects.peer_entries import PeerEntries
+from peerd.derive.objects.placement import Placement
+from peerd.derive.objects.remote_sidecars import RemoteSidecars
+from peerd.derive.objects.service_entries import GeneratedServices, Target
+from peerd.derive.objects.service_imports import ServiceImports
+from peerd.derive.objects.standby_endpoints import StandbyEndpoints
+from peerd.derive.objects.waypoint_loops import WaypointLoops
+from peerd.derive.objects.workload_entries import GeneratedWorkloads
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.weights import Weights
 from peerd.model.address import Workload

@@ -9,12 +9,12 @@ from msgspec.structs import replace
 
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.generated.remote_sidecars import RemoteSidecars
-from peerd.derive.generated.service_entries import Target
-from peerd.derive.generated.waypoint_loops import WaypointLoops
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.generated_names import workload_entry_name
+from peerd.derive.objects.remote_sidecars import RemoteSidecars
+from peerd.derive.objects.service_entries import Target
+from peerd.derive.objects.waypoint_loops import WaypointLoops
 from peerd.model import keys
 from peerd.model.address import IPFamilies, Locality, NamespacedHostname, Workload, WorkloadStatus, ip_text
 from peerd.model.bridge import Way

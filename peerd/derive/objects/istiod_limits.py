@@ -3,13 +3,13 @@
 from collections.abc import Iterable
 
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.generated.istiod_flags import needed_flags
 from peerd.derive.given import Given
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.objects.istiod_flags import needed_flags
 from peerd.derive.policy.several_uris import find_misread_rules
 from peerd.derive.problems import keyed
 from peerd.model.address import Workload
