@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test quick test-newest test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
+.PHONY: help install demo test quick test-newest test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real game-day lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -88,6 +88,10 @@ test-real: $(STAMP)  ## make faults in three real clusters: CONTEXTS=east,west,n
 		PEERD_TEST_ISTIOD=$(ISTIOD) PEERD_TEST_NEW_IMAGE=$(NEW_IMAGE) PEERD_TEST_OLD_IMAGE=$(OLD_IMAGE) \
 		PEERD_TEST_JOIN=$(JOIN) PEERD_TEST_NEXT_ISTIOD="$(NEXT_ISTIOD)" PEERD_TEST_ENTRIES_IMAGE=$(ENTRIES_IMAGE) \
 		$(BIN)/pytest tests/real --verbose --capture=no -k "$(ONLY)"
+
+game-day:  ## random faults under calls in three joined clusters: JOIN=a,b,c NEW_IMAGE=…; SEED=n MINUTES=30 HOP=on PROBES=off
+	PEERD_TEST_MINUTES=$(or $(MINUTES),30) PEERD_TEST_SEED=$$SEED PEERD_TEST_HOP=$(HOP) PEERD_TEST_PROBES=$(PROBES) \
+		$(MAKE) --no-print-directory test-real ONLY=test_a_game_day
 
 # These tests mostly compute, so one process runs them. The other tests start programs and wait for them.
 ALONE := tests/unit tests/simulation tests/promises tests/fuzz

@@ -2,6 +2,7 @@
 
 import math
 import time
+from bisect import bisect_left
 from collections import Counter
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
@@ -34,6 +35,10 @@ class Calls(list[Call]):
     def answered_by(self, cluster):
         return Calls(call for call in self if call.answer == cluster.context)
 
+    def answering(self):
+        """Return the contexts of the clusters that answered."""
+        return {call.answer.split()[0] for call in self if call.answer}
+
     def share(self, cluster):
         return len(self.answered_by(cluster)) / len(self)
 
@@ -54,9 +59,10 @@ class Caller:
         self._stream = stream
         self._since = -math.inf
 
-    def calls(self):
+    def calls(self, start=-math.inf):
         """Return the calls that have ended. Once the caller has stopped, these are all calls."""
-        ours = (line for line in self._program.lines if line.get("stream") == self._stream)
+        first = bisect_left(self._program.lines, start, key=lambda line: self._program.our_time(line["now"]))
+        ours = (line for line in self._program.lines[first:] if line.get("stream") == self._stream)
         lines = sorted(ours, key=lambda line: line["began"])
         calls = (
             Call(
@@ -67,7 +73,7 @@ class Caller:
             )
             for each in lines
         )
-        return Calls(calls).between(self._since)
+        return Calls(calls).between(max(start, self._since))
 
     def warm_up(self, clusters):
         """Wait until all *clusters* answer and no call fails. Earlier calls do not count."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from tests.real import istio
-from tests.real.clusters import FOR_TESTS, NAMESPACE, SYSTEM, until
+from tests.real.clusters import FOR_TESTS, NAMESPACE, SYSTEM, conditions, until
 from tests.real.pods import OUTSIDE_MESH, named, pod_spec, running
 
 VANISH = "--jump DROP"
@@ -54,7 +54,7 @@ def cut_off_from_istiod(cluster, other):
     istiods = other.items("pod", "--selector=app=istiod", namespace=SYSTEM)
     host = urlsplit(istio.api_server(cluster)["server"]).hostname
     rules = [f"OUTPUT --destination {host} {VANISH}", f"INPUT --source {host} {VANISH}"]
-    with _firewall(other, [(pod, rules) for pod in istiods], 300), vanished(cluster, gateways) as fault:
+    with _firewall(other, [(pod, rules) for pod in istiods]), vanished(cluster, gateways) as fault:
         yield fault
 
 
@@ -86,7 +86,7 @@ def vanished(cluster, pods):
 
 def silent(cluster, pods):
     """Drop all packets of *pods*, as when their node dies."""
-    return _firewall(cluster, [(pod, [f"INPUT {VANISH}", f"OUTPUT {VANISH}"]) for pod in pods], 300)
+    return _firewall(cluster, [(pod, [f"INPUT {VANISH}", f"OUTPUT {VANISH}"]) for pod in pods])
 
 
 def api_server_away(cluster, pods):
@@ -125,19 +125,56 @@ def _ports(services):
     return {number for number in numbers if isinstance(number, int)}
 
 
-@contextmanager
-def _firewall(cluster, plan, seconds=180, delay=0):
+def _firewall(cluster, plan, seconds=300, delay=0):
     """Set rules inside Pods. *plan* has pairs of a Pod and its rules."""
     nodes = defaultdict(list)
     for pod, rules in plan:
         families = ["ip6tables" if ":" in each["ip"] else "iptables" for each in pod["status"]["podIPs"]]
         order = {"uid": pod["metadata"]["uid"], "families": families, "rules": rules}
         nodes[pod["spec"]["nodeName"]].append(order)
+    return _made(
+        cluster, "firewall", {node: {"pods": pods, "delay": delay} for node, pods in nodes.items()}, seconds
+    )
+
+
+def frozen(cluster, pod):
+    """Stop the processes of a Pod. Its ports still accept connections."""
+    return _signalled(cluster, pod, "SIGSTOP")
+
+
+@contextmanager
+def killed(cluster, pod):
+    """Kill the processes of a Pod. Enter when the kubelet has started them again, and they are ready."""
+
+    def is_back():
+        now = cluster.get("pod", pod["metadata"]["name"], pod["metadata"]["namespace"])
+        return (
+            set(_containers(now)).isdisjoint(_containers(pod))
+            and conditions(now)["Ready"]["status"] == "True"
+        )
+
+    with _signalled(cluster, pod, "SIGKILL") as fault:
+        until(is_back, f"{pod['metadata']['name']} in {cluster} is back")
+    yield fault
+
+
+def _containers(pod):
+    return [status["containerID"].rpartition("/")[2] for status in pod["status"]["containerStatuses"]]
+
+
+def _signalled(cluster, pod, signal):
+    orders = {"containers": _containers(pod), "signal": signal}
+    return _made(cluster, "interrupt", {pod["spec"]["nodeName"]: orders}, 300)
+
+
+@contextmanager
+def _made(cluster, name, nodes, seconds):
+    """Let the program *name* make a fault. *nodes* has its orders for each node."""
     with ExitStack() as stack:
         # All Pods start first, so that the fault begins on all nodes at the same time.
-        programs = [stack.enter_context(_on_node(cluster, "firewall", node)) for node in nodes]
-        for program, pods in zip(programs, nodes.values(), strict=True):
-            program.order(seconds, pods=pods, delay=delay)
+        programs = [stack.enter_context(_on_node(cluster, name, node)) for node in nodes]
+        for program, orders in zip(programs, nodes.values(), strict=True):
+            program.order(seconds, **orders)
         fault = Fault(
             began=min(each.our_time(each.first_line()["began"]) for each in programs),
             complete=max(each.our_time(each.first_line()["complete"]) for each in programs),

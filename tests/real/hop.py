@@ -1,9 +1,10 @@
 """Turns a local hop on and off, and watches open connections."""
 
+import json
 from contextlib import contextmanager
 
 from peerd.model.keys import LOCAL_HOP
-from tests.real.clusters import GATEWAYS, until
+from tests.real.clusters import GATEWAYS, SYSTEM, until
 from tests.real.pods import pod_spec, running
 
 
@@ -19,6 +20,20 @@ def set_hop(cluster, value):
     cluster.kubectl("annotate", "--overwrite", GATEWAYS, meta["name"], change, namespace=meta["namespace"])
     until(lambda: has_port() == bool(value), "peerd has changed the gateway's Deployment")
     cluster.settle(gateway)
+
+
+@contextmanager
+def hop_in_use(cluster):
+    def is_used():
+        gateways = cluster.items(GATEWAYS, namespace=SYSTEM)
+        return "calls go directly" not in json.dumps(gateways)
+
+    try:
+        set_hop(cluster, "true")
+        until(is_used, "the hop gets calls")
+        yield
+    finally:
+        set_hop(cluster, "")
 
 
 @contextmanager

@@ -116,6 +116,7 @@ def join_share_and_leave(operator, clusters, options=""):
         plan = follow(operator, ADD, "Join the clusters", options).partition("Carry out this plan?")[0]
         assert west.context in follow(operator, ADD, "Share a Service").splitlines()
         shop.expect(east, [(REVIEWS, "/", {}), (REVIEWS, "/admin", {})], [200, 403])
+        shop.expect_routed(east, "reviews", [west.context])
         east.kubectl("label", "service", "reviews", "istio.io/use-waypoint-")  # now ztunnel calls west
         time.sleep(3)
         shop.expect(east, [(REVIEWS, "/", {}), (REVIEWS, "/admin", {})], [200, 403])
@@ -199,6 +200,8 @@ def test_from_remote_secrets_to_peerd_and_back(with_secrets, operator):
         follow(operator, REPLACE, "Move the next cluster")
         assert secrets() == [0, 0]
         time.sleep(10)
+        shop.expect_routed(east, "reviews", [west.context])
+        shop.expect_routed(west, "ratings", [east.context])
         operator.run(CHECK)
         follow(operator, REPLACE, "Go back")
         until(

@@ -1,15 +1,18 @@
 """Calls and checks for the changes that a team makes long after `join`."""
 
 import asyncio
+import json
 import time
-from base64 import b64decode
+from base64 import b64decode, b64encode
+from pathlib import Path
+from tempfile import mkdtemp
 
 from peerd.identity import ca_create
 from peerd.identity.ca_bundle import load_bundle
 from peerd.transport.tls import client_context
 from tests.real.clusters import SYSTEM
 from tests.real.joined.streams import Stream, contexts
-from tests.real.joined.team import LOCAL, REMOTE
+from tests.real.joined.team import COMMON_ROOT, LOCAL, REMOTE
 from tests.real.with_istiod import shop
 
 HBONE, PEERS = 15008, 15012
@@ -38,6 +41,22 @@ def download(cluster, secret, folder):
 
 def ca_of(cluster, folder):
     return load_bundle(download(cluster, "cacerts", folder), time.time())
+
+
+def refresh_volumes(cluster):
+    """A kubelet updates the volumes of a changed Pod at once, and of others within two minutes."""
+    cluster.kubectl("annotate", "pods", "--all", "--overwrite", f"test={time.time()}", namespace=SYSTEM)
+
+
+def renew_ca(team, cluster):
+    """Give a cluster a new intermediate CA under the common root, and return that CA."""
+    folder = Path(mkdtemp(dir=team.operator.folder))
+    root = ca_create.load_root(download(team.west, COMMON_ROOT, folder / "root"))
+    files = ca_create.make_cluster_ca(root, cluster.id, time.time())
+    data = {name: b64encode(text).decode() for name, text in files.items() if name != "root-cert.pem"}
+    cluster.kubectl("patch", "secret", "cacerts", "--patch", json.dumps({"data": data}), namespace=SYSTEM)
+    refresh_volumes(cluster)
+    return ca_of(cluster, folder / "ca")
 
 
 def address_of(cluster, seen_from):

@@ -27,6 +27,20 @@ class Stream(NamedTuple):
     door: str = ""
     rate: float = 5
 
+    @property
+    def answering(self):
+        return {answer.split()[0] for answer in self.answers}
+
+    @property
+    def has_status(self):
+        """Whether `Routed` describes these calls: a Pod calls an ordinary name, and other clusters answer."""
+        is_remote = self.answering - {self.cluster.context, DENIED}
+        return is_remote and not self.door and self.hosts[0] == ordinary(self.service)
+
+    @property
+    def service(self):
+        return self.hosts[0].partition(".")[0]
+
 
 def contexts(*clusters):
     return {cluster.context for cluster in clusters}
@@ -50,7 +64,7 @@ class Streams:
         self._steps = []
 
     def calls(self, start=-math.inf, end=math.inf):
-        return {title: caller.calls().between(start, end) for title, caller in self._callers.items()}
+        return {title: caller.calls(start).between(start, end) for title, caller in self._callers.items()}
 
     def at_rest(self, seconds=120):
         """Wait until each stream has had all its answers in 15 new calls, and nothing else."""
@@ -58,7 +72,7 @@ class Streams:
 
         def is_steady():
             for title in list(waiting):
-                waiting[title] = latest = Calls(self._callers[title].calls().between(began)[-15:])
+                waiting[title] = latest = Calls(self._callers[title].calls(began)[-15:])
                 if len(latest) == 15 and {call.answer for call in latest} == self.plans[title].answers:
                     del waiting[title]
             return not waiting
@@ -82,8 +96,8 @@ class Streams:
     def expect_routed(self, start):
         """Compare the status with who has answered Pods that call an ordinary name."""
         for title, calls in self.calls(start).items():
-            if title.endswith("Pod, ordinary name"):
-                expect_routed(self.plans[title].cluster, self.plans[title].hosts[0].partition(".")[0], calls)
+            if (plan := self.plans[title]).has_status:
+                expect_routed(plan.cluster, plan.service, calls)
 
     def wrong(self, start, end=math.inf):
         return {
@@ -106,7 +120,7 @@ def listed(by_title):
 
 
 @contextmanager
-def streaming(plans):
+def streaming(plans, seconds=1800):
     """Run the `Stream`s of *plans*, which has them by title."""
     with ExitStack() as stack:
 
@@ -117,16 +131,19 @@ def streaming(plans):
                 for title, plan in plans.items()
                 if plan.cluster is cluster
             }
-            program.order(1800, streams=orders)
+            program.order(seconds, streams=orders)
             program.first_line()
             return cluster, program
 
         streams = Streams(plans, dict(at_once(start, {plan.cluster for plan in plans.values()})))
         streams.at_rest()
+        for plan in plans.values():
+            if plan.has_status:
+                shop.expect_routed(plan.cluster, plan.service, plan.answering)
         yield streams
     streams.judge()
 
 
 def expect_routed(cluster, service, calls):
     """The Service's condition `Routed` must name exactly the clusters that answered *calls*."""
-    shop.expect_routed(cluster, service, {call.answer.split()[0] for call in calls if call.answer})
+    shop.expect_routed(cluster, service, calls.answering())

@@ -108,9 +108,10 @@ class Team:
         trees = at_once(lambda cluster: cluster.get("deployment", "peerd", SYSTEM), self.clusters)
         return {tree and tree["spec"]["template"]["spec"]["containers"][0]["image"] for tree in trees}
 
-    def configure(self, global_names="on", replicas=2):
+    def configure(self, global_names="on", replicas=2, probes="on"):
         def change(cluster):
-            values = f"--set-string=settings.global-names={global_names}", f"--set=replicas={replicas}"
+            settings = f"settings.global-names={global_names},settings.probe-failover={probes}"
+            values = f"--set-string={settings}", f"--set=replicas={replicas}"
             chart = ROOT / "manifests/charts/peerd"
             helm(cluster, "upgrade", "peerd", chart, f"--namespace={SYSTEM}", "--reuse-values", *values)
             cluster.settle(cluster.peerd())

@@ -1,9 +1,7 @@
 """A cluster gets a new intermediate CA, and a mesh a new root. This computer must reach the gateways."""
 
 import asyncio
-import json
 import time
-from base64 import b64encode
 
 import pytest
 
@@ -23,23 +21,19 @@ from tests.real.joined.later import (
     address_of,
     admits,
     ca_of,
-    download,
     expect_new_service,
+    refresh_volumes,
+    renew_ca,
     ten_and_ten,
 )
 from tests.real.joined.streams import Stream, contexts, streaming
-from tests.real.joined.team import COMMON_ROOT, SERVERS, istiod
+from tests.real.joined.team import SERVERS, istiod
 from tests.real.operators import ROLES
 from tests.real.with_istiod import shop
 from tests.support.builders.identities import DAY, material
 from tests.support.rigs.documented import commands
 
 pytestmark = pytest.mark.timeout(1200)
-
-
-def _refresh_volumes(cluster):
-    """A kubelet updates the volumes of a changed Pod at once, and of others within two minutes."""
-    cluster.kubectl("annotate", "pods", "--all", "--overwrite", f"test={time.time()}", namespace=SYSTEM)
 
 
 def _expect_followed(team, renewed, ca):
@@ -68,9 +62,6 @@ async def _pose_as(cluster, address, tls):
 
 def test_links_and_gateways_follow_a_new_intermediate_ca(team, tmp_path):
     east, west, north = team.clusters
-    root = ca_create.load_root(download(west, COMMON_ROOT, tmp_path / "root"))
-    files = ca_create.make_cluster_ca(root, "west", time.time())
-    data = {name: b64encode(text).decode() for name, text in files.items() if name != "root-cert.pem"}
     chosen = shop.service("chosen", shop.EVERYWHERE, SERVERS)
     chosen["metadata"]["annotations"] = {EXPORT_TO.name: west.id}
     restricted = {"west, export-to": Stream(west, [shop.ordinary("chosen")], contexts(east))}
@@ -80,11 +71,7 @@ def test_links_and_gateways_follow_a_new_intermediate_ca(team, tmp_path):
         streaming(ten_and_ten(team) | restricted) as streams,
     ):
         with streams.step("west gets a new intermediate CA"):
-            west.kubectl(
-                "patch", "secret", "cacerts", "--patch", json.dumps({"data": data}), namespace=SYSTEM
-            )
-            _refresh_volumes(west)
-            _expect_followed(team, west, renewed := ca_of(west, tmp_path / "west"))
+            _expect_followed(team, west, renewed := renew_ca(team, west))
         with streams.step("all of west's mesh restarts"):
             for workloads in ([istiod(west)], [west.ztunnel()], [west.peerd(), *west.gateways()]):
                 at_once(west.roll_out, workloads)
@@ -106,7 +93,7 @@ def test_a_mesh_moves_to_a_new_root_and_the_others_refuse_the_old_one(team, tmp_
     def run(text):
         text = text.replace("-root --contexts", "-root --force --contexts").replace("join ", "join --yes ")
         team.run(change + text.replace("east,west", ",".join(ROLES)))
-        at_once(_refresh_volumes, team.clusters)
+        at_once(refresh_volumes, team.clusters)
 
     def admitted(ca):
         return {asyncio.run(admits(address, port, material(ca))) for port in (HBONE, PEERS)}

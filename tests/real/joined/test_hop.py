@@ -8,7 +8,7 @@ import pytest
 
 from tests.real import faults, sample
 from tests.real.clusters import GATEWAYS, SYSTEM, until
-from tests.real.hop import holding, set_hop
+from tests.real.hop import holding, hop_in_use
 from tests.real.joined.many import AT_THE_DOOR, SERVICES
 from tests.real.joined.streams import DENIED, DOOR, NAMES, Stream, contexts, in_all_ways, listed, streaming
 from tests.real.joined.team import REMOTE, SERVERS
@@ -18,20 +18,6 @@ from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, ordinary
 
 pytestmark = pytest.mark.timeout(1800)
-
-
-@contextmanager
-def _hop(cluster):
-    def is_used():
-        gateways = cluster.items(GATEWAYS, namespace=SYSTEM)
-        return "calls go directly" not in json.dumps(gateways)
-
-    try:
-        set_hop(cluster, "true")
-        until(is_used, "the hop gets calls")
-        yield
-    finally:
-        set_hop(cluster, "")
 
 
 @contextmanager
@@ -96,7 +82,7 @@ def test_both_names_and_equal_waypoints_keep_their_meaning(team):
     ):
         with streaming(plans) as streams:
             with streams.step("the hop is turned on"):
-                hop.enter_context(_hop(east))
+                hop.enter_context(hop_in_use(east))
             _, without_west = _cut_off(team, streams, west)
         with streaming(with_own_pods) as streams:
             _, without_peers = _cut_off(team, streams, west, north)
@@ -127,7 +113,7 @@ def test_no_new_connection_fails_when_a_peer_is_cut_off(many, plans):
     ]
     with _served(many, "held", BEHIND_WAYPOINT, west), ExitStack() as hop, streaming(plans) as streams:
         with streams.step("the hop is turned on"):
-            hop.enter_context(_hop(east))
+            hop.enter_context(hop_in_use(east))
         for title, state in {
             "with peerd": nullcontext(),
             "without peerd": faults.peerd_stopped(east),

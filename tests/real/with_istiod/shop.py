@@ -13,6 +13,7 @@ from tests.real.pods import named, pod_spec
 GATEWAY_API = "gateway.networking.k8s.io"
 CLIENT, WAYPOINT = "client", "waypoint"
 SCOPE = "solo.io/service-scope"
+ROUTED = "peering.peerd.io/Routed"
 EVERYWHERE = {"istio.io/global": "true"}
 BEHIND_WAYPOINT = {"istio.io/use-waypoint": WAYPOINT}
 
@@ -119,18 +120,21 @@ def in_status(cluster, name, pattern):
     return until(search, f"the status of {name} in {cluster} says {pattern}", seconds=90)
 
 
+def routed_to(cluster, service):
+    """Return the ids of the clusters that a Service's condition `Routed` names."""
+    message = conditions(service).get(ROUTED, {}).get("message", "")
+    called = "".join(re.findall(" go to ([^;]+)", message)[:1]).replace("this cluster", cluster.id)
+    return {part.split()[0] for part in called.split(", ") if part}
+
+
 def expect_routed(cluster, name, contexts):
     """Wait until a Service's condition `Routed` names exactly these clusters. Without any, it is false."""
     ids, said = {Cluster(context).id for context in contexts}, {"status": "", "message": ""}
 
     def agrees():
-        said.update(conditions(cluster.get("service", name)).get("peering.peerd.io/Routed", {}))
-        called = "".join(re.findall(" go to ([^;]+)", said["message"])[:1]).replace(
-            "this cluster", cluster.id
-        )
-        return {part.split()[0] for part in called.split(", ") if part} == ids and said["status"] == str(
-            bool(ids)
-        )
+        service = cluster.get("service", name)
+        said.update(conditions(service).get(ROUTED, {}))
+        return routed_to(cluster, service) == ids and said["status"] == str(bool(ids))
 
     try:
         until(agrees, f"Routed of {name} in {cluster} names {ids}", seconds=60)

@@ -59,6 +59,7 @@ def test_a_header_match_and_a_split_hold_for_another_cluster(pair):
         shop.ready(west, "v1", "v2")
         with east.applied(shop.service("canary", EVERYWHERE)):
             _check_canary(pair, ordinary("canary"))
+            shop.expect_routed(east, "canary", [west.context])
             shop.follow_advice(west, "canary", route)
             _check_canary(pair, sample.host("canary"))
         with east.applied(*files):  # the same files in both clusters, but Pods only in west
@@ -78,6 +79,7 @@ def test_our_waypoint_routes_the_ordinary_name_to_a_cluster_without_one(pair):
         east.applied(shop.service("onward", EVERYWHERE | BEHIND_WAYPOINT), _route("onward", _to(onward=1))),
     ):
         until(lambda: _answers(east, host, 20) == {"west once": 20}, "west answers", seconds=90)
+        shop.expect_routed(east, "onward", [west.context])
         with east.applied(shop.pod("onward", "east", {"onward": "yes"})):
             expected = {"east once", "west once"} if east.mode == "addon" else {"east once"}
             until(lambda: set(_answers(east, host, 20)) == expected, "east answers", seconds=90)

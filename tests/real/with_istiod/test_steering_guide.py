@@ -30,4 +30,5 @@ def test_a_route_moves_a_tenth_and_the_policy_holds(pair):
         print(f"\n{dict(seen)}")
         assert set(seen) == {"east", "west"}
         assert 25 <= seen["west"] <= 75
+        shop.expect_routed(east, "reviews-west", [west.context])
         shop.expect(east, [(host, "/admin", {}) for host in ("reviews", "reviews-west")], [403, 403])

@@ -1,0 +1,139 @@
+"""Plays the rounds of a game day, and collects what went wrong."""
+
+import re
+import time
+from collections import defaultdict
+from contextlib import ExitStack
+
+from tests.real.clusters import SYSTEM, at_once, until
+from tests.real.joined.game_day.judge import Excuses, levels_off
+from tests.real.joined.game_day.stage import ROLLED, passes_waypoint
+from tests.real.joined.streams import listed
+from tests.real.joined.team import istiod
+from tests.real.operators import ROLES
+from tests.real.with_istiod import shop
+
+STATUS_WITHIN = 30
+_WATCHED_FOR = 6
+"""Long enough for a call to fail."""
+_MOST_CALLS = 60
+"""A cluster with a fifth of the calls gets none of so many once in 650,000 times."""
+
+
+class Day:
+    def __init__(self, team, streams, spared, *, has_hop):
+        self._team, self._streams, self._spared = team, streams, getattr(team, spared)
+        self._excuses = {
+            cluster: Excuses(role, has_hop=has_hop and cluster is team.east)
+            for cluster, role in zip(team.clusters, ROLES, strict=True)
+        }
+        self._sizes = defaultdict(list)
+        self._began = self._judged = time.monotonic()
+        self._round = 0
+        self.findings = []
+
+    def play(self, starts):
+        """Begin the events, compare the status with the calls, repair, and compare again."""
+        self._round += 1
+        print(f"\nround {self._round}: {starts}")
+        stacks = {event: ExitStack() for event in starts}
+
+        def begin(event):
+            time.sleep(starts[event])
+            fault = stacks[event].enter_context(event.kind.make(self._team, getattr(self._team, event.role)))
+            for excuses in self._excuses.values():
+                excuses.note(event, fault)
+            return fault
+
+        try:
+            faults = at_once(begin, starts)
+            time.sleep(max(0, max(fault.complete for fault in faults) + STATUS_WITHIN - time.monotonic()))
+            at_once(lambda caller: self._compare_status(caller, starts), self._team.callers)
+        finally:
+            at_once(ExitStack.close, stacks.values())
+        self._streams.at_rest(180)
+        at_once(self._await_usual_status, self._team.callers)
+        self._judge_calls(min(fault.began for fault in faults))
+        self._note_memory()
+
+    def end(self):
+        calls = self._streams.calls(self._began, self._judged).values()
+        failed = sum(len(some.failed()) for some in calls)
+        print(f"\n{self._round} rounds, {sum(map(len, calls))} calls, {failed} failed")
+        print(f"MiB in {self._spared} after each round: {listed(self._sizes)}")
+        if self._round >= 12:  # a shorter day is all warm-up
+            for pod, sizes in self._sizes.items():
+                if not levels_off(sizes):
+                    self._report(f"the memory of {pod} still grows: {sizes}")
+
+    def _report(self, text):
+        self.findings.append(f"round {self._round}: {text}")
+        print(f"\nWRONG: {text}")
+
+    def _status(self, caller):
+        """Return, for each stream, the different sets of clusters that its Services' `Routed` names."""
+        trees = {shop.ordinary(tree["metadata"]["name"]): tree for tree in caller.items("services")}
+        contexts = {cluster.id: cluster.context for cluster in self._team.clusters}
+        return {
+            title: {frozenset(map(contexts.get, shop.routed_to(caller, trees[host]))) for host in plan.hosts}
+            for title, plan in self._streams.plans.items()
+            if plan.cluster is caller and plan.has_status
+        }
+
+    def _compare_status(self, caller, events):
+        """Compare `Routed` with the next calls. A cluster that returns meanwhile is a new change."""
+        began = time.monotonic()
+        if self._excuses[caller].follows_from(began) > began:
+            return
+        before = self._status(caller)
+
+        def has_enough(title):
+            calls = self._streams.calls(began)[title]
+            return len(calls) >= _MOST_CALLS or calls.answering() >= set().union(*before[title])
+
+        time.sleep(_WATCHED_FOR)
+        until(lambda: all(map(has_enough, before)), "enough calls have ended")
+        seen = self._streams.calls(began)
+        out = {getattr(self._team, event.role).context for event in events if event.kind.takes_out}
+        if caller is self._team.east and out & seen[ROLLED].answering():
+            self._report(f"{out} still answers: {seen[ROLLED]}")
+        if any(event.kind.stops_status and getattr(self._team, event.role) is caller for event in events):
+            return
+        for title, said in before.items():
+            if said != {answering := frozenset(seen[title].answering())}:
+                is_returning = all(clusters <= answering for clusters in said)
+                if not (is_returning and self._comes_to_say(caller, {title: answering})):
+                    self._report(f"{title}: Routed names {said}, but there were {seen[title]}")
+
+    def _await_usual_status(self, caller):
+        plans = self._streams.plans.items()
+        usual = {title: plan.answering for title, plan in plans if plan.cluster is caller and plan.has_status}
+        if not self._comes_to_say(caller, usual):
+            self._report(f"calls are as usual, but Routed in {caller} names {self._status(caller)}")
+
+    def _comes_to_say(self, caller, answering):
+        end = time.monotonic() + STATUS_WITHIN
+        while time.monotonic() < end:
+            said = self._status(caller)
+            if all(said[title] == {frozenset(clusters)} for title, clusters in answering.items()):
+                return True
+            time.sleep(3)
+        return False
+
+    def _judge_calls(self, began):
+        start, self._judged = self._judged, time.monotonic() - _WATCHED_FOR
+        for title, calls in self._streams.wrong(start, self._judged).items():
+            plan = self._streams.plans[title]
+            print(f"  {title}, from {calls[0].began - began:.1f} to {calls[-1].began - began:.1f} s: {calls}")
+            if bad := self._excuses[plan.cluster].unexcused(calls, passes_waypoint=passes_waypoint(plan)):
+                self._report(f"{title}: {bad}")
+
+    def _note_memory(self):
+        cluster = self._spared
+        for pod in (*cluster.pods(cluster.peerd()), *cluster.pods(istiod(cluster))):
+            name = pod["metadata"]["name"]
+            page = cluster.kubectl(
+                "get", f"--raw=/api/v1/namespaces/{SYSTEM}/pods/{name}:15014/proxy/metrics"
+            )
+            size = re.search(r"^process_resident_memory_bytes (.+)$", page, re.MULTILINE)[1]
+            self._sizes[name].append(round(float(size) / 2**20))

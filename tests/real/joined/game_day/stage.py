@@ -1,0 +1,71 @@
+"""The Services of a game day, and its steady calls."""
+
+from contextlib import ExitStack, contextmanager
+
+from tests.real import sample
+from tests.real.clusters import at_once
+from tests.real.joined.many import until_all_answer
+from tests.real.joined.streams import DENIED, DOOR, Stream, contexts
+from tests.real.joined.team import SERVERS
+from tests.real.joined.waypoints import guarded, waypoints
+from tests.real.with_istiod import shop
+from tests.real.with_istiod.shop import EVERYWHERE, ordinary
+
+ROLLED = "rolled"
+"""Has a Deployment in each cluster."""
+GUARDED = "guarded"
+"""Has Pods, a waypoint and a DENY in each cluster."""
+ABROAD = "abroad"
+"""Has these only in west and north."""
+FAR = [f"far{number}" for number in range(97)]
+"""These have Pods in west and north."""
+_AT_THE_DOOR = FAR[::12]
+
+
+def _objects(*, is_east):
+    yield shop.service(ROLLED, EVERYWHERE, {"app": "server"})
+    yield from guarded(GUARDED)
+    if is_east:
+        yield from (shop.service(name, EVERYWHERE) for name in (ABROAD, *FAR))
+        yield shop.ingress(*map(ordinary, (ABROAD, *_AT_THE_DOOR)), name="game")
+    else:
+        yield from guarded(ABROAD)
+        yield from (shop.service(name, EVERYWHERE, SERVERS) for name in FAR)
+
+
+@contextmanager
+def staged(team):
+    def install(cluster):
+        sample.install(cluster, 1, [])
+        stack.callback(sample.install, cluster, 0, [])
+        stack.enter_context(cluster.applied(*_objects(is_east=cluster is team.east)))
+
+    with waypoints(team.clusters), ExitStack() as stack:
+        at_once(install, team.clusters)
+        until_all_answer(team.east, [name(service) for name in (ordinary, sample.host) for service in FAR])
+        yield
+
+
+def steady_calls(team):
+    """14 new connections a second."""
+    east, west, north = team.clusters
+    far = Stream(east, list(map(ordinary, FAR)), contexts(west, north), rate=2)
+    rolled = Stream(east, [ordinary(ROLLED)], contexts(*team.clusters), rate=2)
+    equal = Stream(east, [ordinary(GUARDED)], {f"{cluster} passed" for cluster in team.clusters}, rate=2)
+    abroad = Stream(east, [ordinary(ABROAD)], {f"{west} passed", f"{north} passed"}, rate=1)
+    forbidden = {"path": "/admin", "answers": {DENIED}, "rate": 1}
+    return {
+        "far": far,
+        "far, global name": far._replace(hosts=list(map(sample.host, FAR)), rate=1),
+        "far, ingress": far._replace(hosts=list(map(ordinary, _AT_THE_DOOR)), door=DOOR, rate=2),
+        ROLLED: rolled,
+        f"{ROLLED}, from north": rolled._replace(cluster=north),
+        GUARDED: equal,
+        f"{GUARDED}, /admin": equal._replace(**forbidden),
+        ABROAD: abroad,
+        f"{ABROAD}, ingress, /admin": abroad._replace(door=DOOR, **forbidden),
+    }
+
+
+def passes_waypoint(stream):
+    return stream.hosts[0] in {ordinary(GUARDED), ordinary(ABROAD)}

@@ -1,0 +1,63 @@
+"""The game day's judge excuses only what the manual does, and its seeds draw every kind of event."""
+
+import itertools
+import random
+
+import pytest
+
+from tests.real.calls import Call
+from tests.real.faults import Fault
+from tests.real.joined.game_day.events import KINDS, Event, draw_rounds
+from tests.real.joined.game_day.judge import Excuses, documented_costs, levels_off
+
+CUT = "west", "a peer's packets vanish", 100, 200
+WAYPOINT = "west", "the only waypoint is killed", 100, 130
+
+
+def _excused(events, *, answer="", has_hop=False, passes_waypoint=False):
+    """East begins a call each second, which goes wrong a second later. Return the first and last excused."""
+    excuses, kinds = Excuses("east", has_hop=has_hop), {kind.title: kind for kind in KINDS}
+    for role, title, began, repaired in events:
+        excuses.note(Event(kinds[title], role), Fault(began, began, repaired))
+    calls = [Call(second, answer, "" if answer else "timed out", 1) for second in range(400)]
+    excused = sorted(set(calls) - set(excuses.unexcused(calls, passes_waypoint=passes_waypoint)))
+    return (excused[0].began, excused[-1].began) if excused else None
+
+
+def test_the_manual_has_a_row_for_each_kind():
+    assert documented_costs().keys() == {kind.title for kind in KINDS}
+
+
+@pytest.mark.parametrize(
+    ("events", "options", "span"),
+    [
+        ([CUT], {}, (99, 110)),
+        ([CUT], {"has_hop": True}, (99, 100)),
+        ([CUT], {"answer": "west"}, None),
+        ([("east", "peerd rolls", 100, 130)], {}, None),
+        ([("east", "all replicas of peerd stop", 100, 130)], {}, None),
+        ([CUT, ("east", "the API server is away", 90, 200)], {}, (99, 110)),
+        ([CUT, ("east", "istiod is killed", 105, 120)], {}, (99, 145)),
+        ([CUT, ("east", "istiod is killed", 115, 120)], {}, (99, 110)),
+        ([CUT, ("north", "istiod is killed", 105, 120)], {}, (99, 110)),
+        ([CUT, ("east", "all replicas of peerd stop", 90, 200)], {}, (99, 210)),
+        ([WAYPOINT], {"passes_waypoint": True}, (99, 140)),
+        ([WAYPOINT], {}, None),
+    ],
+)
+def test_which_calls_are_excused(events, options, span):
+    assert _excused(events, **options) == span
+
+
+def test_a_leak_does_not_level_off():
+    assert levels_off([100, 140, 150, 152, 151, 155, 190, 154, 156])
+    assert not levels_off(list(range(100, 200, 5)))
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_seed_draws_the_same_day_with_all_kinds_and_some_pairs(seed):
+    day, again = (list(itertools.islice(draw_rounds(random.Random(seed), "east"), 18)) for _ in range(2))
+    assert day == again
+    assert {event.kind for starts in day for event in starts} == set(KINDS)
+    assert set(map(len, day)) == {1, 2}
+    assert "east: peerd rolls" not in repr(day)
