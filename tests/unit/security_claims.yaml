@@ -1,7 +1,21 @@
-# The tests that would fail if a statement of SECURITY.md were untrue, or the reason why it needs none.
+# The tests that would fail if a statement of SECURITY.md or docs/reference/threat-model.md were untrue,
+# or the reason why it needs none.
 # Each paragraph, list item and table row there ends with its id, as in <!-- ca-key -->.
+# A promise repeats the id of its rule. What "says what is not protected" must stand among the known weaknesses.
 # If you change a statement, check its tests.
 reporting: advice, or how to report
+model-link: a pointer
+addon-certificates: says which statements apply
+addon-tenants: says which statements apply
+addon-policies: says which statements apply
+addon-mirrors: says which statements apply
+addon-common: says which statements apply
+addon-others: says which statements apply
+served-policies: says which statements apply
+token-gaps: says what is not protected
+policy-gaps: says what is not protected
+hop-gaps: says what is not protected
+every-certificate: introduces the next statements
 claims-file:
   - tests/unit/test_security_page.py::test_each_statement_is_covered_by_a_test
 ca-key:
@@ -79,7 +93,7 @@ no-keys-served:
   - tests/unit/identity/test_authorisation.py::test_no_caller_may_read_secrets
 refusal-text:
   - tests/unit/identity/test_authentication.py::test_a_caller_without_a_valid_token_is_refused
-loopback-callers: says what is not protected
+loopback-callers: it describes Kubernetes
 forwarded-requests:
   - tests/unit/identity/test_access.py::test_a_proxy_in_our_pod_does_not_open_the_page_to_others
   - tests/unit/identity/test_access.py::test_everybody_else_needs_a_token
@@ -165,7 +179,7 @@ inventory-scope:
   - tests/unit/inventories/test_aws_answers.py::test_a_bad_tag_is_named_and_harms_nothing
 oldest-entry:
   - tests/unit/derive/test_export_to.py::test_an_export_to_that_differs_from_what_ztunnels_do_is_reported
-tenant-gaps: a limit, not a promise
+tenant-gaps: says what is not protected
 added-names:
   - tests/unit/derive/test_closed_names.py::test_a_later_policy_closes_the_global_name_until_it_has_the_second_target
   - tests/unit/derive/test_closed_names.py::test_a_rule_that_refuses_only_the_ordinary_name_closes_the_global_one
@@ -180,7 +194,7 @@ selected-entries:
   - tests/unit/derive/test_hostile_peer.py::test_in_mode_addon_a_peer_joins_no_service_that_it_does_not_export
 mirror-key: it says what an attacker can do
 mirror-trust: it describes istiod
-mirror-gaps: it says what is not protected
+mirror-gaps: says what is not protected
 mirror-port:
   - tests/unit/mirror/test_mirror_api.py::test_only_reading_with_the_token_is_allowed
 mirror-reviews:
@@ -353,7 +367,7 @@ one-way-gaps:
 shared-domain: says what is not protected
 shared-signing: says what is not protected
 shared-accounts: says what is not protected
-shared-control-plane: says what is not protected
+shared-control-plane: introduces the next statements
 pinned-issuer:
   - tests/integration/test_peer_identity.py::test_in_a_shared_trust_domain_the_pinned_issuer_tells_clusters_apart
 succession-key:

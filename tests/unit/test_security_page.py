@@ -1,7 +1,8 @@
-"""SECURITY.md agrees with this version: listeners, settings, roles, refusals and files."""
+"""SECURITY.md and the threat model agree with this version: listeners, settings, roles, refusals and files."""
 
 import ast
 import re
+from collections import Counter
 from functools import cache
 from pathlib import Path
 
@@ -14,32 +15,36 @@ from peerd.model.config import SETTINGS
 from peerd.model.key import KEYS
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "SECURITY.md").read_text("utf-8")
+MODEL = (ROOT / "docs/reference/threat-model.md").read_text("utf-8")
+PROMISES, _, WEAKNESSES = (ROOT / "SECURITY.md").read_text("utf-8").partition("## Known weaknesses\n")
+BOTH = MODEL + PROMISES + WEAKNESSES
+ID = re.compile(r"<!-- ([a-z0-9-]+) -->")
 
 
-@pytest.mark.parametrize("flag", sorted(set(re.findall(r"`--([a-z-]+)", PAGE))))
+@pytest.mark.parametrize("flag", sorted(set(re.findall(r"`--([a-z-]+)", BOTH))))
 def test_every_setting_it_names_exists(flag):
     assert flag in {setting.name for setting in SETTINGS}
 
 
 @pytest.mark.parametrize("listener", [setting.name for setting in SETTINGS if setting.kind == "address"])
 def test_every_listener_is_in_the_threat_model(listener):
-    assert f"| `--{listener}`" in PAGE
+    assert f"| `--{listener}`" in MODEL
 
 
 @pytest.mark.parametrize("role", Role, ids=lambda role: role.name)
 def test_every_role_of_the_table_is_described(role):
-    assert f"*{role.name.lower()}*" in PAGE
+    assert f"*{role.name.lower()}*" in MODEL
 
 
-@pytest.mark.parametrize("path", sorted(set(re.findall(r"\]\(([^)#]+)\)|`((?:tests|peerd)/[\w/.]+)`", PAGE))))
+@pytest.mark.parametrize("path", sorted(set(re.findall(r"`((?:tests|peerd)/[\w/.]+)`", BOTH))))
 def test_every_file_it_points_at_exists(path):
-    assert (ROOT / (path[0] or path[1])).exists()
+    """The build of the site checks the links."""
+    assert (ROOT / path).exists()
 
 
 def test_the_text_of_a_refusal_and_the_annotation_are_the_real_ones():
-    assert f"`{REFUSAL}`" in PAGE
-    assert "`peering.peerd.io/issuer-sha256`" in PAGE
+    assert f"`{REFUSAL}`" in MODEL
+    assert "`peering.peerd.io/issuer-sha256`" in MODEL
     assert "peering.peerd.io/issuer-sha256" in KEYS
 
 
@@ -47,19 +52,32 @@ CLAIMS = yaml.safe_load((ROOT / "tests/unit/security_claims.yaml").read_text("ut
 TESTS = {name for tests in CLAIMS.values() if isinstance(tests, list) for name in tests}
 
 
-def _statements():
+def _statements(page):
     """Yield each list item, table row and paragraph."""
-    for block in re.split(r"\n\s*\n", PAGE):
-        if not block.startswith("#"):
+    for block in re.split(r"\n\s*\n", page):
+        if not block.startswith(("#", "See also [")):
             parts = block.splitlines()[2:] if block.startswith("|") else re.split(r"(?m)^- ", block)
             yield from filter(None, parts)
 
 
 def test_each_statement_is_covered_by_a_test():
-    ids = {text: re.findall(r"<!-- ([a-z0-9-]+) -->", text) for text in _statements()}
-    assert [text for text, found in ids.items() if len(found) != 1] == [], "each statement needs one id"
-    assert sorted(key for (key,) in ids.values()) == sorted(CLAIMS)
+    statements = [*_statements(MODEL), *_statements(PROMISES)]
+    assert [text for text in statements if len(ID.findall(text)) != 1] == [], "each statement needs one id"
+    assert [key for key, count in Counter(ID.findall(MODEL + WEAKNESSES)).items() if count > 1] == []
+    assert set(ID.findall(BOTH)) == set(CLAIMS)
     assert [key for key, tests in CLAIMS.items() if not tests] == []
+
+
+def test_each_promise_is_a_tested_rule_of_the_threat_model():
+    tested = {key for key in ID.findall(MODEL) if isinstance(CLAIMS[key], list)}
+    promised = set(ID.findall(PROMISES.partition("\n- ")[2]))
+    assert promised
+    assert promised <= tested
+
+
+def test_all_that_is_not_protected_stands_among_the_known_weaknesses():
+    gaps = {key for key, reason in CLAIMS.items() if reason == "says what is not protected"}
+    assert set(ID.findall(WEAKNESSES)) == gaps
 
 
 @cache
