@@ -1,4 +1,4 @@
-"""SECURITY.md and the threat model agree with this version: listeners, settings, roles, refusals and files."""
+"""SECURITY.md and the threat model agree with this version, and name a test for each rule."""
 
 import ast
 import re
