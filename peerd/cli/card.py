@@ -19,7 +19,7 @@ async def card(session: Session, *, contexts: tuple[str, ...], output: str) -> N
     """Print what other clusters need to know to link to this one.
 
     The output contains no secrets. Give it to operators who have no access to this cluster. They pass it to
-    `peerd multicluster link --peer FILE`, or to `peerd join --peer FILE`.
+    `peerd join --peer FILE`, or to `peerd multicluster link --peer FILE`.
     """
     for cluster in await session.open(contexts):
         with session.attempt():

@@ -11,7 +11,7 @@ import click
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from peerd.cli.contexts import FINDINGS, Names, Session, with_session
+from peerd.cli.contexts import Names, Session, with_session
 from peerd.cli.parameters import NonEmptyPath, Text, UserPath
 from peerd.cli.terminal import say
 from peerd.identity import ca_create, ca_rotate, local_tokens, own_certificate, pem
@@ -20,6 +20,7 @@ from peerd.identity.ca_create import AlreadyThereError
 from peerd.identity.rotation import Obstacle, before_removal, before_signing
 from peerd.model import forms
 from peerd.model.printable import printable
+from peerd.operate.errors import FINDINGS
 from peerd.operate.roots import obstacles
 from peerd.transport.tls import extension, is_ca, public_key_sha256
 

@@ -7,13 +7,14 @@ from pathlib import Path
 
 import click
 
-from peerd.cli.contexts import FINDINGS, NOT_ASKED, Names, Session, contexts_option, with_session
+from peerd.cli.contexts import Names, Session, contexts_option, with_session
 from peerd.cli.parameters import Duration, UserPath, choice
 from peerd.cli.terminal import fail, say, say_json
 from peerd.model.diagnostic import Level
 from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import DIALS, IDS
 from peerd.operate.check.gather import gather_all
+from peerd.operate.errors import FINDINGS, NOT_ASKED
 
 _EXAMPLES = """\b
 Examples:

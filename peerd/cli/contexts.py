@@ -17,13 +17,7 @@ from peerd.kube.kubeconfig import CredentialsError
 from peerd.model import forms
 from peerd.operate.clusters import Cluster, open_clusters
 from peerd.operate.control_plane import PageError
-from peerd.operate.errors import NotDoneError, explain
-
-FINDINGS = 1
-"""Exit code: the command found problems, or did not succeed."""
-
-NOT_ASKED = 3
-"""Exit code: a cluster could not be reached, and nothing worse was found."""
+from peerd.operate.errors import NOT_ASKED, NotDoneError, explain
 
 kubeconfig_option = click.option(
     "--kubeconfig",
@@ -118,7 +112,7 @@ class Session(AsyncExitStack):
             yield
         except NotDoneError as error:
             say(f"peerd: error: {error}", error=True)
-            self.codes.append(FINDINGS)
+            self.codes.append(error.exit_code)
         except (ApiError, ApiUnreachableError, PageError) as error:
             say(f"peerd: error: {explain(error)}", error=True)
             self.codes.append(NOT_ASKED)

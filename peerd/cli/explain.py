@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 
 import click
 
-from peerd.cli.contexts import FINDINGS, NOT_ASKED, Names, Session, with_session
+from peerd.cli.contexts import Names, Session, with_session
 from peerd.cli.parameters import Text, choice
 from peerd.cli.terminal import fail, say, say_json
 from peerd.explain import report
@@ -16,15 +16,16 @@ from peerd.model import forms
 from peerd.model.address import parse_ip
 from peerd.model.printable import some
 from peerd.operate.clusters import Cluster, default_namespace
+from peerd.operate.errors import FINDINGS, NOT_ASKED
 from peerd.operate.explain import explain_call
 from peerd.operate.references import KINDS, Reference, find_pods, is_only_a_service, meanings
 
 _EXAMPLES = """\b
 Examples:
-  peerd explain reviews.shop.mesh.internal:9080 --from web-0 -n shop
-  peerd explain reviews.shop.mesh.internal --from shop/web-0 --contexts east,west
+  peerd explain reviews:9080 --from web-0 -n shop
+  peerd explain reviews.shop --from shop/web-0 --contexts east,west
   peerd explain svc/reviews --from deploy/web -n shop
-  peerd explain http://reviews.shop.mesh.internal/admin --method POST --from shop/web-0
+  peerd explain http://reviews/admin --method POST --from shop/web-0
 
 \b
 Exit code: 0 nothing that is known stops the call; 1 calls fail; 2 wrong usage;
@@ -95,7 +96,7 @@ async def explain(
     name = name.strip()
     target = _service_and_port(name) or _host_and_port(name)
     if target is None:
-        fail(f"{name}: is not NAME[:PORT]; write, for example, reviews.shop.mesh.internal:80")
+        fail(f"{name}: is not NAME[:PORT]; write, for example, reviews.shop:80")
     if not (callers := meanings(source)):
         fail(f"--from {source}: is not a Pod; write POD, NAMESPACE/POD, or a workload such as deploy/web")
     if namespace and not (callers := [each for each in callers if each.namespace in {"", namespace}]):

@@ -10,7 +10,8 @@ from peerd.cli.parameters import Text, choice
 from peerd.cli.terminal import fail, say
 from peerd.model import forms
 from peerd.operate import expose as work
-from peerd.operate.files import to_apply
+from peerd.operate.apply import gateway_writes
+from peerd.operate.plan.files import for_kubectl
 
 
 @click.command(epilog="Example: peerd multicluster expose --context east")
@@ -46,7 +47,8 @@ async def expose(
 ) -> None:
     """Create the gateway through which other clusters reach this cluster.
 
-    Run the command again to correct a gateway that somebody has changed.
+    `peerd join` and `peerd install` create one already. Run the command again to correct a gateway that
+    somebody has changed.
     """
     if directory and not generate:
         fail("--dir: can be used only with --generate")
@@ -54,6 +56,6 @@ async def expose(
         with session.attempt():
             if generate:
                 overview, trees = await work.plan(cluster, namespace, service_type or "")
-                show_file(to_apply(overview.cluster, cluster, trees), directory)
+                show_file(for_kubectl(overview.cluster, gateway_writes(cluster, trees)), directory)
             else:
                 await work.expose(cluster, namespace, service_type or "", say, patience=patience)

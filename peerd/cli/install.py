@@ -8,11 +8,11 @@ from typing import IO, NoReturn
 
 import click
 
-from peerd.cli.contexts import FINDINGS, context_option, kubeconfig_option
+from peerd.cli.contexts import context_option, kubeconfig_option
 from peerd.cli.parameters import Duration, InputFile, choice
 from peerd.cli.terminal import fail, say
 from peerd.model.istio_faults import dotted
-from peerd.operate.errors import NotDoneError
+from peerd.operate.errors import FINDINGS, NotDoneError
 from peerd.operate.install import script
 from peerd.operate.install.gitops import gitops
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
@@ -63,6 +63,8 @@ def install(
     output: str | None,
 ) -> None:
     """Install or upgrade the whole mesh of one cluster from an install file.
+
+    If the cluster runs Istio already, use `peerd join` instead.
 
     The command runs kubectl and helm. Istio's own charts install Istio's CustomResourceDefinitions, istio-cni
     and ztunnel. peerd's charts install peerd and the east-west gateway. The command first checks that it can

@@ -8,17 +8,20 @@ import click
 import msgspec
 
 from peerd import __version__
-from peerd.cli.contexts import FINDINGS, Names, Session, contexts_option, with_session
+from peerd.cli.contexts import Names, Session, contexts_option, with_session
 from peerd.cli.link import approve_root_option, peer_option, read_cards
-from peerd.cli.manifests import directory_option
+from peerd.cli.manifests import directory_option, show_file
 from peerd.cli.parameters import Duration, InputFile, Text, choice
 from peerd.cli.terminal import fail, say
+from peerd.derive.names.scope import sharing_label
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.kube.kubeconfig import CredentialsError
 from peerd.model import forms
 from peerd.model.documents import UnreadableFileError, read_settings
 from peerd.model.key_values import sha256
-from peerd.operate.clusters import Cluster
+from peerd.model.mode import RunMode
+from peerd.operate.clusters import Cluster, peerd_command
+from peerd.operate.errors import FINDINGS
 from peerd.operate.install.install_file import CHARTS
 from peerd.operate.join.checks import findings, istio_faults
 from peerd.operate.join.generating import plan_files
@@ -28,6 +31,7 @@ from peerd.operate.join.plans import plan_join
 from peerd.operate.join.site import Options, Plan, Site, read_site
 from peerd.operate.join.values import CONTEXTS, NAMES
 from peerd.operate.plan import executor, gitops, shell
+from peerd.operate.plan.files import File
 from peerd.operate.plan.steps import alike
 
 _JOIN = """\b
@@ -108,6 +112,12 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     help="Send calls to other clusters through our own gateway, which retries elsewhere when a cluster dies"
     " (docs/optional/local-hop.md). Later runs keep this.",
 )
+@click.option(
+    "--node-ports",
+    default=(),
+    type=Names(),
+    help="The contexts that have no load balancers. Peers call their nodes instead. Later runs keep this.",
+)
 @peer_option
 @click.option(
     "--generate",
@@ -144,6 +154,7 @@ async def join(
     keep_remote_secrets: tuple[str, ...],
     force: bool,
     local_hop: bool,
+    node_ports: tuple[str, ...],
     peers: tuple[IO[bytes], ...],
     generate: bool,
     output: str | None,
@@ -179,11 +190,13 @@ async def join(
         names=dict(each.rsplit("=", 1) for each in names),
         set_flags=set_istiod_flags,
         local_hop=local_hop,
+        node_ports=node_ports,
         keep_secrets=keep_remote_secrets,
         approved=frozenset(map(sha256, roots)),
     )
     clusters = await session.open(contexts)
     _check_contexts("--name", options.names, clusters)
+    _check_contexts("--node-ports", node_ports, clusters)
     _check_contexts("--keep-remote-secrets", keep_remote_secrets, clusters)
     _check_contexts(f"--values: {CONTEXTS}", (options.values or {}).get(CONTEXTS, ()), clusters)
     sites = [await read_site(cluster, options) for cluster in clusters]
@@ -199,7 +212,12 @@ async def join(
     if yes and unapproved:
         words = " ".join(f"--approve-root {each}" for each in sorted(unapproved))
         plan.problems.append(f"--yes: does not approve a new root; compare it, and add {words}")
+    adds_links = any(not peer.linked for site in sites for peer in site.journal.peers.values())
     await _offer(plan, session, options, dry_run=dry_run, yes=yes)
+    if adds_links and plan.steps and not session.codes:
+        label = sharing_label(RunMode.ADDON)
+        say(f"Next: label a Service {label} in each cluster, and call it by its ordinary name.")
+        say(f"`{peerd_command('status', map(str, sites))}` says whether the mesh is well.")
 
 
 @click.command(epilog=_LEAVE)
@@ -277,13 +295,7 @@ def _print(
         steps = [step for step in plan.steps if step.context == str(site)]
         header = [f"Cluster {site.name}: peerd {__version__} in mode addon, from `peerd join --generate`"]
         text = gitops.objects(header, steps, tool) if tool else shell.script(header, steps, site.tools)
-        if directory:
-            directory.mkdir(parents=True, exist_ok=True)
-            path = directory / f"{site.name}.{'yaml' if tool else 'sh'}"
-            path.write_text(text)
-            say(f"Wrote {path}")
-        else:
-            click.echo(text, nl=False)
+        show_file(File(site.name, f"{site.name}.{'yaml' if tool else 'sh'}", text), directory)
         if not all(step.actions for step in steps):
             say(f"Note: {site}: the file lists steps to do BY HAND", error=True)
 

@@ -1,4 +1,4 @@
-"""Print manifests, or write them into files."""
+"""Print what a command has generated, or write it into files."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -8,8 +8,7 @@ import click
 
 from peerd.cli.parameters import Duration, UserPath
 from peerd.cli.terminal import say
-from peerd.model.documents import write_yaml
-from peerd.operate.files import File
+from peerd.operate.plan.files import File
 
 _PRINTED = "peerd.printed_clusters"
 
@@ -37,11 +36,12 @@ def show_file(file: File, directory: Path | None = None) -> None:
             say(f"peerd: warning: this output is for several clusters; {advice}", error=True)
         for command in file.before:
             say(f"# First run: {command}")
-        say(f"# Cluster {file.cluster}: {file.command} FILE")
-        click.echo(write_yaml(file.content), nl=False)
+        if file.command:
+            say(f"# Cluster {file.cluster}: {file.command} FILE")
+        click.echo(file.text, nl=False)
         return
     directory.mkdir(parents=True, exist_ok=True)
     path = directory / file.name
-    path.write_text(write_yaml(file.content))
-    for command in (*file.before, f"{file.command} {path}"):
-        say(command)
+    path.write_text(file.text)
+    for line in (*file.before, f"{file.command or 'Wrote'} {path}"):
+        say(line)

@@ -10,19 +10,21 @@ _HELPS = {
     "link": "Let clusters use each other's global services.",
     "unlink": "Delete links, after showing which names will stop resolving.",
     "drain": "Send new connections to other clusters, for maintenance.",
-    "check": "Check that clusters are linked, and that their links work now.",
+    "check": "The same as `peerd check`.",
     "test": "Make real calls between linked clusters.",
 }
 
 _EXAMPLES = """\b
 Examples:
-  peerd multicluster expose --contexts east,west
-  peerd multicluster link --contexts east,west
-  peerd multicluster check --contexts east,west
   peerd multicluster test --contexts east,west
+  peerd multicluster unlink --from east --to west
+  peerd multicluster link --contexts east,west
 """
 
 
 @click.command(cls=LazyGroup, helps=_HELPS, epilog=_EXAMPLES)
 def multicluster() -> None:
-    """Link clusters, from any machine that has a kubeconfig."""
+    """Test, drain, link and unlink clusters that have peerd.
+
+    `peerd join` makes gateways and links by itself.
+    """

@@ -4,10 +4,11 @@ from typing import Any
 
 import click
 
-from peerd.cli.contexts import FINDINGS, Session, contexts_option, with_session
+from peerd.cli.contexts import Session, contexts_option, with_session
 from peerd.cli.parameters import choice
 from peerd.cli.terminal import say, say_json, say_table
 from peerd.operate import proxy_status as read
+from peerd.operate.errors import FINDINGS
 
 _EXAMPLES = """\b
 Examples:

@@ -7,7 +7,7 @@ from functools import partial
 
 import click
 
-from peerd.cli.contexts import FINDINGS, NOT_ASKED, Names, Session, with_session
+from peerd.cli.contexts import Names, Session, with_session
 from peerd.cli.parameters import Duration, Text, choice
 from peerd.cli.terminal import fail, say, say_json, say_table
 from peerd.model import forms
@@ -15,6 +15,7 @@ from peerd.model.keys import TEST_RUN
 from peerd.operate.connectivity import report
 from peerd.operate.connectivity.objects import NAMESPACE_LABELS
 from peerd.operate.connectivity.run import Run, Wanted
+from peerd.operate.errors import FINDINGS, NOT_ASKED
 
 _EXAMPLES = """\b
 Examples:

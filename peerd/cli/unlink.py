@@ -4,14 +4,15 @@ from pathlib import Path
 
 import click
 
-from peerd.cli.contexts import FINDINGS, Session, choose_pairs, contexts_option, with_session
+from peerd.cli.contexts import Session, choose_pairs, contexts_option, with_session
 from peerd.cli.manifests import directory_option, show_file
 from peerd.cli.parameters import Duration
 from peerd.cli.terminal import fail, say
 from peerd.model.printable import some
-from peerd.operate.files import deletions
+from peerd.operate.errors import FINDINGS
 from peerd.operate.links import read_sides
-from peerd.operate.unlink import delete_all, links_between, read_effect, sentences
+from peerd.operate.plan.files import for_kubectl
+from peerd.operate.unlink import delete_all, deletion, links_between, read_effect, sentences
 
 _EXAMPLES = """\b
 Examples:
@@ -51,7 +52,7 @@ async def unlink(
     directory: Path | None,
     drain_seconds: float,
 ) -> None:
-    """Delete links, after showing which global names will stop resolving.
+    """Delete links, after showing which names lose endpoints or stop resolving.
 
     With --contexts the clusters are unlinked from each other in both directions.
     """
@@ -65,7 +66,7 @@ async def unlink(
     )
     if generate:
         for side, group in links:
-            show_file(deletions(side, group), directory)
+            show_file(for_kubectl(side.name, [deletion(side, link) for link in group]), directory)
         return
     for side, group in links:
         with session.attempt():

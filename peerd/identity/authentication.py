@@ -18,11 +18,11 @@ log = structlog.get_logger(__name__)
 Authenticate = Callable[[Call], Awaitable[Caller]]
 """Returns the caller, or raises StreamClosed(UNAUTHENTICATED) if the caller does not prove an identity."""
 
-Step = Callable[[Call], Awaitable[Caller | None]]
+Method = Callable[[Call], Awaitable[Caller | None]]
 """One way to authenticate a caller, such as by token.
 
-A step returns None if the call has no credential for it. It raises NotAuthenticatedError if the credential is
-bad.
+A method returns None if the call has no credential for it. It raises NotAuthenticatedError if the credential
+is bad.
 """
 
 # istiod uses the same text. When ztunnel sees it, ztunnel logs a hint for its operator.
@@ -35,15 +35,15 @@ class NotAuthenticatedError(Exception):
     """The caller has sent a bad credential. The text is for our log."""
 
 
-def chain(*steps: Step) -> Authenticate:
-    """Return an authenticator that tries the steps in order, until one step accepts the caller."""
+def chain(*methods: Method) -> Authenticate:
+    """Return an authenticator that tries the methods in order, until one method accepts the caller."""
     log_limit = LogLimit()
 
     async def authenticate(call: Call) -> Caller:
         reason = "no credential was shown"
-        for step in steps:
+        for method in methods:
             try:
-                caller = await step(call)
+                caller = await method(call)
             except NotAuthenticatedError as error:
                 reason = str(error)
                 continue
@@ -66,7 +66,7 @@ def allowance_of(caller: Caller, *, trusted: bool) -> Allowance:
     return Allowance(f"namespace {identity.namespace}")  # a tenant can make any number of accounts and Pods
 
 
-def by_certificate(kind: CallerKind, accepted: Callable[[], Collection[SpiffeId]]) -> Step:
+def by_certificate(kind: CallerKind, accepted: Callable[[], Collection[SpiffeId]]) -> Method:
     """Authenticate by client certificate: its URI SAN must be one of *accepted* (decision D14).
 
     Use it for the gateway listener only (decision D42). `peerd.peering.access` authenticates peers.
@@ -87,7 +87,7 @@ def by_certificate(kind: CallerKind, accepted: Callable[[], Collection[SpiffeId]
 
 def by_token(
     verifier: TokenVerifier, trust_domain: Callable[[], str], clusters: Callable[[], Collection[str]]
-) -> Step:
+) -> Method:
     """Authenticate by the bearer token of a Kubernetes service account.
 
     If the call has the metadata `clusterid`, its value must be one of *clusters*, because tokens of other

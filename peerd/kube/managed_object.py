@@ -2,7 +2,7 @@
 
 The state machine has no clock, queue or network access of its own.
 
-Each method handles one event. Most return the `Step` that the writer must take next:
+Each method handles one event. Most return the `WriterStep` that the writer must take next:
 
     request   a part of peerd requests a state      WRITE; DONE if the object has that state;
                                                     FORGET if it is absent and should be absent
@@ -37,7 +37,7 @@ encode = msgspec.json.Encoder(order="deterministic").encode
 """Encode a manifest deterministically, so that it can be stored and compared as bytes."""
 
 
-class Step(Enum):
+class WriterStep(Enum):
     """The writer's next action for an object."""
 
     NOTHING = auto()
@@ -96,10 +96,10 @@ class ManagedObject:
 
     # -- what happened -----------------------------------------------------------------------------------
 
-    def request(self, manifest: bytes | None, *, order: int, exact: bool) -> Step:
+    def request(self, manifest: bytes | None, *, order: int, exact: bool) -> WriterStep:
         """Request the state *manifest*. None means that the object must not exist."""
         if self.requested and manifest == self.manifest:
-            return Step.NOTHING
+            return WriterStep.NOTHING
         if manifest is not None and exact and not self.ref.subresource:
             before = msgspec.json.decode(self.manifest or b"{}")
             labels = {
@@ -112,14 +112,14 @@ class ManagedObject:
         self.exact = exact and not self.ref.subresource
         self.failures, self.edits = 0, ()
         if manifest is None and self.is_read and self.live is None:
-            return Step.FORGET
+            return WriterStep.FORGET
         if self.ref.subresource and self.live is None:
             self.is_read = False  # the object may exist again, and no watch has reported it yet
         if manifest is not None and (manifest == self._synced or self._matches(self.live)):
             return self.sync(manifest)
-        return Step.WRITE
+        return WriterStep.WRITE
 
-    def observe(self, live: LiveObject | None, now: float) -> Step:
+    def observe(self, live: LiveObject | None, now: float) -> WriterStep:
         """Receive the state that a watch reports. None means that the object does not exist."""
         last = self._last_write
         if last is not None:
@@ -129,7 +129,7 @@ class ManagedObject:
                 self._last_write = None if reported else _LastWrite(last.version, last.expires)
             elif version != last.version and (until := _late_until(last, version)) > now:
                 self._last_write = _LastWrite(last.version, last.expires, (live, until))
-                return Step.CHECK_LATER
+                return WriterStep.CHECK_LATER
             else:
                 self._last_write = None
         return self._take(live)
@@ -140,24 +140,24 @@ class ManagedObject:
         last = self._last_write
         return None if last is None else last.expires if last.late_event is None else last.late_event[1]
 
-    def check(self, now: float) -> Step:
+    def check(self, now: float) -> WriterStep:
         """Stop waiting for a watch to report the last write, if `check_at` has passed."""
         last = self._last_write
         if last is None or self.check_at is None or now < self.check_at:
-            return Step.NOTHING
+            return WriterStep.NOTHING
         self._last_write = None
         if last.late_event is not None:
             return self._take(last.late_event[0])
         self.is_read = False  # the object may have been deleted between two watches
-        return Step.WRITE
+        return WriterStep.WRITE
 
-    def read(self, live: LiveObject | None) -> Step:
+    def read(self, live: LiveObject | None) -> WriterStep:
         matches = self._compare(live)
-        return self.sync(self.manifest) if matches else Step.NOTHING
+        return self.sync(self.manifest) if matches else WriterStep.NOTHING
 
     def written(
         self, manifest: bytes, sent: Mapping[str, Any], answer: Mapping[str, Any], now: float
-    ) -> Step:
+    ) -> WriterStep:
         """Receive the *answer* to a write. *sent* is *manifest* with transition times and replicas added."""
         reported = "" if self.live is None else self.live.resource_version
         self.live, self.is_read, self.edits = live_object(answer), True, ()
@@ -171,11 +171,11 @@ class ManagedObject:
             self._server_form = _ServerForm(manifest, encode(fields), encode(removal_patch(answer, sent)))
         return self.sync(manifest)
 
-    def deleted(self) -> Step:
+    def deleted(self) -> WriterStep:
         if self.manifest is None:
-            return Step.FORGET
+            return WriterStep.FORGET
         self.live, self.is_read = None, False
-        return Step.NOTHING
+        return WriterStep.NOTHING
 
     # -- what to write -----------------------------------------------------------------------------------
 
@@ -224,17 +224,17 @@ class ManagedObject:
             return False
         return not self.drift(live.tree, self.manifest)
 
-    def _take(self, live: LiveObject | None) -> Step:
+    def _take(self, live: LiveObject | None) -> WriterStep:
         if not self.requested:
             self.live, self.is_read = live, True
-            return Step.FORGET if live is None else Step.NOTHING
+            return WriterStep.FORGET if live is None else WriterStep.NOTHING
         if self._compare(live):
             return self.sync(self.manifest)
         if self.manifest is None and live is None and self.ref.subresource:
-            return Step.FORGET
+            return WriterStep.FORGET
         # If the object was deleted, someone else may have reused its name. So read before the write.
         self.is_read = live is not None or (self.manifest is not None and bool(self.ref.subresource))
-        return Step.WRITE
+        return WriterStep.WRITE
 
     def _compare(self, live: LiveObject | None) -> bool:
         """Store *live*, record edits by others, and return whether *live* matches the requested state."""
@@ -253,7 +253,7 @@ class ManagedObject:
             self.edits = fields
         return False
 
-    def sync(self, manifest: bytes | None) -> Step:
+    def sync(self, manifest: bytes | None) -> WriterStep:
         self._synced = manifest
         if self.live is not None and self.exact and not self.ref.subresource:
             # Drop the tree to save memory. peerd owns the whole object, so the manifest has the same data.
@@ -261,9 +261,9 @@ class ManagedObject:
             tree = {"metadata": {"labels": labels}}
             self.live = LiveObject(self.live.uid, self.live.resource_version, tree)
         if manifest != self.manifest:
-            return Step.NOTHING
+            return WriterStep.NOTHING
         self.problem, self.failures, self.edits = "", 0, ()
-        return Step.DONE
+        return WriterStep.DONE
 
 
 def _labels(tree: Mapping[str, Any]) -> Mapping[str, str]:

@@ -29,7 +29,7 @@ from peerd.kube.base import CONFLICT, NOT_FOUND, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.drift import removal_patch, transitions, with_transition_times
 from peerd.kube.lease import AlwaysAllowed, Permit, while_held
-from peerd.kube.managed_object import ManagedObject, Step, encode
+from peerd.kube.managed_object import ManagedObject, WriterStep, encode
 from peerd.kube.notices import Notice, Notices, Transition
 from peerd.kube.objects import LiveObject, ObjectRequests, Ref, live_object
 from peerd.kube.pace import ObjectLimits, Overload, keep_working
@@ -321,16 +321,16 @@ class Writer:
 
     # -- bookkeeping -------------------------------------------------------------------------------------
 
-    def _follow(self, item: ManagedObject, step: Step) -> None:
+    def _follow(self, item: ManagedObject, step: WriterStep) -> None:
         if item.edits and (self._permit.remaining() <= 0 or self._clock.monotonic() < self._alone_from):
             item.edits = ()
-        if step is Step.WRITE:
+        if step is WriterStep.WRITE:
             self._enqueue(item)
-        elif step is Step.DONE:
+        elif step is WriterStep.DONE:
             self._queue.remove(item)
-        elif step is Step.FORGET:
+        elif step is WriterStep.FORGET:
             self._forget(item)
-        elif step is Step.CHECK_LATER and item.check_at is not None:
+        elif step is WriterStep.CHECK_LATER and item.check_at is not None:
             self._queue.check_at(item, item.check_at)
 
     def _enqueue(self, item: ManagedObject, wait: float = 0.0) -> None:

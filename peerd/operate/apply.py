@@ -94,31 +94,33 @@ async def apply(cluster: Cluster, resource: Resource, manifest: Tree, *, dry_run
     return Applied(changes=_changes(_facts(before), _facts(after)))
 
 
+def gateway_writes(cluster: Cluster, manifests: Sequence[Tree]) -> list[Write]:
+    """Return the writes that apply a Gateway, after its Namespace if *manifests* has one."""
+    return [
+        Write(cluster, "apply", GATEWAY if tree is manifests[-1] else NAMESPACE, tree) for tree in manifests
+    ]
+
+
 async def plan_gateway(
     cluster: Cluster, name: str, manifests: Sequence[Tree], title: Callable[[Applied], str]
 ) -> list[Step]:
-    """Return the steps that apply a Gateway, after its Namespace if *manifests* has one.
+    """Return a step for each of `gateway_writes`.
 
     *name* is the id of the cluster. Raises NotDoneError if the Gateway needs changes but a deployment tool
     owns it.
     """
-    *namespaces, gateway = manifests
-    outcome = await apply(cluster, GATEWAY, gateway, dry_run=True)
+    *namespaces, gateway = gateway_writes(cluster, manifests)
+    outcome = await apply(cluster, GATEWAY, gateway.tree, dry_run=True)
     if outcome.owner is not None and outcome.changes:
         raise NotDoneError(
-            f'Gateway {key_of(gateway)} of cluster "{name}" belongs to {outcome.owner}; change it there, for'
-            f" example in the values of the chart `peering`: {', '.join(outcome.changes)}"
+            f'Gateway {key_of(gateway.tree)} of cluster "{name}" belongs to {outcome.owner}; change it there,'
+            f" for example in the values of the chart `peering`: {', '.join(outcome.changes)}"
         )
     steps = [
-        Step(
-            f'Namespace {key_of(tree)} created in cluster "{name}"',
-            [Write(cluster, "apply", NAMESPACE, tree)],
-            cluster.context,
-        )
-        for tree in namespaces
+        Step(f'Namespace {key_of(write.tree)} created in cluster "{name}"', [write], cluster.context)
+        for write in namespaces
     ]
-    writes = [] if outcome.owner else [Write(cluster, "apply", GATEWAY, gateway)]
-    return [*steps, Step(title(outcome), writes, cluster.context)]
+    return [*steps, Step(title(outcome), [] if outcome.owner else [gateway], cluster.context)]
 
 
 def _needed_changes(before: Tree, manifest: Tree) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 import asyncio
 import os
 import shlex
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 
 from peerd.kube.client import KubeClient
@@ -31,6 +31,11 @@ class Cluster:
     @property
     def option(self) -> str:
         return f"--context {shlex.quote(self.context)}"
+
+
+def peerd_command(name: str, contexts: Iterable[str], *words: str) -> str:
+    """Return a command for these *contexts*, as advice prints it."""
+    return shlex.join(("peerd", *name.split(), "--contexts", ",".join(contexts), *words))
 
 
 @asynccontextmanager

@@ -54,8 +54,8 @@ async def running_replicas(cluster: Cluster) -> tuple[Replica, ...]:
     replicas = await find_replicas(cluster)
     if not replicas:
         raise NotDoneError(
-            f"context {cluster.context}: no peerd runs there {await searched(cluster)}; install the chart"
-            " peerd, or see its Deployment"
+            f"context {cluster.context}: no peerd runs there {await searched(cluster)}; "
+            f"`peerd check {cluster.option}` says what to do"
         )
     return replicas
 

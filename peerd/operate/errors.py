@@ -6,12 +6,22 @@ from contextlib import AbstractContextManager, contextmanager
 from peerd.kube.base import ApiError
 from peerd.kube.permissions import refused_right
 
+FINDINGS = 1
+"""Exit code: the command found problems, or did not succeed."""
+
+NOT_ASKED = 3
+"""Exit code: a cluster could not be reached, and nothing worse was found."""
+
 Attempt = Callable[[], AbstractContextManager[None]]
 """Returns a context manager that catches and reports an error. The command continues with other clusters."""
 
 
 class NotDoneError(Exception):
     """The command is not possible, or did not succeed in time. The message has the reason and the fix."""
+
+    def __init__(self, message: str, exit_code: int = FINDINGS) -> None:
+        super().__init__(message)
+        self.exit_code = exit_code
 
 
 def explain(error: Exception) -> str:
@@ -20,8 +30,9 @@ def explain(error: Exception) -> str:
 
 
 @contextmanager
-def refusals_of(where: str) -> Iterator[None]:
+def refusals_of(where: str, exit_code: int = FINDINGS) -> Iterator[None]:
+    """Turn a refusal of the API server into a NotDoneError that begins with *where*."""
     try:
         yield
     except ApiError as error:
-        raise NotDoneError(f"{where}: {explain(error)}") from error
+        raise NotDoneError(f"{where}: {explain(error)}", exit_code) from error

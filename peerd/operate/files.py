@@ -1,36 +1,20 @@
 """Turns links into manifests or Helm values, for people who want to apply the links themselves."""
 
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from peerd.derive.imports.entrances import XDS_LISTENER, XDS_PORT
 from peerd.model import keys
+from peerd.model.documents import write_yaml
 from peerd.model.keys import GATEWAY_ACCOUNT, PREFERRED_SERVICE_TYPE, TRUST_DOMAIN
-from peerd.model.record import Record
-from peerd.operate.apply import owner_of
-from peerd.operate.clusters import Cluster
+from peerd.operate.apply import gateway_writes, owner_of
 from peerd.operate.link import PlannedLink
-from peerd.operate.links import Link, Side
-from peerd.publish.link_manifests import gateway, object_name
+from peerd.operate.links import Side
+from peerd.operate.plan.files import File, for_kubectl, yaml_name
+from peerd.operate.plan.steps import Write
 
 _DEFAULT_ACCOUNT = "istio-eastwest"
-
-
-class File(Record, frozen=True):
-    """The file for one cluster. To apply it, run `command` with the file's name appended.
-
-    The commands in `before` must run first.
-    """
-
-    cluster: str
-    command: str
-    content: Sequence[Mapping[str, Any]]
-    before: tuple[str, ...] = ()
-
-    @property
-    def name(self) -> str:
-        return f"{object_name(self.cluster)}.yaml"
 
 
 def files(links: Sequence[PlannedLink], *, values: bool) -> list[File]:
@@ -40,33 +24,13 @@ def files(links: Sequence[PlannedLink], *, values: bool) -> list[File]:
         by_cluster.setdefault(link.side.name, []).append(link)
     if values:
         return [_values(planned[0].side, planned) for planned in by_cluster.values()]
-    trees: dict[str, tuple[Side, dict[str, Mapping[str, Any]]]] = {}
+    writes: dict[str, dict[str, Write]] = {}  # links may need the same Namespace or trust domain
     for link in links:
-        additions = [(each.side, each.manifest) for each in link.additions]
-        for side, tree in (*additions, *((link.side, each) for each in link.manifests)):
-            trees.setdefault(side.name, (side, {}))[1][str(tree["metadata"])] = tree
-    return [to_apply(name, side.cluster, list(own.values())) for name, (side, own) in trees.items()]
-
-
-def to_apply(name: str, cluster: Cluster, trees: Sequence[Mapping[str, Any]]) -> File:
-    """Return the file for the cluster with the id *name*.
-
-    A Namespace becomes a command. In the file, it would be deleted with the file, and take along everything
-    that others have put into it.
-    """
-    kubectl = f"kubectl {cluster.option}"
-    missing = [tree["metadata"]["name"] for tree in trees if tree["kind"] == "Namespace"]
-    content = tuple(tree for tree in trees if tree["kind"] != "Namespace")
-    return File(
-        name, f"{kubectl} apply -f", content, tuple(f"{kubectl} create namespace {each}" for each in missing)
-    )
-
-
-def deletions(side: Side, links: Iterable[Link]) -> File:
-    trees = [gateway(link.name, link.namespace, {}, {}) for link in links]
-    for tree in trees:
-        del tree["spec"]
-    return File(side.name, f"kubectl {side.cluster.option} delete -f", trees)
+        needed = [(addition.side, addition.write) for addition in link.additions]
+        needed += ((link.side, write) for write in gateway_writes(link.side.cluster, link.manifests))
+        for side, write in needed:
+            writes.setdefault(side.name, {})[str(write.tree["metadata"])] = write
+    return [for_kubectl(name, list(own.values())) for name, own in writes.items()]
 
 
 def _values(side: Side, links: Sequence[PlannedLink]) -> File:
@@ -84,7 +48,8 @@ def _values(side: Side, links: Sequence[PlannedLink]) -> File:
         "--values",
     ]
     items = [item(tree) for tree in trees.values()]
-    return File(side.name, " ".join(command), ({"remote": {"create": True, "items": items}},))
+    text = write_yaml([{"remote": {"create": True, "items": items}}])
+    return File(side.name, yaml_name(side.name), text, " ".join(command))
 
 
 def item(tree: Mapping[str, Any]) -> dict[str, Any]:

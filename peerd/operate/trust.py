@@ -71,6 +71,10 @@ class Addition(Record, frozen=True):
     root: str
     manifest: Tree
 
+    @property
+    def write(self) -> Write:
+        return Write(self.side.cluster, "apply", CONFIG_MAP, self.manifest)
+
 
 def plan_trust(side: Side, other: Stranger, consent: Consent) -> tuple[Addition, ...]:
     """Return what *side* must list to trust *other*; raises NotDoneError if that needs more consent."""
@@ -178,5 +182,8 @@ async def plan_addition(addition: Addition) -> list[Step]:
     )
     if address := side.overview.ca_address:
         title += f'\n  the CA at {address} adds no placeholders, so "{side.name}" cannot call Pods there'
-    write = Write(side.cluster, "apply", CONFIG_MAP, addition.manifest)
-    return [] if outcome.owner else [Step(title if outcome.created else "", [write], side.cluster.context)]
+    return (
+        []
+        if outcome.owner
+        else [Step(title if outcome.created else "", [addition.write], side.cluster.context)]
+    )

@@ -146,6 +146,10 @@ async def delete_all(
             await carry_out_and_tell([_plan_deletion(side, link)], say)
 
 
+def deletion(side: Side, link: Link) -> Write:
+    return Write(side.cluster, "delete", GATEWAY, link.tree)
+
+
 def _plan_deletion(side: Side, link: Link) -> Step:
     lines = [f'Gateway {link} deleted in cluster "{side.name}"']
     importers = side.overview.importers
@@ -158,4 +162,4 @@ def _plan_deletion(side: Side, link: Link) -> Step:
     domain = annotation(link.tree, TRUST_DOMAIN.name) or side.overview.trust_domain
     if any(trusted.name == domain for trusted in side.overview.trusted_domains or ()):
         lines.append(f"{domain} stays trusted until you delete its ConfigMap with the label {DOMAIN_LABEL}")
-    return Step("\n  ".join(lines), [Write(side.cluster, "delete", GATEWAY, link.tree)], side.cluster.context)
+    return Step("\n  ".join(lines), [deletion(side, link)], side.cluster.context)

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from peerd.operate.connectivity.plan import NEIGHBOUR, Direction
 from peerd.operate.connectivity.pods import NoContactError, Pod
-from peerd.operate.connectivity.report import Outcome, Report, Result, Step
+from peerd.operate.connectivity.report import CallStep, Outcome, Report, Result
 from peerd.operate.connectivity.steps import LARGE, Figures, StepError, Steps
 
 Explain = Callable[[Direction, StepError], Awaitable[tuple[str, str]]]
@@ -26,28 +26,30 @@ class Calls:
         """*pods* has the Pods of each source, by cluster and role."""
         every = [Steps(each, self._report.namespace, pods[each.source.name], patience) for each in directions]
         self._tell("Calling by name")
-        answering = await self._all(every, Step.NAME, Steps.first_answers, is_preparation=True)
+        answering = await self._all(every, CallStep.NAME, Steps.first_answers, is_preparation=True)
         # What is measured runs alone, because the directions share gateways.
-        working = [each for each in answering if await self._one(each, Step.NAME, Steps.by_name)]
+        working = [each for each in answering if await self._one(each, CallStep.NAME, Steps.by_name)]
         if not working:
             return
         self._tell(f"Sending {LARGE >> 20} MiB there and back")
         for steps in working:
-            await self._one(steps, Step.TRANSFER, Steps.transfer)
+            await self._one(steps, CallStep.TRANSFER, Steps.transfer)
         self._tell("Making a call that a policy denies")
-        await self._all(working, Step.DENIED, Steps.denied)
+        await self._all(working, CallStep.DENIED, Steps.denied)
 
         self._tell("Failing over to the other cluster")
         # Clusters of different segments share no name.
         sharing = [each for each in working if each.direction.source.domain == each.direction.target.domain]
-        sharing = await self._all(sharing, Step.FAILOVER, Steps.before_failover, is_preparation=True)
-        sharing = await self._set_ready(sharing, pods, Step.FAILOVER, ready=False)
-        moved = await self._all(sharing, Step.FAILOVER, Steps.failover)
+        sharing = await self._all(sharing, CallStep.FAILOVER, Steps.before_failover, is_preparation=True)
+        sharing = await self._set_ready(sharing, pods, CallStep.FAILOVER, ready=False)
+        moved = await self._all(sharing, CallStep.FAILOVER, Steps.failover)
         self._tell("Returning")
-        await self._all(await self._set_ready(moved, pods, Step.RETURN, ready=True), Step.RETURN, Steps.back)
+        await self._all(
+            await self._set_ready(moved, pods, CallStep.RETURN, ready=True), CallStep.RETURN, Steps.back
+        )
 
     async def _set_ready(
-        self, some: Sequence[Steps], pods: Mapping[str, dict[str, Pod]], step: Step, *, ready: bool
+        self, some: Sequence[Steps], pods: Mapping[str, dict[str, Pod]], step: CallStep, *, ready: bool
     ) -> list[Steps]:
         async def order(steps: Steps) -> Figures:
             await pods[steps.direction.source.name][NEIGHBOUR].set_ready(ready=ready)
@@ -58,7 +60,7 @@ class Calls:
     async def _all(
         self,
         some: Sequence[Steps],
-        step: Step,
+        step: CallStep,
         work: Callable[[Steps], Awaitable[Figures]],
         *,
         is_preparation: bool = False,
@@ -72,7 +74,7 @@ class Calls:
     async def _one(
         self,
         steps: Steps,
-        step: Step,
+        step: CallStep,
         work: Callable[[Steps], Awaitable[Figures]],
         *,
         is_preparation: bool = False,

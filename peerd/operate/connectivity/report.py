@@ -9,7 +9,7 @@ from peerd.operate.connectivity.steps import Figures
 from peerd.operate.trees import Tree
 
 
-class Step(StrEnum):
+class CallStep(StrEnum):
     """The values are the keys in JSON."""
 
     NAME = "name"
@@ -29,11 +29,11 @@ class Result(StrEnum):
 
 
 _TITLES = {
-    Step.NAME: "by name",
-    Step.TRANSFER: "large transfer",
-    Step.DENIED: "denied call",
-    Step.FAILOVER: "fail-over",
-    Step.RETURN: "return",
+    CallStep.NAME: "by name",
+    CallStep.TRANSFER: "large transfer",
+    CallStep.DENIED: "denied call",
+    CallStep.FAILOVER: "fail-over",
+    CallStep.RETURN: "return",
 }
 
 
@@ -52,7 +52,7 @@ class Report:
     """`directions` are keyed by the ids of source and target. `problems` are not about one direction."""
 
     namespace: str
-    directions: dict[tuple[str, str], dict[Step, Outcome]] = field(default_factory=dict)
+    directions: dict[tuple[str, str], dict[CallStep, Outcome]] = field(default_factory=dict)
     unlinked: list[tuple[str, str]] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     unreachable: list[str] = field(default_factory=list)
@@ -74,7 +74,7 @@ class Report:
 def table(report: Report) -> list[list[str]]:
     rows = [["FROM", "TO", *(title.upper() for title in _TITLES.values())]]
     for pair, steps in report.directions.items():
-        rows.append([*pair, *(_cell(steps.get(step, Outcome())) for step in Step)])
+        rows.append([*pair, *(_cell(steps.get(step, Outcome())) for step in CallStep)])
     return rows if report.directions else []
 
 
@@ -105,7 +105,7 @@ def text(report: Report) -> Iterator[str]:
     yield from report.problems
     passed, failed = report.count(Result.PASSED), report.count(Result.FAILED)
     verdict = "Passed" if report.has_passed else "Failed" if report.has_failed else "Not finished"
-    rest = len(report.directions) * len(Step) - passed - failed
+    rest = len(report.directions) * len(CallStep) - passed - failed
     yield f"{verdict}: {passed} steps passed, {failed} failed{f', {rest} not run' if rest else ''}"
 
 
@@ -122,7 +122,7 @@ def tree(report: Report) -> Tree:
             {
                 "from": source,
                 "to": target,
-                "steps": {step.value: step_tree(steps.get(step, Outcome())) for step in Step},
+                "steps": {step.value: step_tree(steps.get(step, Outcome())) for step in CallStep},
             }
             for (source, target), steps in report.directions.items()
         ],

@@ -3,7 +3,7 @@
 import asyncio
 import shlex
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from peerd.model import keys
 from peerd.model.record import Record
@@ -16,10 +16,10 @@ _PAUSE_SECONDS = 2
 _PULL_SECONDS = 45  # the kubelet tries three times meanwhile
 _PULL_ERRORS = frozenset({"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"})
 _STARTING = frozenset({"ContainerCreating", "PodInitializing"})
-_NO_ADDRESS = (
-    "has no address; if the cluster has no load balancers, write"
-    " `values: {peering: {eastwest: {dataplaneServiceTypes: [nodeport]}}}`"
+_NODE_PORTS = (
+    "write `values: {peering: {eastwest: {dataplaneServiceTypes: [nodeport]}}}` into the install file"
 )
+_BALANCER_QUOTA = "services.loadbalancers"
 
 
 class Unready(Record, frozen=True):
@@ -28,22 +28,38 @@ class Unready(Record, frozen=True):
     what: str
     why: str
     lacks_image: bool = False
+    lacks_balancer: bool = False
 
     def __str__(self) -> str:
         return f"{self.what} is not ready: {self.why}"
 
 
-def wait(awaited: Sequence[Release], tools: Tools) -> Wait:
-    """Return the wait for these releases. An image that cannot be pulled ends it early."""
-    could_pull = 0.0
+def wait(
+    awaited: Sequence[Release],
+    tools: Tools,
+    node_ports: str = _NODE_PORTS,
+    say: Callable[[str], None] | None = None,
+) -> Wait:
+    """Return the wait for these releases. An image that cannot be pulled ends it early.
+
+    *node_ports* is the fix for a cluster without load balancers. Nothing tells a missing one from a slow one,
+    so the wait goes on, but *say* gets that fix at once.
+    """
+    could_pull, has_told = 0.0, False
 
     async def obstacle() -> str:
-        nonlocal could_pull
+        nonlocal could_pull, has_told
         try:
             found = await asyncio.to_thread(lambda: list(_look(awaited, tools)))
         except NotDoneError as error:
             found = [Unready("the cluster", str(error))]
         text = "\n".join(map(str, found))
+        if any(unready.lacks_balancer for unready in found):
+            advice = f"If the cluster has no load balancers, {node_ports}"
+            text += f". {advice}"
+            if say and not has_told:
+                say(f"  Waiting for a load balancer. {advice}")
+                has_told = True
         if not could_pull or not any(unready.lacks_image for unready in found):
             could_pull = time.monotonic()
         if time.monotonic() - could_pull >= _PULL_SECONDS:
@@ -96,7 +112,8 @@ def _gateway(gateway: Tree, image: str, trees: Sequence[Tree]) -> Iterator[Unrea
     """The gateway's Deployment comes from peerd, which after an upgrade must first put *image* there."""
     accepted = _condition(gateway, "Accepted")
     if accepted.get("status") == "False":
-        yield Unready(_name(gateway), accepted.get("message", "is not accepted"))
+        why = accepted.get("message", "is not accepted")
+        yield Unready(_name(gateway), why, lacks_balancer=_BALANCER_QUOTA in why)
         return
     deployments = [
         tree
@@ -110,7 +127,7 @@ def _gateway(gateway: Tree, image: str, trees: Sequence[Tree]) -> Iterator[Unrea
     elif found := list(unready_workload(deployments[0], trees)):
         yield from found
     elif not gateway.get("status", {}).get("addresses"):
-        yield Unready(_name(gateway), _NO_ADDRESS)
+        yield Unready(_name(gateway), "has no address", lacks_balancer=True)
 
 
 def unready_workload(workload: Tree, trees: Sequence[Tree]) -> Iterator[Unready]:

@@ -76,7 +76,7 @@ def _wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
     if wrong and manager.partition(" ")[0] not in {"", "Helm", "istioctl"}:
         return wrong, f"{lacks}, and {manager} would undo a change by hand. Add {values}"
     if wrong and not site.options.set_flags:
-        return wrong, f"{lacks}. Use --set-istiod-flags, or add {values}"
+        return wrong, f"{lacks}. Run the command again with `--set-istiod-flags`, or add {values}"
     return wrong, ""
 
 

@@ -1,6 +1,7 @@
 """Installs and removes peerd's own two releases, as `peerd install` does."""
 
 import asyncio
+import shlex
 from functools import partial
 from hashlib import sha256
 
@@ -8,7 +9,7 @@ import msgspec
 
 from peerd import __version__
 from peerd.kube.resources import CRD, SECRET
-from peerd.model.keys import LOCAL_HOP
+from peerd.model.keys import LOCAL_HOP, SERVICE_TYPE
 from peerd.model.mode import RunMode
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import readiness, script
@@ -25,6 +26,7 @@ from peerd.operate.uninstall import StillRunningError, Uninstall
 
 _NO_IMAGE = "--image: is missing; name peerd's image, such as registry.example.com/peerd:0.5.0"
 _HOP = {"peering": {"eastwest": {"annotations": {LOCAL_HOP.name: "true"}}}}
+_NODE_PORTS = {"peering": {"eastwest": {"dataplaneServiceTypes": ["nodeport"]}}}
 _COST_OF_HOP = (
     "with the local hop, the gateway also carries its cluster's outgoing calls. It needs about twice the CPU,"
     " its rollouts end those connections, and 3 s of silence in the network reset them. Turning it on in a"
@@ -38,6 +40,10 @@ async def plan_install(plan: Plan, site: Site) -> None:
         plan.notes.append(f"{site}: peerd is installed already, and stays with its owner")
         if options.local_hop:
             plan.refuse(site, f"--local-hop: annotate the Gateway there with {LOCAL_HOP}=true instead")
+        if str(site) in options.node_ports:
+            plan.refuse(
+                site, f"--node-ports: annotate the Gateway there with {SERVICE_TYPE}=NodePort instead"
+            )
         return
     live = await asyncio.to_thread(values.read_live, site)
     # After a finished run, another image is somebody's decision, such as `helm rollback`.
@@ -53,11 +59,12 @@ async def plan_install(plan: Plan, site: Site) -> None:
     await _preflight(plan, site, wanted, planned)
     journal.installed = ""
     _warn(plan, site, live, after)
+    node_ports = f"run the command again with `--node-ports {shlex.quote(str(site))}`"
     actions: tuple[Action, ...] = (
         Later(partial(_prepare_helm, site, live)),
         *_upgrades(site, wanted, planned),
         site.note(applied=None),
-        readiness.wait(planned, site.tools),
+        readiness.wait(planned, site.tools, node_ports, options.say),
         site.note(installed=sha256(msgspec.json.encode(planned, order="sorted")).hexdigest()),
     )
     title = f"peerd and its east-west gateway (releases {' and '.join(NAMES)}, image {journal.image})"
@@ -115,6 +122,23 @@ def _warn(plan: Plan, site: Site, live: Values, after: Values) -> None:
         )
     if site.options.local_hop and with_defaults(_HOP, live) != live:
         plan.notes.append(f"{site}: {_COST_OF_HOP}")
+    if str(site) in site.options.node_ports and with_defaults(_NODE_PORTS, live) != live:
+        _check_node_ports(plan, site, after)
+
+
+def _check_node_ports(plan: Plan, site: Site, after: Values) -> None:
+    """Say what node ports change, and refuse values that need a load balancer."""
+    for key in values.for_balancers(after):
+        plan.refuse(site, f"--node-ports: {key} needs a load balancer; remove it from --values")
+    plan.notes.append(
+        f"{site}: the gateway's ports open on EVERY NODE, where peers must reach them. The peers'"
+        " waypoints and ingress gateways can call such a port only with --local-hop"
+    )
+    if any(peer.linked for peer in site.journal.peers.values()):
+        plan.notes.append(
+            f"{site}: its gateway gets another address, so CALLS TO IT MAY FAIL until you run"
+            " `peerd multicluster link` for its peers"
+        )
 
 
 def _found(site: Site) -> Values:
@@ -159,6 +183,10 @@ async def _preflight(plan: Plan, site: Site, wanted: InstallFile, planned: tuple
 
 def _install_file(site: Site, own: Values) -> InstallFile:
     istio, journal = site.istio, site.journal
+    if site.options.local_hop:
+        own = with_defaults(_HOP, own)
+    if str(site) in site.options.node_ports:
+        own = with_defaults(_NODE_PORTS, own)
     return InstallFile(
         cluster=journal.name,
         network=journal.network,
@@ -170,7 +198,7 @@ def _install_file(site: Site, own: Values) -> InstallFile:
         image=journal.image,
         ca_address=istio.ca_address,
         platform="openshift" if istio.is_openshift else "",
-        values=with_defaults(_HOP, own) if site.options.local_hop else own,
+        values=own,
     )
 
 

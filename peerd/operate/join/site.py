@@ -7,7 +7,6 @@ from typing import Any
 
 from cryptography import x509
 
-from peerd.kube.base import ApiError
 from peerd.kube.resources import DEPLOYMENT, SECRET, Resource
 from peerd.model.istio_faults import DEAF_AFTER_REMOVAL
 from peerd.model.mirror_secret import MIRRORS_LABEL
@@ -15,7 +14,7 @@ from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
-from peerd.operate.errors import NotDoneError
+from peerd.operate.errors import NOT_ASKED
 from peerd.operate.install.running_istio import Ca, Istio, read_ca, read_istio
 from peerd.operate.join.journal import Journal, Part, Peer, journal_version, read_journal, write_journal
 from peerd.operate.plan.executor import carry_out
@@ -30,7 +29,7 @@ _REMOTE_SECRETS = "istio/multiCluster=true"
 
 
 class Options(Record, frozen=True):
-    """The command line. `names` and `keep_secrets` name clusters by their contexts."""
+    """The command line. `names`, `node_ports` and `keep_secrets` name clusters by their contexts."""
 
     say: Callable[[str], None]
     kubeconfig: str = ""
@@ -42,6 +41,7 @@ class Options(Record, frozen=True):
     names: dict[str, str] = {}
     set_flags: bool = False
     local_hop: bool = False
+    node_ports: tuple[str, ...] = ()
     keep_secrets: tuple[str, ...] = ()
     approved: frozenset[str] = frozenset()
     """The keys of --approve-root."""
@@ -223,9 +223,4 @@ class Plan:
         for number, group in enumerate(groups, 1):
             for step in group:
                 options.say(f"[{number}/{len(groups)}] {step.context}: {step.title.splitlines()[0]}")
-                try:
-                    await carry_out(step, options.say, options.patience)
-                except NotDoneError as error:
-                    if isinstance(error.__cause__, ApiError):  # it has an exit code of its own
-                        raise error.__cause__ from None
-                    raise
+                await carry_out(step, options.say, options.patience, refused=NOT_ASKED)

@@ -89,6 +89,15 @@ def _leaves(values: Mapping[str, Any], path: str = "") -> Iterator[tuple[str, st
             yield f"{path}{key}", json.dumps(value, sort_keys=True)
 
 
+def for_balancers(values: Mapping[str, Any]) -> list[str]:
+    """Return the keys that the gateway's Service can have only with a load balancer."""
+    return [
+        key
+        for key, value in _leaves(values)
+        if key.startswith("peering.eastwest.service.spec.") and "loadbalancer" in f"{key}{value}".lower()
+    ]
+
+
 def may_be_public(values: Mapping[str, Any]) -> bool:
     """Whether the gateway has a load balancer with neither source ranges nor a cloud's mark "internal"."""
     gateway = dict(_leaves(values.get("peering", {})))

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from peerd.kube.base import NOT_FOUND, ApiError
 from peerd.kube.client import KubeClient
-from peerd.operate.errors import NotDoneError, explain
+from peerd.operate.errors import FINDINGS, NotDoneError, explain, refusals_of
 from peerd.operate.plan import shell, tools
 from peerd.operate.plan.steps import MANAGER, Action, Later, Pause, Shell, Step, Try, Upgrade, Wait, Write
 
@@ -55,8 +55,11 @@ def _try_release(action: Upgrade) -> list[str]:
     return []
 
 
-async def carry_out(step: Step, say: Callable[[str], None], patience: float) -> None:
-    """Run one step. Each wait may take *patience* seconds. Raises NotDoneError and the client's errors."""
+async def carry_out(step: Step, say: Callable[[str], None], patience: float, refused: int = FINDINGS) -> None:
+    """Run one step. Each wait may take *patience* seconds. Raises NotDoneError and the client's errors.
+
+    *refused* is the exit code if an API server refuses a write.
+    """
 
     async def run(actions: Iterable[Action]) -> None:
         for action in actions:
@@ -72,10 +75,8 @@ async def carry_out(step: Step, say: Callable[[str], None], patience: float) -> 
                         say(f"  warning: {error}{action.advice}")
                         await run(action.otherwise)
                 case Write():
-                    try:
+                    with refusals_of(str(action.cluster), refused):
                         await _write(action.cluster.client, action)
-                    except ApiError as error:
-                        raise NotDoneError(_placed(step, explain(error))) from error
                 case _:
                     if failure := await _do(action, patience):
                         raise NotDoneError(_placed(step, failure))

@@ -7,10 +7,15 @@ import yaml
 from click.testing import CliRunner
 
 from peerd.cli.manifests import show_file
-from peerd.operate.files import to_apply
+from peerd.operate.apply import gateway_writes
 from peerd.operate.manifests import namespace
+from peerd.operate.plan.files import for_kubectl
 
-GATEWAY = {"kind": "Gateway", "metadata": {"name": "link", "namespace": "edge"}}
+GATEWAY = {
+    "apiVersion": "gateway.networking.k8s.io/v1",
+    "kind": "Gateway",
+    "metadata": {"name": "link", "namespace": "edge"},
+}
 
 
 def shown(names, directory=None):
@@ -18,7 +23,7 @@ def shown(names, directory=None):
     def command():
         for name in names:
             cluster = SimpleNamespace(option=f"--context {name}")
-            show_file(to_apply(name, cluster, [namespace("edge"), GATEWAY]), directory)
+            show_file(for_kubectl(name, gateway_writes(cluster, [namespace("edge"), GATEWAY])), directory)
 
     return CliRunner().invoke(command)
 
