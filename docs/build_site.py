@@ -16,7 +16,14 @@ from tempfile import TemporaryDirectory
 import yaml
 
 _ROOT = Path(__file__).resolve().parents[1]
-_PAGES = ("*.md", "docs/**/*.md", "api/**/*.md", "examples/*/*.md", "tests/simulation/*.md", "tests/real/*.md")
+_PAGES = (
+    "*.md",
+    "docs/**/*.md",
+    "api/**/*.md",
+    "examples/*/*.md",
+    "tests/simulation/*.md",
+    "tests/real/*.md",
+)
 _FILES = (*_PAGES, "docs/images/*", "docs/site.css")
 _LINK = re.compile(r'\[([^][]+)\]\((?!https?:)([^)#\s]+)(?: "(\w+)")?\)')
 _DEFINITION = re.compile(r"^\[(\w+)\]: (.+)$", re.MULTILINE)

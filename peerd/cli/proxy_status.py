@@ -9,6 +9,7 @@ from peerd.cli.parameters import choice
 from peerd.cli.terminal import say, say_json, say_table
 from peerd.operate import proxy_status as read
 from peerd.operate.errors import FINDINGS
+from peerd.operate.pages import MESH, TRAFFIC, Flows, MeshRow
 
 _EXAMPLES = """\b
 Examples:
@@ -99,15 +100,16 @@ async def proxy_status(
         say_table(read.rows(clients, verbose=verbosity > 0))
     elif not session.codes:
         say(f"All {total} clients are up to date." if total else "There are no clients.")
-    _say_mesh(members, traffic)
+    with session.attempt():
+        _say_mesh(MESH.decode(members), TRAFFIC.decode(traffic))
 
 
-def _say_mesh(members: list[dict[str, Any]], traffic: dict[str, Any]) -> None:
+def _say_mesh(members: list[MeshRow], traffic: Flows) -> None:
     if members:
         say("")
         say_table(read.mesh_rows(members))
-    if traffic["flows"] is not None:
+    if traffic.flows is not None:
         say("")
-        say_table(read.flow_rows(traffic["flows"]))
+        say_table(read.flow_rows(traffic.flows))
         for note in read.flow_notes(traffic):
             say(note)

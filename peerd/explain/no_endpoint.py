@@ -5,11 +5,12 @@ from fractions import Fraction
 
 from peerd.explain import waypoint
 from peerd.explain.clusters import unseen
-from peerd.explain.facts import Share, Tree, condition, dig
+from peerd.explain.facts import Share, Tree, dig
 from peerd.explain.hops import Hop, Result, Step, failure
 from peerd.explain.hostnames import object_of
 from peerd.explain.name import closed, not_offered
 from peerd.explain.records import own_port
+from peerd.explain.unready import why_unready
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service
 from peerd.model.diagnostic import Diagnostic, Level
@@ -166,19 +167,5 @@ def _unready(what: str, pod: Tree | None, namespace: str, name: str) -> MissingE
         return MissingEndpoint(f"no endpoint of {what} is ready, such as {name}", "see its Events and logs")
     fix = f"see `kubectl describe pod {name} -n {namespace}`"
     return MissingEndpoint(
-        f"no Pod of {what} is ready ({name} {_state(pod)})", fix, code=ReachProblem.NotReady.code
+        f"no Pod of {what} is ready ({name} {why_unready(pod).text})", fix, code=ReachProblem.NotReady.code
     )
-
-
-def _state(pod: Tree) -> str:
-    if dig(pod, "metadata", "deletionTimestamp"):
-        return "is stopping"
-    if (scheduled := condition(pod, "PodScheduled")).get("status") == "False":
-        return f"has no node: {scheduled.get('reason', 'Pending')}"
-    for container in dig(pod, "status", "containerStatuses") or ():
-        if reason := dig(container, "state", "waiting", "reason") or dig(
-            container, "state", "terminated", "reason"
-        ):
-            return f"is in state {reason}"
-    phase = dig(pod, "status", "phase")
-    return "fails its readiness check" if phase == "Running" else f"is {phase}"

@@ -196,6 +196,7 @@ def peers(snapshot: Snapshot) -> list[dict[str, Any]]:
             "gateway": str(peer.key),
             "cluster": peer.cluster,
             "network": peer.remote.network,
+            "version": "" if peer.counts.info is None else peer.counts.info.version,
             "state": peer.status.state.value,
             "since": time_text(peer.status.since),
             "reason": peer.status.last_error,

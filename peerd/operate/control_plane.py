@@ -118,7 +118,7 @@ async def read_from_pod(
             ) from error
 
 
-async def read_names(
+async def read_name_rows(
     cluster: Cluster, replica: Replica, gateways: Iterable[str] = ()
 ) -> list[dict[str, Any]]:
     """Read all pages of `/debug/names`; raises PageError. An older peerd ignores the filter *gateways*."""

@@ -9,9 +9,10 @@ from peerd.model.gateway_config import BRIDGED_CLUSTERS, SIDECAR_CLUSTERS, STATS
 from peerd.model.keys import DRAIN_GRACE, DRAINING_WEIGHT, GATEWAY_NAME
 from peerd.model.kube.gateway import entrance_classes
 from peerd.operate.apply import owner_of_annotation
-from peerd.operate.control_plane import PageError, read_from_pod, read_names, running_replicas
+from peerd.operate.control_plane import PageError, read_from_pod, running_replicas
 from peerd.operate.errors import NotDoneError, refusals_of
 from peerd.operate.links import Side
+from peerd.operate.pages import NameRow, read_names
 from peerd.operate.plan.steps import Step, patch
 from peerd.operate.trees import Tree, annotation, key_of
 
@@ -52,13 +53,13 @@ async def gateways_of(sides: Sequence[Side], cluster: str, source: str | None) -
     return side, own
 
 
-def served_only_by(names: Iterable[Tree], clusters: Collection[str]) -> list[str]:
+def served_only_by(names: Iterable[NameRow], clusters: Collection[str]) -> list[str]:
     """Return the hosts of `/debug/names` that *clusters* serve, while no other has a healthy endpoint."""
     return sorted(
-        name["host"]
+        name.host
         for name in names
-        if any(row["cluster"] in clusters for row in name["clusters"])
-        and all(row["cluster"] in clusters or row["healthy"] == 0 for row in name["clusters"])
+        if any(row.cluster in clusters for row in name.clusters)
+        and all(row.cluster in clusters or row.healthy == 0 for row in name.clusters)
     )
 
 

@@ -9,9 +9,10 @@ from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube.gateway import REMOTE_CLASS
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import read_page, running_replicas
+from peerd.operate.control_plane import running_replicas
 from peerd.operate.errors import Attempt
 from peerd.operate.overview import Overview, read_overview
+from peerd.operate.pages import PEERS, PeerRow
 from peerd.operate.trees import Tree, key_of, label
 
 
@@ -25,7 +26,7 @@ class Link(Record, frozen=True):
 
     tree: Tree
     cluster: str
-    rows: dict[str, Tree] = {}
+    rows: dict[str, PeerRow] = {}
 
     @property
     def namespace(self) -> str:
@@ -61,7 +62,7 @@ class Link(Record, frozen=True):
         return self.key
 
 
-def find_links(gateways: Iterable[Tree], rows: Mapping[str, dict[str, Tree]]) -> tuple[Link, ...]:
+def find_links(gateways: Iterable[Tree], rows: Mapping[str, dict[str, PeerRow]]) -> tuple[Link, ...]:
     """Return the links among *gateways*. *rows* maps each link's `<namespace>/<name>` to `Link.rows`.
 
     If a link has no cluster label, its cluster is the one that peerd found at the link's address.
@@ -70,7 +71,7 @@ def find_links(gateways: Iterable[Tree], rows: Mapping[str, dict[str, Tree]]) ->
     for tree in gateways:
         if tree["spec"]["gatewayClassName"] == REMOTE_CLASS:
             own_rows = rows.get(key_of(tree), {})
-            cluster = label(tree, keys.CLUSTER) or next((row["cluster"] for row in own_rows.values()), "")
+            cluster = label(tree, keys.CLUSTER) or next((row.cluster for row in own_rows.values()), "")
             links.append(Link(tree, cluster, own_rows))
     return tuple(links)
 
@@ -110,6 +111,6 @@ async def read_side(cluster: Cluster) -> Side:
     links = find_links(gateways, {})
     if not all(link.cluster for link in links):
         replica = (await running_replicas(cluster))[0]
-        page = await read_page(cluster, replica, "peers")
-        links = find_links(gateways, {row["gateway"]: {replica.name: row} for row in page})
+        page = await PEERS.read(cluster, replica)
+        links = find_links(gateways, {row.gateway: {replica.name: row} for row in page})
     return Side(cluster, overview, links)

@@ -24,12 +24,10 @@ async def peerd_namespaces(cluster: Cluster) -> tuple[str, ...]:
     return cluster.system_namespaces or _bound(await _bindings(cluster), {"peerd"}) or (DEFAULT,)
 
 
-async def component_namespaces(cluster: Cluster, overviews: Iterable[Tree]) -> frozenset[str]:
-    """Return the namespaces in which peerd and Istio's programs may run. *overviews* are peerd's pages."""
+async def component_namespaces(cluster: Cluster, ztunnel_accounts: Iterable[str]) -> frozenset[str]:
+    """Return the namespaces in which peerd and Istio's programs may run."""
     bound = _bound(await _bindings(cluster), {"peerd", *_ISTIO})
-    ztunnels = (
-        account.partition("/")[0] for page in overviews for account in page.get("ztunnelAccounts", ())
-    )
+    ztunnels = (account.partition("/")[0] for account in ztunnel_accounts)
     return frozenset((DEFAULT, "kube-system", *cluster.system_namespaces, *bound, *ztunnels))
 
 

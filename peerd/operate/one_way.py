@@ -9,9 +9,10 @@ from peerd.model.keys import IMPORTERS
 from peerd.model.kube.core import Namespace
 from peerd.model.problems.keys import KeyProblem
 from peerd.operate.apply import owner_of
-from peerd.operate.control_plane import read_page, running_replicas
+from peerd.operate.control_plane import running_replicas
 from peerd.operate.errors import NotDoneError
 from peerd.operate.links import Side
+from peerd.operate.pages import SYNCZ
 from peerd.operate.plan.steps import Step, patch
 from peerd.operate.trees import NAMESPACE, Tree, annotation
 
@@ -70,12 +71,8 @@ async def _closed(side: Side, entries: list[str], cluster: str) -> list[str]:
     """
     kept = _without(_without(entries, cluster), EVERYBODY)
     if EVERYBODY in entries:
-        pages = [
-            await read_page(side.cluster, each, "syncz") for each in await running_replicas(side.cluster)
-        ]
-        connected = {
-            row["cluster_id"] for page in pages for row in page if row["proxy_type"] == CallerKind.PEER
-        }
+        pages = [await SYNCZ.read(side.cluster, each) for each in await running_replicas(side.cluster)]
+        connected = {row.cluster_id for page in pages for row in page if row.proxy_type == CallerKind.PEER}
         if others := sorted(connected - {cluster, *map(_cluster, kept)}):
             raise NotDoneError(
                 f'other clusters import from "{side.name}" and would be refused, too: {", ".join(others)};'

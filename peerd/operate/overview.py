@@ -1,43 +1,42 @@
 """The page `/debug/overview` of a cluster's control plane."""
 
-import msgspec
-
 from peerd.model.federation import GatewayNamespaces
 from peerd.model.mode import RunMode
-from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, read_page, running_replicas
+from peerd.operate.control_plane import PageError, running_replicas
 from peerd.operate.errors import NotDoneError
+from peerd.operate.pages import OtherVersionError, Page, Part, TrustedDomain
 
 
-class _Part(Record, frozen=True, rename="camel"):
-    """A part of the page."""
-
-
-class Certificate(_Part, frozen=True):
+class Certificate(Part, frozen=True):
     """A CA. `trust_domain` is set for roots."""
 
     key_sha256: str
     trust_domain: str = ""
+    subject: str = ""
+    not_before: str = ""
+    not_after: str = ""
 
 
-class Certificates(_Part, frozen=True):
+class Holder(Part, frozen=True):
+    """A program that has certificates from before the last change of roots or issuer."""
+
+    holder: str
+    certificates: int
+    until: str
+
+
+class Certificates(Part, frozen=True):
     """This cluster's CA chain and the roots that the cluster trusts. `chain` starts with the issuing CA."""
 
     chain: tuple[Certificate, ...] = ()
     roots: tuple[Certificate, ...] = ()
     roots_pem: str = ""  # of its own trust domain
     root: str = ""  # the one above `chain`
+    outdated: tuple[Holder, ...] = ()
 
 
-class TrustedDomain(_Part, frozen=True):
-    """An entry of the cluster's list. `root` is a SHA-256, or empty for the cluster's own roots."""
-
-    name: str
-    root: str = ""
-
-
-class Entrance(_Part, frozen=True):
+class Entrance(Part, frozen=True):
     """One address of a gateway. `port` is for HBONE. `control_port` is for control planes, or 0 if absent."""
 
     type: str
@@ -46,7 +45,7 @@ class Entrance(_Part, frozen=True):
     control_port: int
 
 
-class GatewayPart(_Part, frozen=True):
+class GatewayPart(Part, frozen=True):
     """The gateway that this cluster announces to its peers. They reach the cluster through it."""
 
     namespace: str = ""
@@ -54,13 +53,29 @@ class GatewayPart(_Part, frozen=True):
     addresses: tuple[Entrance, ...] = ()
 
 
-class Overview(_Part, frozen=True):
-    """The control plane of one cluster. `network` is empty if it is not set. `identity` is a SPIFFE id."""
+class Writer(Part, frozen=True):
+    """What a replica writes into its cluster. `here` says that it holds the Lease."""
+
+    here: bool
+    leftover_secrets: tuple[str, ...] = ()
+    lists_secrets: bool = True
+
+
+class Basics(Part, frozen=True, kw_only=True):
+    """What can be read from the page of every release. `network` is empty if it is not set."""
 
     cluster: str
     network: str
     trust_domain: str
-    version: str
+    lineage: str = ""
+    version: str = ""
+    writer: Writer | None = None  # None: there is no API server
+    ztunnel_accounts: tuple[str, ...] = ()
+
+
+class Overview(Basics, frozen=True, kw_only=True):
+    """The control plane of one cluster. `identity` is a SPIFFE id."""
+
     mode: RunMode
     system_namespace: str
     identity: str
@@ -88,6 +103,10 @@ class Overview(_Part, frozen=True):
         return roots
 
 
+BASICS = Page("overview", Basics)
+OVERVIEW = Page("overview", Overview)
+
+
 async def read_overview(cluster: Cluster) -> Overview:
     """Return the page of the first replica that answers.
 
@@ -99,12 +118,11 @@ async def read_overview(cluster: Cluster) -> Overview:
     problems = []
     for replica in await running_replicas(cluster):
         try:
-            return msgspec.convert(await read_page(cluster, replica, "overview"), Overview)
+            return await OVERVIEW.read(cluster, replica)
+        except OtherVersionError as error:
+            raise NotDoneError(
+                f"context {cluster.context}: Pod {replica.namespace}/{replica.name}: {error}"
+            ) from error
         except PageError as error:
             problems.append(str(error))
-        except msgspec.ValidationError as error:
-            raise NotDoneError(
-                f"context {cluster.context}: Pod {replica.namespace}/{replica.name} has a peerd that is too"
-                f" old for this command ({error}); upgrade it"
-            ) from error
     raise PageError(f"context {cluster.context}: {'; '.join(problems)}")

@@ -8,13 +8,14 @@ from typing import Any
 from peerd.kube.resources import POD, resource_of
 from peerd.model.keys import REDIRECTION
 from peerd.model.kube import kinds
-from peerd.model.mode import RunMode
 from peerd.model.printable import some
 from peerd.model.record import Record
 from peerd.model.resource import SHORT_NAMES
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, Replica, read_page, running_replicas
 from peerd.operate.namespaces import component_namespaces
+from peerd.operate.overview import OVERVIEW
+from peerd.operate.pages import SYNCZ, ClientRow, FlowRow, Flows, MeshRow, Subscription
 from peerd.operate.references import find_pods, meanings
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, annotation
@@ -91,16 +92,18 @@ async def read_clients(cluster: Cluster) -> list[Client]:
     """
     replicas = await running_replicas(cluster)
     pages = await asyncio.gather(*(_read_syncz(cluster, each) for each in replicas))
-    overview = await read_page(cluster, replicas[0], "overview")
+    overview = await OVERVIEW.read(cluster, replicas[0])
     now = time.time()
     clients = [
         client(row, replica.name, now) for replica, page in zip(replicas, pages, strict=True) for row in page
     ]
-    if not RunMode(overview["mode"]).serves_all_ztunnels:
+    if not overview.mode.serves_all_ztunnels:
         return clients
     names = {each.name for each in clients}
-    expected = await expected_ztunnels(cluster, await component_namespaces(cluster, [overview]))
-    return clients + [Client(name, overview["cluster"]) for name in expected if name not in names]
+    expected = await expected_ztunnels(
+        cluster, await component_namespaces(cluster, overview.ztunnel_accounts)
+    )
+    return clients + [Client(name, overview.cluster) for name in expected if name not in names]
 
 
 async def named(name: str, clients: Sequence[Client], clusters: Iterable[Cluster]) -> list[Client]:
@@ -113,34 +116,31 @@ async def named(name: str, clients: Sequence[Client], clusters: Iterable[Cluster
     return [each for each in clients if names & {each.name, each.name.partition(".")[0]}]
 
 
-async def _read_syncz(cluster: Cluster, replica: Replica) -> list[Tree]:
+async def _read_syncz(cluster: Cluster, replica: Replica) -> list[ClientRow]:
     try:
-        page: list[Tree] = await read_page(cluster, replica, "syncz")
+        return await SYNCZ.read(cluster, replica)
     except PageError:
         if "deletionTimestamp" not in replica.tree["metadata"]:
             raise
         return []  # the replica is terminating, and its clients have moved to another replica
-    return page
 
 
-def client(row: Tree, replica: str, now: float) -> Client:
-    types = [_type_state(url, state, now) for url, state in row["resources"].items()]
-    return Client(
-        row["proxy"], row["cluster_id"], replica, row["istio_version"], tuple(sorted(types, key=_order))
-    )
+def client(row: ClientRow, replica: str, now: float) -> Client:
+    types = [_type_state(url, state, now) for url, state in row.resources.items()]
+    return Client(row.proxy, row.cluster_id, replica, row.istio_version, tuple(sorted(types, key=_order)))
 
 
-def _type_state(url: str, state: Tree, now: float) -> TypeState:
-    sent_at = seconds_of(state["sentTime"])
+def _type_state(url: str, state: Subscription, now: float) -> TypeState:
+    sent_at = seconds_of(state.sent_time)
     return TypeState(
         name=SHORT_NAMES.get(url, url),
-        status=state["status"],
+        status=state.status,
         seconds=max(0.0, now - sent_at) if sent_at else None,
-        error=state["lastError"],
+        error=state.last_error,
         url=url,
-        time=state["sentTime"],
-        sent=state["sent"],
-        acked=state["acked"],
+        time=state.sent_time,
+        sent=state.sent,
+        acked=state.acked,
     )
 
 
@@ -188,48 +188,46 @@ async def read_traffic(cluster: Cluster) -> Tree:
     return {"flows": page.get("flows"), "clusters": page.get("clusters", [])}
 
 
-def flow_rows(flows: Sequence[Tree]) -> list[list[str]]:
+def flow_rows(flows: Sequence[FlowRow]) -> list[list[str]]:
     """Return the failing and the largest flows."""
     table = [
         ["FROM", "TO", "CONNECTIONS", "FAILED", "BYTES THERE", "BYTES BACK", "OVER", "COUNTED IN", "AGE"]
     ]
-    for each in sorted(flows, key=lambda each: not each["failed"])[:_FLOWS]:
-        least = ">=" if each["partial"] else ""
-        counts = (each[key] for key in ("opened", "failed", "requested", "answered"))
+    for each in sorted(flows, key=lambda each: not each.failed)[:_FLOWS]:
+        least = ">=" if each.partial else ""
+        counts = each.opened, each.failed, each.requested, each.answered
         numbers = ("?" if count is None else f"{least}{count:,}" for count in counts)
-        old = age(each["ageSeconds"]) + (" (STALE)" if each["state"] == "stale" else "")
-        table.append(
-            [each["source"], each["destination"], *numbers, age(each["seconds"]), each["countedIn"], old]
-        )
+        old = age(each.age_seconds or 0) + (" (STALE)" if each.state == "stale" else "")
+        table.append([each.source, each.destination, *numbers, age(each.seconds or 0), each.counted_in, old])
     return table
 
 
-def flow_notes(traffic: Tree) -> list[str]:
+def flow_notes(traffic: Flows) -> list[str]:
     """Return what the table of flows lacks."""
     notes = []
-    if (more := len(traffic["flows"]) - _FLOWS) > 0:
+    if (more := len(traffic.flows or ()) - _FLOWS) > 0:
         notes.append(f"{more:,} more flows are in --output=json.")
-    clusters = traffic["clusters"]
-    if lacking := [each["cluster"] for each in clusters if each["state"] != "current"]:
+    clusters = traffic.clusters
+    if lacking := [each.cluster for each in clusters if each.state != "current"]:
         notes.append(f"No current traffic numbers from {some(lacking)}.")
-    if partial := [each["cluster"] for each in clusters if each["partial"] or each["more"]]:
+    if partial := [each.cluster for each in clusters if each.partial or each.more]:
         notes.append(f"Incomplete traffic numbers from {some(partial)}.")
     return notes
 
 
-def mesh_rows(clusters: Iterable[Tree]) -> list[list[str]]:
+def mesh_rows(clusters: Iterable[MeshRow]) -> list[list[str]]:
     table = [["CLUSTER", "STATE", "PEERS", "GLOBAL NAMES", "PROBLEMS"]]
     for each in clusters:
-        if each["knownBy"]:
-            state = f"NOT LINKED (known by {each['knownBy']})"
-        elif not each["heard"]:
-            state = f"UNKNOWN since {each['unknownSince'] or 'the start'}"
+        if each.known_by:
+            state = f"NOT LINKED (known by {each.known_by})"
+        elif not each.heard:
+            state = f"UNKNOWN since {each.unknown_since or 'the start'}"
         else:
             state = "LIVE"
-        live = len(each["live"]) + each["more"]
-        peers = f"{live} of {live + len(each['broken'])}" if each["shown"] else "?"
-        numbers = ("?" if each[key] is None else str(each[key]) for key in ("names", "problems"))
-        table.append([each["cluster"], state, peers, *numbers])
+        live = len(each.live) + each.more
+        peers = f"{live} of {live + len(each.broken)}" if each.shown else "?"
+        numbers = ("?" if count is None else str(count) for count in (each.names, each.problems))
+        table.append([each.cluster, state, peers, *numbers])
     return table
 
 

@@ -1,8 +1,7 @@
 """Delete links, after showing the effect on global names."""
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from peerd.kube.base import ApiError
 from peerd.kube.resources import GATEWAY, SERVICE_ENTRY
@@ -11,10 +10,11 @@ from peerd.model.generated import GENERATED_VALUE, is_generated
 from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, IMPORTERS, TRUST_DOMAIN
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
-from peerd.operate.control_plane import read_names, running_replicas
+from peerd.operate.control_plane import running_replicas
 from peerd.operate.drain import plan_weight
 from peerd.operate.errors import Attempt, NotDoneError
 from peerd.operate.links import Link, Side
+from peerd.operate.pages import NameRow, read_names
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Step, Write
 from peerd.operate.trees import annotation
@@ -33,7 +33,7 @@ class Effect(Record, frozen=True):
     staying: dict[tuple[str, ...], tuple[str, ...]] = {}
 
 
-def effect(names: Iterable[Mapping[str, Any]], gateways: Collection[str], local: Collection[str]) -> Effect:
+def effect(names: Iterable[NameRow], gateways: Collection[str], local: Collection[str]) -> Effect:
     """Return the effect of deleting *gateways* (`<namespace>/<name>`).
 
     *names* are the entries of `/debug/names`. *local* has the hosts of this cluster's own ServiceEntries.
@@ -41,16 +41,16 @@ def effect(names: Iterable[Mapping[str, Any]], gateways: Collection[str], local:
     ending, unserved = [], []
     staying: dict[tuple[str, ...], tuple[str, ...]] = {}
     for name in names:
-        host, servers = name["host"], name["clusters"]
-        left = [each for each in servers if each["gateway"] not in gateways]
+        host, servers = name.host, name.clusters
+        left = [each for each in servers if each.gateway not in gateways]
         if len(left) == len(servers):
             continue
         if not left and host not in local:
             ending.append(host)
-        elif left and not any(each["healthy"] != 0 for each in left):
+        elif left and not any(each.healthy != 0 for each in left):
             unserved.append(host)
         else:
-            clusters = tuple(each["cluster"] for each in left) or ("a ServiceEntry",)
+            clusters = tuple(each.cluster for each in left) or ("a ServiceEntry",)
             staying[clusters] = (*staying.get(clusters, ()), host)
     return Effect(tuple(sorted(ending)), tuple(sorted(unserved)), staying)
 

@@ -20,7 +20,7 @@ from peerd.model.urls import shown_url, without_secrets
 from peerd.operate.check import report
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import PageError, find_replicas, read_names, read_page
+from peerd.operate.control_plane import PageError, find_replicas, read_name_rows, read_page
 from peerd.operate.trees import Tree, conditions, label
 from peerd.publish.service_conditions import FEDERATED
 
@@ -173,7 +173,7 @@ async def _ask(cluster: Cluster, here: ClusterFacts) -> AsyncIterator[tuple[str,
         for page in _MORE_PAGES:
             try:
                 if page == "names":
-                    content: object = {"names": await read_names(cluster, replica)}
+                    content: object = {"names": await read_name_rows(cluster, replica)}
                 else:
                     content = await read_page(cluster, replica, page)
                 yield f"pages/{_safe(replica.name)}/{page}.json", json_lines(content)

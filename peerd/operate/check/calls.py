@@ -5,9 +5,9 @@ from collections.abc import Iterator, Sequence
 from peerd.model.printable import some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.routing import REFUSALS, WORKLOADS_FIX, Effect, Reason
-from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
+from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of
-from peerd.operate.trees import Tree
+from peerd.operate.pages import NameRow
 
 _NAMED = 5  # the maximum number of names in a finding's text; its details have all
 
@@ -27,29 +27,25 @@ _FAULTS = {reason.value: reason for reason in _FIXES}
 
 def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Each replica steers its own ztunnels, so the worst answer of any replica counts."""
-    pages = [
-        replica.pages["affected names"] for replica in here.replicas if "affected names" in replica.pages
-    ]
-    names = [name for page in pages or [here.page("affected names")] for name in page["names"]]
-    if any("effect" not in name for name in names):
+    pages = here.pages(AFFECTED_NAMES) or [here.page(AFFECTED_NAMES)]
+    names = [name for page in pages for name in page.names]
+    if not all(name.effect for name in names):
         raise UnknownError("this cluster's peerd is too old to say where calls go; upgrade it")
-    faults: dict[tuple[str, str, str, str], dict[str, Tree]] = {}
+    faults: dict[tuple[str, str, str, str], dict[str, NameRow]] = {}
     for name in names:
-        for each in name["clusters"]:
-            if each["reason"] in _FAULTS:
-                fault = name["effect"], each["cluster"], each["gateway"], each["reason"]
-                faults.setdefault(fault, {})[name["host"]] = name
+        for each in name.clusters:
+            if each.reason in _FAULTS:
+                fault = name.effect, each.cluster, each.gateway, each.reason
+                faults.setdefault(fault, {})[name.host] = name
     findings = [_finding(*fault, list(names.values())) for fault, names in sorted(faults.items())]
     yield line_of(findings, "no fault of a cluster moves or stops calls")
 
 
-def _finding(effect: str, cluster: str, gateway: str, reason: str, names: Sequence[Tree]) -> Finding:
-    hosts = some([name["host"] for name in names], most=_NAMED)
-    where = f"Gateway/{gateway}" if gateway else f"Service/{names[0]['namespace']}/{names[0]['name']}"
+def _finding(effect: str, cluster: str, gateway: str, reason: str, names: Sequence[NameRow]) -> Finding:
+    hosts = some([name.host for name in names], most=_NAMED)
+    where = f"Gateway/{gateway}" if gateway else f"Service/{names[0].namespace}/{names[0].name}"
     why, fix = f"{cluster} {_FAULTS[reason].text}", _FIXES[_FAULTS[reason]].format(cluster=cluster)
-    details = tuple(
-        f"{each['host']}: calls go to {', '.join(_called(each)) or 'no cluster'}" for each in names
-    )
+    details = tuple(f"{each.host}: calls go to {', '.join(_called(each)) or 'no cluster'}" for each in names)
     if effect == Effect.FAILING:
         return found(CheckProblem.CallsHaveNoPath(where, "", hosts, fix), reason=why, details=details)
     others = ", ".join(sorted({each for name in names for each in _called(name)}))
@@ -57,5 +53,5 @@ def _finding(effect: str, cluster: str, gateway: str, reason: str, names: Sequen
     return found(problem, reason=why, works=f"the calls, which go to {others}", details=details)
 
 
-def _called(name: Tree) -> list[str]:
-    return [each["cluster"] for each in name["clusters"] if each["share"] and each["healthy"]]
+def _called(name: NameRow) -> list[str]:
+    return [each.cluster for each in name.clusters if each.share and each.healthy]

@@ -47,8 +47,8 @@ class Check(Record, frozen=True):
             if more := tuple(not_shown(self.id, clusters, lines)):
                 findings = lines[-1].findings + more
                 lines[-1] = replace(lines[-1], text=summary(findings, lines[-1].text), findings=findings)
-        # The debug pages of a different peerd version may have a different format.
-        except (LookupError, TypeError, ValueError, ValidationError) as error:
+        # Another version of peerd may report problems or states that this one cannot read.
+        except (UnknownError, LookupError, TypeError, ValueError, ValidationError) as error:
             text = f"this peerd does not understand the facts: {type(error).__name__} {error}"
             lines.append(only(Level.UNKNOWN, text, fix="use the same peerd version as the cluster"))
         return tuple(lines)

@@ -10,10 +10,11 @@ from peerd.identity.rotation import Stage
 from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
 from peerd.model.diagnostic import Level
-from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.overview import OVERVIEW
+from peerd.operate.pages import DIAGNOSTICS, MESH, PEERS
 from peerd.operate.roots import members as read_members
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, key_of
@@ -22,19 +23,19 @@ from peerd.transport.tls import public_key_sha256
 
 def ca(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Say who signs. What is wrong with an external CA, peerd reports itself."""
-    here.page("diagnostics")
+    here.page(DIAGNOSTICS)
     address = _external_ca(here)
     yield Line(f"peerd has its certificate from {address}" if address else "peerd signs the certificates")
 
 
 def _external_ca(here: ClusterFacts) -> str:
     """Return the address of the CA, or "" if that is peerd. Raises UnknownError."""
-    return str(here.page("overview").get("caAddress", ""))
+    return here.overview.ca_address
 
 
 def _holder(here: ClusterFacts) -> str:
     """Return the object that holds the cluster's CA, or "" if that is an external CA's business."""
-    is_in_secret = not _external_ca(here) or not RunMode(here.overview("mode")).serves_ztunnels
+    is_in_secret = not _external_ca(here) or not here.overview.mode.serves_ztunnels
     return f"Secret/{here.system_namespaces[0]}/cacerts" if is_in_secret else ""
 
 
@@ -50,17 +51,17 @@ def certs(mesh: Mesh) -> Iterator[Line]:
 
 def _expiry(here: ClusterFacts) -> Iterator[Finding]:
     try:
-        certificates = here.overview("certificates")
+        certificates = here.overview.certificates
     except UnknownError as error:
         yield Finding(Level.UNKNOWN, f"the CA of {here.name} is not known", reason=str(error))
         return
     own = [
-        *certificates["chain"],
-        *(root for root in certificates["roots"] if root["keySha256"] == certificates.get("root")),
+        *certificates.chain,
+        *(root for root in certificates.roots if root.key_sha256 == certificates.root),
     ]
-    for issuer in {each["keySha256"]: each for each in own}.values():
-        end = seconds_of(issuer["notAfter"])
-        left, lifetime = end - here.now, end - seconds_of(issuer.get("notBefore"))
+    for issuer in {each.key_sha256: each for each in own}.values():
+        end = seconds_of(issuer.not_after)
+        left, lifetime = end - here.now, end - seconds_of(issuer.not_before)
         if (kind := expiry_problem(left, lifetime)) is None:
             continue
         state = f"ends in {age(left)}" if left > 0 else "has expired"
@@ -68,20 +69,18 @@ def _expiry(here: ClusterFacts) -> Iterator[Finding]:
         if _holder(here):
             fix = "make a new CA with `peerd certs rotate`, and put its files into the Secret"
         yield found(
-            kind(_holder(here), "", issuer["subject"], here.name, state, fix),
+            kind(_holder(here), "", issuer.subject, here.name, state, fix),
             reason="" if left > 0 else "new connections between clusters and between Pods fail",
-            since="" if left > 0 else issuer["notAfter"],
+            since="" if left > 0 else issuer.not_after,
             works="everything until then" if left > 0 else "open connections",
         )
 
 
 def _rigid_pins(here: ClusterFacts) -> Iterator[Finding]:
     with suppress(UnknownError):
-        for row in here.page("peers"):
-            if row.get("pinnedIssuers") and row["followsRenewals"] is False:
-                problem = CheckProblem.PinCannotFollow(
-                    f"Gateway/{row['gateway']}", "", here.name, row["cluster"]
-                )
+        for row in here.page(PEERS):
+            if row.pinned_issuers and row.follows_renewals is False:
+                problem = CheckProblem.PinCannotFollow(f"Gateway/{row.gateway}", "", here.name, row.cluster)
                 yield found(problem, works="everything until then")
 
 
@@ -113,10 +112,10 @@ def _linked(here: ClusterFacts, other: ClusterFacts) -> bool:
 
 
 def _distrust(here: ClusterFacts, other: ClusterFacts) -> Finding:
-    root, domain = other.overview("certificates")["root"], other.overview("trustDomain")
+    root, domain = other.overview.certificates.root, other.basics.trust_domain
     link = f"peerd multicluster link --contexts {here.context},{other.context}"
     holder, works = _holder(here), "calls inside each cluster"
-    if here.has_root(root, here.overview("trustDomain")):
+    if root in here.overview.roots_of(here.basics.trust_domain):
         return found(CheckProblem.TrustDomainNotListed.of(here.name, domain, other.name, link), works=works)
     fix = (
         "give both clusters CAs that are signed by the same root (`peerd certs cluster`),"
@@ -130,8 +129,7 @@ def _distrust(here: ClusterFacts, other: ClusterFacts) -> Finding:
 
 def roots(mesh: Mesh) -> Iterator[Line]:
     """Check that ztunnels and gateways have all roots that are in use, and that the rotation can continue."""
-    replicas = [replica for here in mesh.clusters for replica in here.replicas if "mesh" in replica.pages]
-    members = read_members(replica.pages["mesh"] for replica in replicas)
+    members = read_members(page for here in mesh.clusters for page in here.pages(MESH))
     stages = root_stages(members, mesh.clusters[0].now)
     findings = [finding for here in mesh.clusters for finding in _held(here, mesh)]
     findings += [finding for stage in stages for finding in _stage(stage)]
@@ -156,13 +154,12 @@ def _stage(stage: Stage) -> Iterator[Finding]:
 
 
 def _outdated(here: ClusterFacts) -> Iterator[Finding]:
-    for replica in here.replicas:
-        certificates = (replica.pages.get("overview") or {}).get("certificates") or {}
-        for each in certificates.get("outdated") or ():
-            count = each["certificates"]
-            text = f"{each['holder']} of {here.name} has {count} certificates from before the last step"
-            fix = f"wait until {each['until']}, or restart it to get new ones now"
-            yield Finding(Level.INFO, text, fix=fix)
+    with suppress(UnknownError):  # `_held` reports it
+        for old in (old for page in here.pages(OVERVIEW) for old in page.certificates.outdated):
+            text = (
+                f"{old.holder} of {here.name} has {old.certificates} certificates from before the last step"
+            )
+            yield Finding(Level.INFO, text, fix=f"wait until {old.until}, or restart it to get new ones now")
 
 
 def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
@@ -171,18 +168,18 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
     Only clusters of the same trust domain matter. Approved roots reach ztunnels with their certificates.
     """
     try:
-        own, domain = here.overview("certificates"), here.overview("trustDomain")
+        own, domain = here.overview.certificates, here.basics.trust_domain
         maps = here.items("roots")
     except UnknownError as error:
         yield Finding(
             Level.UNKNOWN, f"the roots of {here.name}'s data plane are not known", reason=str(error)
         )
         return
-    needed = {own.get("root", ""): here.name}
+    needed = {own.root: here.name}
     for first, other in _pairs(mesh):
         with suppress(UnknownError):
-            if first is here and other.overview("trustDomain") == domain:
-                needed.setdefault(other.overview("certificates").get("root", ""), other.name)
+            if first is here and other.basics.trust_domain == domain:
+                needed.setdefault(other.overview.certificates.root, other.name)
     pods = (*here.objects.get("ztunnel pods", ()), *here.objects.get("gateway pods", ()))
     used = {tree["metadata"]["namespace"] for tree in pods} or set(here.system_namespaces)
     for tree in maps:
@@ -190,7 +187,7 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
             continue
         held = _keys(tree)
         for key, cluster in needed.items():
-            if key and key not in held and all(each["root"] != key for each in here.listed):
+            if key and key not in held and all(each.root != key for each in here.listed):
                 where = f"ConfigMap/{key_of(tree)}", f"data.{ROOTS_KEY}"
                 fix = _add_root(here, cluster) if _holder(here) else _add_to_external(here)
                 problem = CheckProblem.ProxiesLackRoot(*where, here.name, cluster, fix)
@@ -199,7 +196,7 @@ def _held(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
 
 def _add_root(here: ClusterFacts, signer: str) -> str:
     fix = f"peerd certs rotate {here.name} --add-root DIR, before {signer} signs with it"
-    if not RunMode(here.overview("mode")).has_istiod:
+    if not here.overview.mode.has_istiod:
         return fix
     return f"{fix}; if {_holder(here)} has that root already, restart istiod, which writes this ConfigMap"
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator
 
+from peerd.explain.unready import why_unready
 from peerd.model import keys
 from peerd.model.diagnostic import Level
 from peerd.model.printable import columns, some
@@ -11,6 +12,8 @@ from peerd.model.resource import AUTHORIZATION
 from peerd.model.ztunnel_features import lacking, release_of
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, containers
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
+from peerd.operate.overview import BASICS
+from peerd.operate.pages import SYNCZ
 from peerd.operate.times import age, seconds_of
 from peerd.operate.trees import Tree, conditions, is_ready, key_of, label
 
@@ -77,8 +80,7 @@ def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     Also name what the connected ztunnels lack.
     """
     tags = {part: _tags(here.items(f"{part} pods")) for part in ("ztunnel", "istio-cni", "istiod")}
-    pages = [replica.pages.get("overview") or {} for replica in here.replicas]
-    own = sorted({page["version"] for page in pages if "version" in page})
+    own = sorted({basics.version for basics in here.pages(BASICS) if basics.version})
     known = {"peerd": own, **tags}
     text = ", ".join(f"{part} {' and '.join(used)}" for part, used in known.items() if used)
     minors = {
@@ -97,10 +99,10 @@ def versions(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 def _lacks(here: ClusterFacts) -> Iterator[Finding]:
     proxies: dict[str, list[str]] = {}
     for replica in here.replicas:
-        for row in replica.pages.get("syncz", ()):
-            if AUTHORIZATION in row["resources"]:  # not a peer or a gateway
-                version = row["istio_version"] if release_of(row["istio_version"]) else ""
-                proxies.setdefault(version, []).append(row["proxy"])
+        for row in replica.page(SYNCZ) or ():
+            if AUTHORIZATION in row.resources:  # not a peer or a gateway
+                version = row.istio_version if release_of(row.istio_version) else ""
+                proxies.setdefault(version, []).append(row.proxy)
     for version, names in sorted(proxies.items()):
         if features := lacking(version):
             who = some(sorted(names), most=1)
@@ -154,21 +156,15 @@ def _pod(here: ClusterFacts, tree: Tree, *, others_ready: bool) -> Finding | Non
                     works="it is ready again",
                 )
         return None
-    waiting = [
-        f"container {each['name']}: {state.get('reason', '')} {state.get('message', '')}".strip()
-        for each in statuses
-        if (state := (each.get("state") or {}).get("waiting"))
-    ]
+    state = why_unready(tree)
     condition = conditions(tree).get("Ready") or {}
     started = seconds_of(status.get("startTime") or metadata["creationTimestamp"])
-    is_starting = not waiting and others_ready and here.now - started < _START_SECONDS
-    scheduled = conditions(tree).get("PodScheduled") or {}
-    unscheduled = scheduled.get("message", "") if scheduled.get("status") == "False" else ""
+    is_starting = not state.has_failed and others_ready and here.now - started < _START_SECONDS
     kind = CheckProblem.PodStarting if is_starting else CheckProblem.PodNotReady
-    fix = here.describe(tree, "pod") if unscheduled or waiting else here.kubectl(*logs)
+    fix = here.kubectl(*logs) if state.is_running else here.describe(tree, "pod")
     return found(
         kind(name, "", metadata["name"], fix),
-        reason="; ".join(waiting) or unscheduled or str(condition.get("message", "")),
+        reason=f"it {state.text}",
         since=str(condition.get("lastTransitionTime") or ""),
         works="the other Pods" if others_ready else "",
     )

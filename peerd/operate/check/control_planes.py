@@ -11,7 +11,6 @@ from peerd.model.istio_faults import advice
 from peerd.model.keys import ENTRY_GATEWAY
 from peerd.model.kube.core import Deployment
 from peerd.model.mirror_secret import MirrorsView, is_mirror_secret
-from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
@@ -19,8 +18,10 @@ from peerd.model.problems.process import ProcessProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, containers
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.check.problems import finding_of
+from peerd.operate.overview import BASICS, Writer
+from peerd.operate.pages import MIRRORS
 from peerd.operate.times import seconds_of
-from peerd.operate.trees import Tree, annotation, key_of
+from peerd.operate.trees import annotation, key_of
 from peerd.sources.validation import without_nulls
 
 _LEASE_SECONDS = 60.0
@@ -29,7 +30,7 @@ _LEASE_SECONDS = 60.0
 
 def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that an istiod beside peerd has the flags that peerd needs."""
-    mode = RunMode(here.overview("mode"))
+    mode = here.overview.mode
     if not mode.has_istiod:
         yield only(Level.OK, "peerd runs without an istiod")
         return
@@ -42,7 +43,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     if "--istiod-flags=right" in arguments:
         yield only(Level.OK, "istiod's flags are right, as --istiod-flags says")
         return
-    namespace = here.overview("systemNamespace")
+    namespace = here.overview.system_namespace
     revision = next((replica.revision for replica in here.replicas), "")
     trees = [tree for tree in here.items("istiod deployments") if tree["metadata"]["namespace"] == namespace]
     istiods = [msgspec.convert(without_nulls(tree), Deployment) for tree in trees]
@@ -82,14 +83,9 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 def mirrors(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that every istiod reads the mirror of every peer."""
-    here.page("overview")
-    # An older peerd has no such page.
-    page: Tree = next(
-        (replica.pages["mirrors"] for replica in here.replicas if "mirrors" in replica.pages), {}
-    )
-    if not page and any("mirrors" in replica.problems for replica in here.replicas):
-        here.page("mirrors")
-    view = msgspec.convert(page, MirrorsView)
+    here.page(BASICS)
+    is_old = not here.pages(MIRRORS) and not any("mirrors" in replica.problems for replica in here.replicas)
+    view = MirrorsView() if is_old else here.page(MIRRORS)
     # After a while peerd reports this itself, with a more exact cause.
     reported = {(problem.code, problem.object): problem for problem in here.diagnostics}
     findings = list(_former_secrets(here))
@@ -107,7 +103,7 @@ def _former_secrets(here: ClusterFacts) -> Iterator[Finding]:
     """A change of peerd's mode or revision leaves the Secret behind, and peerd has no right on it then."""
     if any("mirrors" in replica.problems for replica in here.replicas):
         return  # that replica may keep it
-    kept = {(replica.namespace, replica.pages.get("mirrors", {}).get("secret")) for replica in here.replicas}
+    kept = {(replica.namespace, view.secret) for replica in here.replicas if (view := replica.page(MIRRORS))}
     for key in here.remote_secrets:
         namespace, _, name = key.partition("/")
         if is_mirror_secret(name) and (namespace, name) not in kept:
@@ -117,17 +113,17 @@ def _former_secrets(here: ClusterFacts) -> Iterator[Finding]:
 
 def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that one replica writes status, Events and generated objects."""
-    asked = [each for each in here.replicas if "overview" in each.pages]
-    writers = [each for each in asked if (each.pages["overview"]["writer"] or {}).get("here")]
+    asked = {replica.name: basics.writer for replica in here.replicas if (basics := replica.page(BASICS))}
+    writers = [name for name, view in asked.items() if view and view.here]
     lease = next(iter(here.objects.get("leases", ())), None)
     renewed = "" if lease is None else str(lease["spec"].get("renewTime") or "")
     is_renewed = bool(renewed) and here.now - seconds_of(renewed) < _LEASE_SECONDS
     if writers or (is_renewed and not asked):
-        name = writers[0].name if writers else lease["spec"].get("holderIdentity") if lease else ""
+        name = writers[0] if writers else lease["spec"].get("holderIdentity") if lease else ""
         yield only(Level.OK, f"{name} holds the Lease")
         return
     if not asked and not renewed:
-        here.page("overview")
+        here.page(BASICS)
     missing = (each for each in here.diagnostics if each.code == ProcessProblem.PermissionMissing.code)
     refused = next((each for each in missing if "leases" in each.field), None)
     kind = CheckProblem.WriterChanges if is_renewed and refused is None else CheckProblem.NoWriter
@@ -142,7 +138,7 @@ def stale(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that no objects are left from former links or from other ways to link clusters."""
     findings = (*_entries(here), *_secrets(here), *_misplaced(here))
     fine = "nothing is left over"
-    if any(not view.get("listsSecrets", True) for view in _writers(here)):
+    if any(not view.lists_secrets for view in _writers(here)):
         fine += "; peerd looks for Istio's remote Secrets only with the chart's value rights.listSecrets"
     yield line_of(findings, fine)
 
@@ -160,8 +156,8 @@ def _misplaced(here: ClusterFacts) -> Iterator[Finding]:
         )
 
 
-def _writers(here: ClusterFacts) -> list[Tree]:
-    return [(replica.pages.get("overview") or {}).get("writer") or {} for replica in here.replicas]
+def _writers(here: ClusterFacts) -> list[Writer]:
+    return [basics.writer for basics in here.pages(BASICS) if basics.writer]
 
 
 def _entries(here: ClusterFacts) -> Iterator[Finding]:
@@ -178,8 +174,8 @@ def _entries(here: ClusterFacts) -> Iterator[Finding]:
 
 
 def _secrets(here: ClusterFacts) -> Iterator[Finding]:
-    namespace = here.overview("systemNamespace")
-    for name in dict.fromkeys(name for view in _writers(here) for name in view.get("leftoverSecrets", ())):
+    namespace = here.overview.system_namespace
+    for name in dict.fromkeys(name for view in _writers(here) for name in view.leftover_secrets):
         if is_mirror_secret(name):  # a replica of an older release lists it
             continue
         fix = here.kubectl("delete", "secret", name, "--namespace", namespace)

@@ -10,11 +10,10 @@ from contextlib import suppress
 from peerd.model.older_versions import dial_cause
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.links import Link
-from peerd.operate.trees import Tree, is_ready
+from peerd.operate.pages import CONTROL_PLANE, DATA_PLANE, Dial
+from peerd.operate.trees import is_ready
 from peerd.peering.core.session import PeerState
 from peerd.transport.dial import Cause, Step
-
-CONTROL_PLANE, DATA_PLANE = "controlPlane", "dataPlane"
 
 _FIXES: dict[str, str] = {
     Cause.WRONG_SERVER: "another program seems to answer at {address}; check that no proxy ends TLS there,"
@@ -46,40 +45,38 @@ def relink(here: ClusterFacts, mesh: Mesh, link: Link) -> str:
 def fix_of_link(here: ClusterFacts, mesh: Mesh, link: Link) -> str:
     """Return the fix for a link that is not connected."""
     for replica in here.replicas:
-        dials = (replica.probes.get(link.key) or {}).get(CONTROL_PLANE) or ()
-        if dials and all(each["failed"] for each in dials):  # a link needs only one address
+        dials = replica.dials(link, CONTROL_PLANE)
+        if dials and all(each.failed for each in dials):  # a link needs only one address
             return fix_of_dial(here, mesh, link, dials[0], CONTROL_PLANE)
-    if any(row["state"] == PeerState.REFUSED for row in link.rows.values()):
+    if any(row.state == PeerState.REFUSED for row in link.rows.values()):
         return f"correct what the reason names; if that is the link: {relink(here, mesh, link)}"
     return here.describe(link.tree)
 
 
-def fix_of_dial(here: ClusterFacts, mesh: Mesh, link: Link, dial: Tree, plane: str) -> str:
+def fix_of_dial(here: ClusterFacts, mesh: Mesh, link: Link, dial: Dial, plane: str) -> str:
     return _FailedDial(here, mesh, link, dial, plane).fix()
 
 
 class _FailedDial:
-    def __init__(self, here: ClusterFacts, mesh: Mesh, link: Link, dial: Tree, plane: str) -> None:
+    def __init__(self, here: ClusterFacts, mesh: Mesh, link: Link, dial: Dial, plane: str) -> None:
         self._here = here
         self._link = link
         self._dial = dial
         self._plane = plane
-        self._cause = dial.get("cause") or dial_cause(dial["failed"], dial["reason"])
+        self._cause = dial.cause or dial_cause(dial.failed, dial.reason)
         self._name = link.peer
         self._peer = mesh.find(link.cluster)
         self._relink = relink(here, mesh, link)
 
     def fix(self) -> str:
-        if self._is_outdated() or self._dial["failed"] == Step.IDENTITY:
+        if self._is_outdated() or self._dial.failed == Step.IDENTITY:
             return self._relink
         is_known_root = self._cause == Cause.UNKNOWN_ROOT and self._peer and self._here.trusts(self._peer)
         if fix := _FIXES.get(Cause.WRONG_SERVER if is_known_root else self._cause):
-            return fix.format(peer=self._name, address=self._dial["address"], relink=self._relink)
-        match self._dial["failed"]:
+            return fix.format(peer=self._name, address=self._dial.address, relink=self._relink)
+        match self._dial.failed:
             case Step.NAME:
-                return (
-                    f"check the DNS record of {self._dial['host']}; if the name has changed: {self._relink}"
-                )
+                return f"check the DNS record of {self._dial.host}; if the name has changed: {self._relink}"
             case Step.TCP:
                 return self._no_connection()
             case Step.TLS:
@@ -88,7 +85,7 @@ class _FailedDial:
                 return self._no_answer()
 
     def _no_connection(self) -> str:
-        place = f"{self._name}'s gateway at {self._dial['address']}"
+        place = f"{self._name}'s gateway at {self._dial.address}"
         if self._cause == Cause.REFUSED:
             advice = f"check that {place} has ready Pods and this port, and that no firewall rejects it"
         else:
@@ -106,7 +103,7 @@ class _FailedDial:
             if self._gateway_answers() and running:
                 return (
                     f"{self._name}'s gateway and peerd both run; check that the gateway may reach port"
-                    f" 15013 of peerd (NetworkPolicy), and that no firewall cuts off {self._dial['address']}"
+                    f" 15013 of peerd (NetworkPolicy), and that no firewall cuts off {self._dial.address}"
                 )
             if self._gateway_answers():
                 return (
@@ -132,19 +129,18 @@ class _FailedDial:
 
     def _is_outdated(self) -> bool:
         """Whether the link is outdated in this very address. A link may have several."""
-        host, port = self._dial["host"], self._dial["address"].rpartition(":")[2]
-        field = "toldControlAddresses" if self._plane == CONTROL_PLANE else "toldAddresses"
+        host, port = self._dial.host, self._dial.address.rpartition(":")[2]
         for row in self._link.rows.values():
-            told = (each.rpartition(":") for each in row.get(field) or row.get("toldAddresses") or ())
+            of_plane = row.told_control_addresses if self._plane == CONTROL_PLANE else row.told_addresses
+            told = (address.rpartition(":") for address in of_plane or row.told_addresses)
             ports = {number for name, _, number in told if name.strip("[]") == host}
-            if row.get("drift") and (not ports or (field in row and ports.isdisjoint({port, "0"}))):
+            if row.drift and (not ports or (of_plane is not None and ports.isdisjoint({port, "0"}))):
                 return True
         return False
 
     def _gateway_answers(self) -> bool:
-        probes = (replica.probes.get(self._link.key) or {} for replica in self._here.replicas)
-        dials = (each for probe in probes for each in probe.get(DATA_PLANE) or ())
-        return any(not each["failed"] and each["host"] == self._dial["host"] for each in dials)
+        dials = (dial for replica in self._here.replicas for dial in replica.dials(self._link, DATA_PLANE))
+        return any(not each.failed and each.host == self._dial.host for each in dials)
 
     def _peerd_runs(self) -> bool | None:
         """Return None if that is not known. A Pod on a lost node is still called ready for a while."""

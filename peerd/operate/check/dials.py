@@ -13,7 +13,8 @@ from peerd.operate.check.dial_fixes import fix_of_dial, relink
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.links import Link
-from peerd.operate.trees import Tree, conditions
+from peerd.operate.pages import Dial
+from peerd.operate.trees import conditions
 from peerd.publish.conditions import CONNECTED, DATA_PLANE
 from peerd.publish.gateway_conditions import Path, PathFacts, path_problem
 from peerd.transport.dial import Step
@@ -45,41 +46,41 @@ def _past_the_dial(link: Link) -> Finding | None:
 
 
 def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
-    answers = [replica.probes[link.key] for replica in here.replicas if link.key in replica.probes]
+    answers = [answer for replica in here.replicas if (answer := replica.probe(link))]
     if not answers:
         return _remembered(here, link, plane)
-    dials = [answer[plane] for answer in answers]
+    dials = [answer.to(plane) for answer in answers]
     if all(each is None for each in dials):
         return Finding(
             Level.OK, f"{link.peer} shares this cluster's network, so no gateway is needed", link.object
         )
     tried = [each for some in dials for each in some or ()]
-    failed = {each["address"]: each for each in tried if each["failed"]}
-    details = tuple(dict.fromkeys(f"{each['address']}: {_describe_steps(each)}" for each in tried))
+    failed = {each.address: each for each in tried if each.failed}
+    details = tuple(dict.fromkeys(f"{each.address}: {_describe_steps(each)}" for each in tried))
     if not tried:
         fix = relink(here, mesh, link)
         problem = CheckProblem.NoAddressToDial(link.object, "spec.listeners", link.peer, fix)
         reason = "the link has no HBONE listener, and the peer announces no address"
         return found(problem, reason=reason, works=f"{link.peer}'s control plane")
     if not failed:
-        addresses = ", ".join(dict.fromkeys(each["address"] for each in tried))
+        addresses = ", ".join(dict.fromkeys(each.address for each in tried))
         return Finding(Level.OK, f"{link.peer} answers at {addresses}", link.object, details=details)
-    every = all(each["failed"] for each in tried)
+    every = all(each.failed for each in tried)
     first = next(iter(failed.values()))
     kind = CheckProblem.AllDialsFail if every else CheckProblem.SomeDialsFail
-    field, fix = _field(first["failed"], plane), fix_of_dial(here, mesh, link, first, plane)
+    field, fix = _field(first.failed, plane), fix_of_dial(here, mesh, link, first, plane)
     problem = kind(link.object, field, link.peer, _NAMES[plane], ", ".join(failed), fix)
-    reason = f"{first['address']}: {_describe_steps(first)}"
+    reason = f"{first.address}: {_describe_steps(first)}"
     return found(
         problem, reason=reason, works="" if every else "other addresses or replicas", details=details
     )
 
 
-def _describe_steps(dial: Tree) -> str:
+def _describe_steps(dial: Dial) -> str:
     steps = [step.value for step in Step]
-    passed = steps[: steps.index(dial["failed"])] if dial["failed"] else steps
+    passed = steps[: steps.index(dial.failed)] if dial.failed else steps
     words = [f"{', '.join(passed)} succeeded"] if passed else []
-    return "; ".join([*words, f"{dial['failed']}: {dial['reason']}"] if dial["failed"] else words)
+    return "; ".join([*words, f"{dial.failed}: {dial.reason}"] if dial.failed else words)
 
 
 def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
@@ -99,7 +100,7 @@ def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
 
 def _leads_home(here: ClusterFacts, link: Link) -> bool:
     rows = link.rows.values()
-    return any(row["state"] == "self" for row in rows) if rows else link.cluster == here.name
+    return any(row.state == "self" for row in rows) if rows else link.cluster == here.name
 
 
 def _field(step: str, plane: str) -> str:

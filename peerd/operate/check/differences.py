@@ -3,8 +3,6 @@
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
-import msgspec
-
 from peerd.model.diagnostic import Level
 from peerd.model.differences import AppliedPolicy, Aspect, Difference, Gap
 from peerd.model.keys import MAY_DIFFER
@@ -13,6 +11,7 @@ from peerd.model.problems.checks import CheckProblem
 from peerd.model.record import Record
 from peerd.operate.check.facts import Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.pages import Page
 
 _GAPS = {
     Gap.SILENT: (Level.UNKNOWN, "if {cluster} is connected, upgrade its peerd or remove share-view: off"),
@@ -55,7 +54,7 @@ def differences(mesh: Mesh) -> Iterator[Line]:
     findings: list[Finding] = []
     for here in mesh.clusters:
         try:
-            pages[here.name] = msgspec.convert(here.page("differences"), _Page)
+            pages[here.name] = here.page(Page("differences", _Page))
         except UnknownError as error:
             is_old = any("overview" in replica.pages for replica in here.replicas)
             fix = "upgrade its peerd: it may be too old to compare policies" if is_old else ""

@@ -2,9 +2,7 @@
 
 import shlex
 from collections.abc import Iterator
-from typing import Any
-
-import msgspec
+from typing import Any, TypeVar
 
 from peerd.model.diagnostic import UNLISTED, Diagnostic
 from peerd.model.kube.gateway import entrance_classes
@@ -13,7 +11,25 @@ from peerd.model.older_versions import with_code
 from peerd.model.record import Record
 from peerd.operate.links import Link, find_links
 from peerd.operate.namespaces import OPTION
+from peerd.operate.overview import BASICS, OVERVIEW, Basics, Overview
+from peerd.operate.pages import (
+    DIAGNOSTICS,
+    PEERS,
+    PROBE,
+    Dial,
+    Dials,
+    Names,
+    OtherVersionError,
+    Page,
+    PeerRow,
+    TrustedDomain,
+)
 from peerd.operate.trees import Tree
+
+T = TypeVar("T")
+
+AFFECTED_NAMES = Page("affected names", Names)
+"""The answer to `/debug/names?affected=true`."""
 
 
 class UnknownError(Exception):
@@ -23,7 +39,7 @@ class UnknownError(Exception):
 class ReplicaFacts(Record, frozen=True):
     """One peerd, and its debug pages by name. `problems` has the error of each unreadable page.
 
-    `probes` are the answers of `/debug/probe`, by Gateway.
+    `probes` are the answers of `/debug/probe`, by Gateway. All stay JSON, for the bug report.
     """
 
     namespace: str
@@ -32,6 +48,26 @@ class ReplicaFacts(Record, frozen=True):
     pages: dict[str, Any] = {}
     problems: dict[str, str] = {}
     probes: dict[str, Tree] = {}
+
+    def page(self, page: Page[T]) -> T | None:
+        """Return the records of *page*, or None if it was not read; raises UnknownError."""
+        return _decoded(page, self.pages.get(page.name))
+
+    def probe(self, link: Link) -> Dials | None:
+        """Return the test connections over *link*, or None if it was not dialled; raises UnknownError."""
+        return _decoded(PROBE, self.probes.get(link.key))
+
+    def dials(self, link: Link, plane: str) -> tuple[Dial, ...]:
+        """Return those of them that went to one *plane*."""
+        probe = self.probe(link)
+        return () if probe is None else probe.to(plane) or ()
+
+
+def _decoded(page: Page[T], content: object) -> T | None:
+    try:
+        return None if content is None else page.decode(content)
+    except OtherVersionError as error:
+        raise UnknownError(str(error)) from error
 
 
 class ClusterFacts(Record, frozen=True):
@@ -65,53 +101,53 @@ class ClusterFacts(Record, frozen=True):
             return ""
         return f"; if the one in {' or '.join(namespaces[:3])} is yours, add its namespace to {OPTION}"
 
-    def page(self, name: str) -> Any:
-        """Return the debug page *name* from the first replica that has it; raises UnknownError."""
+    def pages(self, page: Page[T]) -> list[T]:
+        """Return *page* of each replica that has it; raises UnknownError."""
+        return [content for replica in self.replicas if (content := replica.page(page)) is not None]
+
+    def page(self, page: Page[T]) -> T:
+        """Return *page* of the first replica that has it; raises UnknownError."""
         for replica in self.replicas:
-            if name in replica.pages:
-                return replica.pages[name]
+            if (content := replica.page(page)) is not None:
+                return content
         if self.replicas:
-            raise UnknownError(f"peerd's page {name} could not be read")
+            raise UnknownError(f"peerd's page {page.name} could not be read")
         raise UnknownError(self.unknown.get("peerd", "no peerd could be reached"))
 
-    def overview(self, name: str) -> Any:
-        """Return a field of the page `overview`; raises UnknownError."""
-        page = self.page("overview")
-        if name in page:
-            return page[name]
-        raise UnknownError(f"this cluster's peerd is too old to report its {name}; upgrade it")
+    @property
+    def basics(self) -> Basics:
+        """What even the oldest peerd says about itself; raises UnknownError."""
+        return self.page(BASICS)
+
+    @property
+    def overview(self) -> Overview:
+        """All that peerd says about itself; raises UnknownError."""
+        return self.page(OVERVIEW)
 
     @property
     def diagnostics(self) -> list[Diagnostic]:
         """The problems that any replica reports. An older peerd's status says more about Services."""
-        pages = [replica.pages.get("diagnostics", []) for replica in self.replicas]
-        every = {each for page in msgspec.convert(pages, list[list[Diagnostic]]) for each in page}
+        every = {problem for page in self.pages(DIAGNOSTICS) for problem in page}
         kept = (each for each in every if each.code != UNLISTED or not each.object.startswith("Service/"))
         return sorted(map(with_code, kept))
 
     @property
-    def listed(self) -> list[Tree]:
+    def listed(self) -> tuple[TrustedDomain, ...]:
         """The trust domains that the operator has listed; raises UnknownError."""
-        return list(self.page("overview").get("trustedDomains", ()))
+        return self.overview.trusted_domains or ()
 
     def trusts(self, other: "ClusterFacts") -> bool | None:
         """Whether this cluster accepts the root of *other* for its trust domain; None if that is unknown."""
         try:
-            root, domain = other.overview("certificates").get("root"), other.overview("trustDomain")
-            listed = {each["root"] for each in self.listed if each["name"] == domain}
-            as_own = "" in listed and self.has_root(root, self.overview("trustDomain"))
-            return (self.has_root(root, domain) or root in listed or as_own) if root else None
+            root = other.overview.certificates.root
+            return root in self.overview.trusted_roots(other.basics.trust_domain) if root else None
         except UnknownError:
             return None
-
-    def has_root(self, key: str, domain: str) -> bool:
-        roots = self.overview("certificates")["roots"]
-        return any((each["keySha256"], each["trustDomain"]) == (key, domain) for each in roots)
 
     @property
     def name(self) -> str:
         try:
-            return str(self.page("overview")["cluster"])
+            return self.basics.cluster
         except UnknownError:
             return self.context
 
@@ -119,25 +155,25 @@ class ClusterFacts(Record, frozen=True):
     def mode(self) -> RunMode:
         """The mode of peerd, or the default mode if it does not say."""
         try:
-            return RunMode(self.overview("mode"))
-        except (UnknownError, ValueError):
+            return self.overview.mode
+        except UnknownError:
             return RunMode.STANDALONE
 
     @property
     def has_global_names(self) -> bool:
         """Whether peerd has global names on. One that does not say has them."""
         try:
-            return bool(self.page("overview").get("globalNames", True))
+            return self.overview.global_names
         except UnknownError:
             return True
 
     @property
     def links(self) -> tuple[Link, ...]:
         """The Gateways that lead to other clusters; raises UnknownError."""
-        rows: dict[str, dict[str, Tree]] = {}
+        rows: dict[str, dict[str, PeerRow]] = {}
         for replica in self.replicas:
-            for row in replica.pages.get("peers") or ():
-                rows.setdefault(row["gateway"], {})[replica.name] = row
+            for row in replica.page(PEERS) or ():
+                rows.setdefault(row.gateway, {})[replica.name] = row
         return find_links(self.items("gateways"), rows)
 
     @property

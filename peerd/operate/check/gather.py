@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -18,7 +18,7 @@ from peerd.model.keys import GENERATED_LABEL
 from peerd.model.kube import kinds
 from peerd.model.kube.gateway import EAST_WEST_CLASSES, REMOTE_CLASS
 from peerd.model.record import Record
-from peerd.operate.check.facts import ClusterFacts, Mesh, ReplicaFacts, UnknownError
+from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh, ReplicaFacts, UnknownError
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import (
     NoSuchPageError,
@@ -31,6 +31,8 @@ from peerd.operate.control_plane import (
 )
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.namespaces import component_namespaces
+from peerd.operate.overview import BASICS
+from peerd.operate.pages import PEERS
 from peerd.operate.trees import Tree, is_ready
 
 _PROBE_SECONDS = 60.0
@@ -90,8 +92,7 @@ async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
             _replicas(cluster, probes=probes),
             asyncio.gather(*(_list(cluster, query) for query in QUERIES.values())),
         )
-        overviews = [each.pages["overview"] for each in replicas if "overview" in each.pages]
-        trusted = await component_namespaces(cluster, overviews)
+        trusted = await component_namespaces(cluster, _ztunnel_accounts(replicas))
     except (ApiError, ApiUnreachableError) as error:
         return msgspec.structs.replace(facts, problem=str(error))
     answers = dict(zip(QUERIES, lists, strict=True))
@@ -108,6 +109,13 @@ async def gather(cluster: Cluster, *, probes: bool) -> ClusterFacts:
     return msgspec.structs.replace(facts, remote_secrets=tuple(sorted(set().union(*secrets))))
 
 
+def _ztunnel_accounts(replicas: Iterable[ReplicaFacts]) -> Iterator[str]:
+    for replica in replicas:
+        with suppress(UnknownError):  # the checks report it
+            if basics := replica.page(BASICS):
+                yield from basics.ztunnel_accounts
+
+
 async def _remote_secrets(cluster: Cluster, istiod: Tree) -> set[str]:
     """Ask istiod, so that the command needs no right on Secrets. Its debug pages may be turned off."""
     with suppress(PageError):
@@ -118,8 +126,8 @@ async def _remote_secrets(cluster: Cluster, istiod: Tree) -> set[str]:
 def without_tenants(facts: ClusterFacts, trusted: frozenset[str]) -> ClusterFacts:
     """Move the objects that a tenant may have written from `objects` to `ignored`."""
     try:
-        places = facts.overview("gatewayNamespaces")
-        own, remote = frozenset(places["eastWest"]), frozenset(places["remote"])
+        places = facts.overview.gateway_namespaces
+        own, remote = frozenset(places.east_west), frozenset(places.remote)
     except UnknownError:  # assume peerd's defaults
         own = remote = trusted | {DEFAULT_NAMESPACE}
 
@@ -181,7 +189,7 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
             return None
 
     pages = dict(zip(PAGES, await _in_turns(read, PAGES), strict=True))
-    pages["affected names"] = await read("names", affected="true")
+    pages[AFFECTED_NAMES.name] = await read("names", affected="true")
     loop = asyncio.get_running_loop()
     end = loop.time() + _PROBE_SECONDS
 
@@ -191,7 +199,10 @@ async def _replica(cluster: Cluster, replica: Replica, *, probes: bool) -> Repli
         problems["probe"] = "no time was left to dial this peer, because too many others did not answer"
         return None
 
-    links = [each["gateway"] for each in pages["peers"] or () if each["state"] != "self"] if probes else []
+    links: list[str] = []
+    if probes:
+        with suppress(PageError):  # the checks report it
+            links = [row.gateway for row in PEERS.decode(pages["peers"] or []) if row.state != "self"]
     answers = await _in_turns(probe, links)
     return ReplicaFacts(
         namespace=replica.namespace,

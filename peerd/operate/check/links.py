@@ -19,6 +19,7 @@ from peerd.operate.check.findings import Finding, Line, found, line_of, only, su
 from peerd.operate.check.problems import finding_of
 from peerd.operate.check.services import exported
 from peerd.operate.links import Link
+from peerd.operate.pages import CONTROL_PLANE, MESH, PEERS, MeshRow, PeerRow
 from peerd.operate.times import moment, seconds_of
 from peerd.operate.trees import Tree, annotation, conditions, key_of
 from peerd.peering.core.session import PeerState
@@ -66,7 +67,7 @@ def _entrances(here: ClusterFacts, tree: Tree) -> list[str]:
     """For a NodePort gateway, only peerd's debug page has the addresses at which peers reach it."""
     if annotation(tree, SERVICE_TYPE.name).lower() == "nodeport":
         try:
-            return [f"{each['value']}:{each['port']}" for each in here.overview("gateway")["addresses"]]
+            return [f"{at.value}:{at.port}" for at in here.overview.gateway.addresses]
         except UnknownError:
             pass
     return [str(each["value"]) for each in (tree.get("status") or {}).get("addresses") or ()]
@@ -95,46 +96,46 @@ def _peer(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
     if not rows:
         yield _by_conditions(here, mesh, link)
         return
-    lost = {name: row for name, row in rows.items() if not row["connected"] and row["state"] != "self"}
+    lost = {name: row for name, row in rows.items() if not row.connected and row.state != "self"}
     if lost:
         name, row = next(iter(lost.items()))
-        reason = row["reason"] if len(lost) == len(rows) else f"Pod {name}: {row['reason']}"
+        reason = row.reason if len(lost) == len(rows) else f"Pod {name}: {row.reason}"
         works = _kept(here, link, row) if len(lost) == len(rows) else "the other replicas are connected"
-        finding = _disconnected(here, mesh, link, reason, row["since"], works=works)
-        if (fault := connection_problem(PeerState(row["state"]), row["reason"])) is not None:
+        finding = _disconnected(here, mesh, link, reason, row.since, works=works)
+        if (fault := connection_problem(PeerState(row.state), row.reason)) is not None:
             finding = replace(finding, level=fault.severity, code=fault.code)
         if all(_connects_again(here, link, name, each) for name, each in lost.items()):
             problem = CheckProblem.PeerReconnecting(link.object, "", link.peer, link.address, finding.fix)
-            finding = found(problem, reason=reason, since=row["since"], works=works)
+            finding = found(problem, reason=reason, since=row.since, works=works)
         yield finding
         return
     row = next(iter(rows.values()))
-    if row["state"] == "self":
+    if row.state == "self":
         yield Finding(Level.INFO, f"{link.key} leads back to this cluster", link.object)
         return
-    syncing = any(each["state"] == "syncing" for each in rows.values())
+    syncing = any(each.state == "syncing" for each in rows.values())
     yield Finding(
         Level.UNKNOWN if syncing else Level.OK,
         f"Connected to {link.peer} via {link.address}",
         link.object,
         reason="its services are still being read" if syncing else "",
-        since=row["since"],
-        details=(f"{row['services']} services, last heartbeat {row['lastHeartbeat']}",),
+        since=row.since,
+        details=(f"{row.services} services, last heartbeat {row.last_heartbeat}",),
     )
-    refused = {name: reason for each in rows.values() for name, reason in each["refused"].items()}
+    refused = {name: reason for each in rows.values() for name, reason in each.refused.items()}
     if refused:
         name, reason = next(iter(refused.items()))
         problem = CheckProblem.ImportsRefused(link.object, "", len(refused), link.peer)
         yield found(problem, reason=f"{name}: {reason}", works="all others")
 
 
-def _connects_again(here: ClusterFacts, link: Link, replica: str, row: Tree) -> bool:
+def _connects_again(here: ClusterFacts, link: Link, replica: str, row: PeerRow) -> bool:
     """Whether a peerd has just lost its connection but can reconnect, for example during a peer's upgrade."""
-    probes = next(each.probes.get(link.key) or {} for each in here.replicas if each.name == replica)
+    dials = next(each.dials(link, CONTROL_PLANE) for each in here.replicas if each.name == replica)
     return (
-        row["state"] == "connecting"
-        and here.now - seconds_of(row["since"]) < _CONNECT_SECONDS
-        and any(not dial["failed"] for dial in probes.get("controlPlane") or ())
+        row.state == "connecting"
+        and here.now - seconds_of(row.since) < _CONNECT_SECONDS
+        and any(not dial.failed for dial in dials)
     )
 
 
@@ -172,12 +173,12 @@ def _disconnected(
     return found(problem, reason=reason, since=since, works=works)
 
 
-def _kept(here: ClusterFacts, link: Link, row: Tree) -> str:
-    if not row["services"]:
+def _kept(here: ClusterFacts, link: Link, row: PeerRow) -> str:
+    if not row.services:
         return ""
-    text = f"the {row['services']} services of {link.peer} are kept"
+    text = f"the {row.services} services of {link.peer} are kept"
     after = EXPIRE_AFTER.read(BareMetadata(annotations=link.tree["metadata"].get("annotations") or {}))
-    end = seconds_of(row["lastHeartbeat"]) + after if after and row["lastHeartbeat"] else 0.0
+    end = seconds_of(row.last_heartbeat) + after if after and row.last_heartbeat else 0.0
     return f"{text} until {moment(end, here.now)}" if end else text
 
 
@@ -200,7 +201,7 @@ def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
 
 
 def drift(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    if any("drift" not in row for row in here.page("peers")):
+    if any(row.drift is None for row in here.page(PEERS)):
         raise UnknownError("peerd is too old to compare addresses; upgrade it")
     outdated = {each.object: each for each in here.diagnostics if each.code == LinkProblem.LinkOutdated.code}
     findings = []
@@ -217,18 +218,18 @@ data = partial(dial_findings, plane="dataPlane")
 
 def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     """Check that the clusters outside the given contexts have no broken links."""
-    pages = [replica.pages["mesh"] for replica in here.replicas if "mesh" in replica.pages]
+    pages = here.pages(MESH)
     if not pages:
         yield only(Level.INFO, "this peerd shows no other clusters")
         return
     # Each replica has its own connections. A cluster counts as connected if any replica is connected to it.
-    heard_last = sorted((row for page in pages for row in page), key=lambda row: bool(row["heard"]))
-    rows = {row["cluster"]: row for row in heard_last}
+    heard_last = sorted((row for page in pages for row in page), key=lambda row: row.heard)
+    rows = {row.cluster: row for row in heard_last}
     findings = [
         _member(row)
         for name, row in sorted(rows.items())
         # Skip the clusters that appear elsewhere in the report.
-        if name != here.name and mesh.find(name) is None and (row["shown"] or row["knownBy"])
+        if name != here.name and mesh.find(name) is None and (row.shown or row.known_by)
     ]
     if not findings:
         yield only(Level.INFO, "no cluster outside this report shares its view")
@@ -236,15 +237,15 @@ def other_clusters(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     yield line_of(findings, "all other clusters are linked", listed=True)
 
 
-def _member(row: Tree) -> Finding:
-    name = row["cluster"]
-    if row["knownBy"]:
-        return Finding(Level.INFO, f"{name} is linked to {row['knownBy']}, not to this cluster")
-    if not row["heard"]:
-        return Finding(Level.UNKNOWN, f"{name}: unknown since {row['unknownSince'] or 'the start'}")
-    broken = row["broken"]
+def _member(row: MeshRow) -> Finding:
+    name = row.cluster
+    if row.known_by:
+        return Finding(Level.INFO, f"{name} is linked to {row.known_by}, not to this cluster")
+    if not row.heard:
+        return Finding(Level.UNKNOWN, f"{name}: unknown since {row.unknown_since or 'the start'}")
+    broken = row.broken
     if not broken:
-        return Finding(Level.OK, f"{name}: linked to {len(row['live']) + row['more']} clusters")
+        return Finding(Level.OK, f"{name}: linked to {len(row.live) + row.more} clusters")
     first = broken[0]
-    problem = CheckProblem.PeerHasBrokenLinks.of(name, len(broken), first["cluster"], first["state"])
-    return found(problem, reason=first["reason"], since=first["since"])
+    problem = CheckProblem.PeerHasBrokenLinks.of(name, len(broken), first.cluster, first.state)
+    return found(problem, reason=first.reason, since=first.since)

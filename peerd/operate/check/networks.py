@@ -11,6 +11,7 @@ from peerd.model.problems.links import LinkProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError, variable
 from peerd.operate.check.findings import Finding, Line, found, line_of
 from peerd.operate.links import Link
+from peerd.operate.pages import DIAGNOSTICS
 from peerd.operate.trees import Tree, annotation, key_of, label
 
 _NETWORK_FIELD = f"metadata.labels[{keys.NETWORK}]"
@@ -20,19 +21,19 @@ _KEPT = "services that were imported before"
 def trust(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     findings = [finding for link in here.links for finding in _trust_domain(here, mesh, link)]
     yield line_of(findings, "all links have the right trust domain")
-    here.page("diagnostics")  # only peerd knows whether the peer's Pods accept our certificates
+    here.page(DIAGNOSTICS)  # only peerd knows whether the peer's Pods accept our certificates
 
 
 def _trust_domain(here: ClusterFacts, mesh: Mesh, link: Link) -> Iterator[Finding]:
     peer = mesh.find(link.cluster)
     if peer is None:
         # peerd connects only if the trust domain is right.
-        if not any(row["connected"] for row in link.rows.values()):
+        if not any(row.connected for row in link.rows.values()):
             fix = "name the contexts of all clusters with --contexts"
             yield Finding(Level.UNKNOWN, f"not compared with {link.peer}", link.object, fix=fix)
         return
-    written = annotation(link.tree, TRUST_DOMAIN.name) or here.overview("trustDomain")
-    actual = peer.overview("trustDomain")
+    written = annotation(link.tree, TRUST_DOMAIN.name) or here.basics.trust_domain
+    actual = peer.basics.trust_domain
     if peer is not here and written != actual:
         fix = _set(here, link.tree, "annotate", f"{TRUST_DOMAIN}={actual}")
         where = link.object, TRUST_DOMAIN.field
@@ -67,13 +68,13 @@ def _ids(mesh: Mesh) -> Iterator[Finding]:
     seen: dict[str, ClusterFacts] = {}
     for here in mesh.clusters:
         try:
-            name, lineage = here.overview("cluster"), here.overview("lineage")
+            name, lineage = here.basics.cluster, here.basics.lineage
         except UnknownError:
             continue
         other = seen.setdefault(name, here)
         if other is here:
             continue
-        if other.overview("lineage") == lineage:
+        if other.basics.lineage == lineage:
             yield Finding(Level.INFO, f"contexts {other.context} and {here.context} are the same cluster")
             continue
         where = f"Deployment/{here.system_namespaces[0]}/peerd", "--cluster-id"
@@ -85,7 +86,7 @@ def _ids(mesh: Mesh) -> Iterator[Finding]:
 
 def _network(here: ClusterFacts) -> str:
     try:
-        return str(here.page("overview")["network"])
+        return here.basics.network
     except UnknownError:
         return next(iter(_namespace_labels(here).values()), "")
 

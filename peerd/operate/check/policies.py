@@ -8,14 +8,15 @@ from peerd.model.kube.istio import AuthorizationPolicy, PolicyRule, PolicySource
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.pages import DIAGNOSTICS
 from peerd.sources.validation import without_nulls
 
 
 def policy(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Name the rules that listed trust domains widen. All other problems of policies, peerd reports."""
-    here.page("diagnostics")
-    own = here.overview("trustDomain")
-    listed = {each["name"] for each in here.listed} - {own}
+    here.page(DIAGNOSTICS)
+    own = here.basics.trust_domain
+    listed = {domain.name for domain in here.listed} - {own}
     trees = here.items("policies") if listed else ()
     written = (msgspec.convert(without_nulls(tree), AuthorizationPolicy) for tree in trees)
     findings = [finding for each in written for finding in _changed(each, own, listed)]

@@ -13,6 +13,7 @@ from peerd.model.problems.process import ProcessProblem, SnapshotProblem
 from peerd.model.problems.renewal import RenewalProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Finding, Line, found
+from peerd.operate.pages import DIAGNOSTICS
 
 _CHECK_OF_CODE = {
     IstiodProblem.IstiodFlagsWrong.code: "env",
@@ -61,7 +62,7 @@ def reported(fine: str) -> Callable[[ClusterFacts, Mesh], Iterator[Line]]:
     """Return a check that judges nothing itself. It says *fine* if peerd reports none of its problems."""
 
     def look(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-        here.page("diagnostics")
+        here.page(DIAGNOSTICS)
         yield Line(fine)
 
     return look

@@ -4,6 +4,7 @@ import asyncio
 import secrets
 from collections.abc import Callable, Mapping, Sequence
 
+from peerd.explain.unready import why_unready
 from peerd.kube import resources
 from peerd.kube.base import CONFLICT, FORBIDDEN, ApiError, ApiUnreachableError
 from peerd.model.keys import TEST_RUN
@@ -88,7 +89,9 @@ class Sandbox:
             if not late:
                 return
             if ended := [tree for tree in late if tree["status"].get("phase") in {"Failed", "Succeeded"}]:
-                raise NotDoneError(_why_ended(ended[0]))
+                raise NotDoneError(
+                    f"the test's Pod {ended[0]['metadata']['name']} {why_unready(ended[0]).text}"
+                )
             if loop.time() >= end:
                 events = [
                     {"kind": "Event", **each} for each in await self._client.list(resources.EVENT, self.name)
@@ -130,11 +133,3 @@ class Sandbox:
     async def _own(self) -> Tree | None:
         tree = await self._client.get(NAMESPACE, "", self.name) if self._may_exist else None
         return tree if tree and label(tree, TEST_RUN) == self._run else None
-
-
-def _why_ended(pod: Tree) -> str:
-    status = pod["status"]
-    ends = (each["state"].get("terminated") for each in status.get("containerStatuses") or ())
-    end = next(filter(None, ends), status)
-    why = ": ".join(str(end[key]).strip() for key in ("reason", "message") if end.get(key))
-    return f"the test's Pod {pod['metadata']['name']} has ended: {why or 'Kubernetes gives no reason'}"

@@ -5,6 +5,7 @@ import shlex
 import time
 from collections.abc import Callable, Iterator, Sequence
 
+from peerd.explain.unready import why_unready
 from peerd.model import keys
 from peerd.model.record import Record
 from peerd.operate.errors import NotDoneError
@@ -14,8 +15,6 @@ from peerd.operate.trees import Tree, conditions
 
 _PAUSE_SECONDS = 2
 _PULL_SECONDS = 45  # the kubelet tries three times meanwhile
-_PULL_ERRORS = frozenset({"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"})
-_STARTING = frozenset({"ContainerCreating", "PodInitializing"})
 _NODE_PORTS = (
     "write `values: {peering: {eastwest: {dataplaneServiceTypes: [nodeport]}}}` into the install file"
 )
@@ -165,17 +164,10 @@ def unready_workload(workload: Tree, trees: Sequence[Tree]) -> Iterator[Unready]
 
 def why_not_ready(pod: Tree, images: set[str], trees: Sequence[Tree]) -> tuple[str, bool]:
     """Say why *pod* is not ready, and whether one of *images* cannot be pulled."""
-    name, status = pod["metadata"]["name"], pod.get("status", {})
-    for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
-        waiting = container.get("state", {}).get("waiting")
-        if waiting and waiting.get("reason") in _PULL_ERRORS:
-            image = container["image"]
-            return f"cannot pull the image {image}: {waiting.get('message', '')}", image in images
-        if waiting and waiting.get("reason") not in _STARTING:
-            why = f"{waiting.get('reason')}: {waiting.get('message', '')}"
-            return f"Pod {name}, container {container['name']}: {why}", False
-    why = _condition(pod, "PodScheduled").get("message") or _last_warning(pod, trees)
-    return f"Pod {name}: {why or 'is not ready; see its log'}", False
+    state = why_unready(pod, _last_warning(pod, trees))
+    if state.missing_image:  # all Pods of the workload lack it
+        return state.text, state.missing_image in images
+    return f"Pod {pod['metadata']['name']} {state.text}", False
 
 
 def _last_warning(about: Tree, trees: Sequence[Tree]) -> str:

@@ -135,9 +135,7 @@ async def _plan_unlinking(plan: Plan, site: Site, links: Sequence[Link], served:
         lines = [f"Delete the link to {link.cluster}"]
         effect = "none to a Service's cluster-local name fails, because the remote secret takes over"
         if link.cluster in ending:
-            there = (
-                name for name in names if any(row["cluster"] == link.cluster for row in name["clusters"])
-            )
+            there = (name for name in names if any(row.cluster == link.cluster for row in name.clusters))
             lines += (f"no remaining cluster serves {host}" for host in served_only_by(there, ending))
             effect = f"none goes to {link.cluster} any more; calls to Services that run only there FAIL"
         peer = site.journal.peers.get(link.cluster)

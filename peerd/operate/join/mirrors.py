@@ -6,12 +6,11 @@ istiod takes each cluster id once. So while a remote secret has a peer's name, t
 from collections.abc import Collection, Sequence
 from functools import partial
 
-import msgspec
-
 from peerd.kube.resources import DEPLOYMENT, SECRET
 from peerd.model.mirror_secret import MIRRORS_LABEL, SECOND_IDS, MirrorsView, mirror_secret
-from peerd.operate.control_plane import NoSuchPageError, PageError, read_page, running_replicas
+from peerd.operate.control_plane import NoSuchPageError, PageError, running_replicas
 from peerd.operate.join.site import NO_EFFECT, PEERDS, Plan, Site, revision_of
+from peerd.operate.pages import MIRRORS
 from peerd.operate.plan.steps import Action, Later, Wait, Write, delete, patch
 from peerd.operate.trees import Tree, annotation
 
@@ -19,8 +18,7 @@ _ALL = "*"
 
 
 async def read_view(site: Site) -> MirrorsView:
-    page = await read_page(site.cluster, (await running_replicas(site.cluster))[0], "mirrors")
-    return msgspec.convert(page, MirrorsView)
+    return await MIRRORS.read(site.cluster, (await running_replicas(site.cluster))[0])
 
 
 async def _secrets(site: Site) -> list[Tree]:

@@ -2,8 +2,6 @@
 
 from collections.abc import Callable
 
-import msgspec
-
 from peerd.derive.names.scope import is_global_by_rule
 from peerd.kube.resources import POD, SERVICE, resource_of
 from peerd.model import keys
@@ -11,8 +9,9 @@ from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.kube import kinds
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.routing import Reason
-from peerd.operate.control_plane import read_names, read_page, running_replicas
+from peerd.operate.control_plane import running_replicas
 from peerd.operate.join.site import Site
+from peerd.operate.pages import DIAGNOSTICS, NameRow, read_names
 from peerd.operate.trees import NAMESPACE, Tree, key_of, label
 
 _NOT_IN_ISTIOD = (Reason.LEFT_OUT, Reason.NOT_TAKEN)
@@ -29,7 +28,7 @@ _DIFFERENCES = {
 async def unreplaced_services(site: Site, other: Site) -> list[str]:
     """Return the Services of *site* that reach *other* only while istiod reads that cluster."""
     here, there = await global_services(site), await global_services(other)
-    imported = {name["host"] for name in await names_of(site) if _is_served(name, other.name)}
+    imported = {name.host for name in await names_of(site) if _is_served(name, other.name)}
 
     def host(key: str) -> str:
         namespace, name = key.split("/")
@@ -55,18 +54,17 @@ async def blocking_problems(site: Site) -> list[Diagnostic]:
 
 
 async def problems_of(site: Site) -> list[Diagnostic]:
-    page = await read_page(site.cluster, (await running_replicas(site.cluster))[0], "diagnostics")
-    return msgspec.convert(page, list[Diagnostic])
+    return await DIAGNOSTICS.read(site.cluster, (await running_replicas(site.cluster))[0])
 
 
-async def names_of(site: Site) -> list[Tree]:
+async def names_of(site: Site) -> list[NameRow]:
     return await read_names(site.cluster, (await running_replicas(site.cluster))[0])
 
 
-def _is_served(name: Tree, peer: str) -> bool:
+def _is_served(name: NameRow, peer: str) -> bool:
     """A peer that is drained or avoided has no endpoint in its mirror, so another cluster must serve."""
-    usable = (row for row in name["clusters"] if row["healthy"] != 0 and row["reason"] not in _NOT_IN_ISTIOD)
-    shares = {row["cluster"]: row["share"] for row in usable}
+    usable = (row for row in name.clusters if row.healthy != 0 and row.reason not in _NOT_IN_ISTIOD)
+    shares = {row.cluster: row.share for row in usable}
     return peer in shares and any(shares.values())
 
 

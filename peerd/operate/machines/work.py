@@ -17,11 +17,12 @@ from peerd.model.generated import is_generated
 from peerd.model.keys import MACHINES
 from peerd.operate.apply import apply, owner_of
 from peerd.operate.clusters import Cluster
-from peerd.operate.control_plane import find_replicas, read_page
+from peerd.operate.control_plane import find_replicas
 from peerd.operate.errors import NotDoneError, refusals_of
 from peerd.operate.machines.folder import Access, files_of, read_owner, write_folder
 from peerd.operate.machines.objects import Machine, objects_of, read_machine
 from peerd.operate.overview import Overview, read_overview
+from peerd.operate.pages import SYNCZ
 from peerd.operate.plan.steps import MANAGER
 from peerd.operate.trees import NAMESPACE, Tree, key_of, label
 from peerd.transport.address import join_address
@@ -133,10 +134,8 @@ async def renew(
 async def table(cluster: Cluster) -> list[list[str]]:
     """Raises ApiError, ApiUnreachableError and PageError."""
     overview = await read_overview(cluster)
-    pages = await asyncio.gather(
-        *(read_page(cluster, replica, "syncz") for replica in await find_replicas(cluster))
-    )
-    connected = {row["proxy"] for page in pages for row in page}
+    pages = await asyncio.gather(*(SYNCZ.read(cluster, replica) for replica in await find_replicas(cluster)))
+    connected = {row.proxy for page in pages for row in page}
     entries = await cluster.client.list(resources.WORKLOAD_ENTRY, labels=keys.MACHINE)
     machines = await _machines(cluster, entries)
     return [

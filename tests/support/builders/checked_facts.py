@@ -126,6 +126,9 @@ def overview(cluster, **more):
         "version": "0.2.0",
         "mode": "standalone",
         "systemNamespace": "istio-system",
+        "identity": "spiffe://cluster.local/ns/istio-system/sa/peerd",
+        "gateway": {"addresses": []},
+        "gatewayNamespaces": dict.fromkeys(("eastWest", "remote"), ("istio-system", "istio-eastwest")),
         "certificates": {
             "chain": [ca],
             "root": ROOT_KEY,

@@ -51,7 +51,9 @@ def network_policy(*ports):
 NAMED_PORT = service("reviews", GLOBAL, ports=({"port": 80, "targetPort": "web"},))
 FOR_WAYPOINT = policy({}, targetRefs=[{"kind": "Service", "name": "reviews"}])
 CRASHING = changed(
-    server(ready=False), "status", containerStatuses=[{"state": {"waiting": {"reason": "CrashLoopBackOff"}}}]
+    server(ready=False),
+    "status",
+    containerStatuses=[{"name": "app", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}],
 )
 
 IN_WEST = {

@@ -13,6 +13,7 @@ from peerd.observe.metrics import Metrics
 from peerd.observe.page.frame import Facts
 from peerd.observe.page.page import page
 from peerd.observe.page.table import Choice
+from peerd.operate.pages import MESH
 from peerd.operate.roots import members
 from peerd.peering.core.session import PeerState
 from tests.support.builders.page_facts import DAY, NAMES, NOW, certificate, peer, snapshot
@@ -182,13 +183,13 @@ def test_a_metric_names_who_refuses_others():
 def test_what_a_cluster_says_itself_counts_more_than_what_others_heard():
     lost = says("west", ONLY_OLD, PeerState.STALE, last_heartbeat=NOW - 500)
     page_of_east = mesh_page(shown(BOTH, lost, says("north", None)))
-    by_cluster = {each.cluster: each for each in members([page_of_east])}
+    by_cluster = {each.cluster: each for each in members(map(MESH.decode, [page_of_east]))}
     assert by_cluster["east"].trust == BOTH
     assert (by_cluster["west"].trust, by_cluster["west"].unknown_since) == (ONLY_OLD, NOW - 500)
     assert by_cluster["north"].trust is None
 
     page_of_west = [{**page_of_east[0], "cluster": "west"}]
-    by_cluster = {each.cluster: each for each in members([page_of_east, page_of_west])}
+    by_cluster = {each.cluster: each for each in members(map(MESH.decode, [page_of_east, page_of_west]))}
     assert (by_cluster["west"].trust, by_cluster["west"].unknown_since) == (BOTH, None)
 
 

@@ -10,6 +10,7 @@ from peerd.observe.page.frame import Facts
 from peerd.observe.page.page import page
 from peerd.observe.page.table import Choice
 from peerd.observe.traffic import Traffic
+from peerd.operate.pages import TRAFFIC
 from peerd.operate.proxy_status import flow_notes, flow_rows
 from peerd.peering.core.session import PeerState
 from peerd.peering.core.shared_traffic import encode_totals
@@ -116,19 +117,19 @@ def test_many_peers_share_the_room_equally():
     assert len(answer["flows"]) == MESH_FLOWS.value
     assert {each["more"] for each in answer["clusters"][1:]} == {20}
     assert min(each["opened"] for each in answer["flows"]) == 21
-    assert len(flow_rows(answer["flows"])) == 51
-    assert flow_notes(answer)[0] == "19,950 more flows are in --output=json."
+    assert len(flow_rows(TRAFFIC.decode(answer).flows)) == 51
+    assert flow_notes(TRAFFIC.decode(answer))[0] == "19,950 more flows are in --output=json."
 
 
 def test_the_command_shows_flows_and_what_is_lacking():
     west = shares("west", flow("west", "north", 1000), age=400)
     north = shares("north", Pair("north", "east", "source", 3, 1), seconds=60, partial=True)
     answer = msgspec.json.decode(json_lines(traffic_page(snapshot(peers=(west, north)), None)))
-    assert flow_rows(answer["flows"])[1:] == [
+    assert flow_rows(TRAFFIC.decode(answer).flows)[1:] == [
         ["north", "east", ">=3", ">=1", "?", "?", "1m", "north", "20s"],
         ["west", "north", "1,000", "0", "100,000", "1,000,000", "5m", "west", "6m40s (STALE)"],
     ]
-    assert flow_notes(answer) == [
+    assert flow_notes(TRAFFIC.decode(answer)) == [
         "No current traffic numbers from east, west.",
         "Incomplete traffic numbers from north.",
     ]

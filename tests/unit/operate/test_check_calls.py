@@ -55,5 +55,5 @@ def test_dead_pods_behind_a_gateway_have_their_own_fix():
 
 
 def test_an_older_peerd_is_not_taken_for_healthy():
-    (line,) = lines([{"host": "a.shop.mesh.internal", "clusters": []}])
+    (line,) = lines([{"name": "a", "namespace": "shop", "host": "a.shop.mesh.internal", "clusters": []}])
     assert line.findings[0].level is Level.UNKNOWN

@@ -4,8 +4,10 @@ import pytest
 
 from peerd.model.diagnostic import Level
 from peerd.model.resource import AUTHORIZATION
+from peerd.observe.debug import syncz
 from peerd.operate.check import components
 from peerd.operate.check.facts import UnknownError
+from peerd.xds.connections import TypeView
 from tests.support.builders.checked_facts import (
     HOURS_AGO,
     SECONDS_AGO,
@@ -18,6 +20,7 @@ from tests.support.builders.checked_facts import (
     problems,
     replica,
 )
+from tests.support.builders.page_facts import snapshot, stream
 
 
 def lines(check, here):
@@ -43,7 +46,7 @@ def test_dns_capture_must_be_on(data):
 
 def test_dns_capture_may_be_off_without_global_names():
     east = cluster("east", istio_cni_configuration=({"metadata": metadata("istio-cni-config"), "data": {}},))
-    east.page("overview")["globalNames"] = False
+    east.replicas[0].pages["overview"]["globalNames"] = False
     assert all(line.level < Level.WARNING for line in lines(components.dns, east))
 
 
@@ -114,7 +117,7 @@ def test_an_unschedulable_pod_is_reported_with_the_reason():
     unscheduled = condition("PodScheduled", "False", "0/3 nodes are available")
     tree = pod("peerd-0", ready=False, conditions=[unscheduled])
     _, problem = one(lines(components.pods, cluster("east", peerd_pods=(tree,))))
-    assert problem.reason == "0/3 nodes are available"
+    assert problem.reason == "it has no node: 0/3 nodes are available"
 
 
 @pytest.mark.parametrize(
@@ -132,7 +135,7 @@ def test_istios_programs_are_at_most_one_minor_version_apart(tag, level):
 
 def test_the_features_that_connected_ztunnels_lack_are_named():
     def row(proxy, version, type_url=AUTHORIZATION):
-        return {"proxy": proxy, "istio_version": version, "resources": {type_url: {}}}
+        return syncz(snapshot(streams=(stream(proxy, TypeView(type_url), version=version),)))[0]
 
     rows = [
         row("a", "1.30.3"),

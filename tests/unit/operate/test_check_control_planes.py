@@ -187,7 +187,7 @@ def test_a_pinned_link_to_an_older_peerd_is_reported_before_a_renewal():
 
 
 def test_the_mirrors_secret_is_no_leftover():
-    page = overview("east", writer={"leftoverSecrets": ["peerd-mirrors", "remote"]})
+    page = overview("east", writer={"here": True, "leftoverSecrets": ["peerd-mirrors", "remote"]})
     here = cluster("east", replicas=(replica("east", overview=page),))
     (finding,) = lines(control_planes.stale, here)[0].findings
     assert finding.object == "Secret/istio-system/remote"

@@ -21,6 +21,7 @@ from tests.support.builders.checked_facts import (
     mesh,
     metadata,
     one,
+    overview,
     peer_row,
     probe,
     problems,
@@ -146,7 +147,8 @@ def test_a_gateway_without_an_address_is_an_error_and_a_node_port_is_fine():
         "its Service has no address yet",
     )
     nodes = east_west("east", **{"peering.solo.io/data-plane-service-type": "nodeport"})
-    page = {"cluster": "east", "gateway": {"addresses": [{"value": "10.0.0.1", "port": 31008}]}}
+    entrance = {"type": "IPAddress", "value": "10.0.0.1", "port": 31008, "controlPort": 31012}
+    page = overview("east", gateway={"addresses": [entrance]})
     here = cluster("east", gateways=(nodes,), replicas=(replica("east", overview=page),))
     (line,) = lines(links.gateway, here)
     assert line.findings[0].text == "istio-system/istio-eastwest available at 10.0.0.1:31008"

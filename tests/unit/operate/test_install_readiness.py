@@ -59,9 +59,15 @@ def test_only_objects_of_our_releases_count():
     ("trees", "why"),
     [
         ([DOWN, waiting("ImagePullBackOff")], "cannot pull the image ztunnel:2: more"),
-        ([DOWN, waiting("CrashLoopBackOff")], "Pod z-1, container proxy: CrashLoopBackOff"),
-        ([DOWN, waiting("ContainerCreating"), warning("z-1", "no ConfigMap")], "Pod z-1: no ConfigMap"),
-        ([DOWN, pod(conditions=[{"type": "PodScheduled", "message": "no CPU"}])], "Pod z-1: no CPU"),
+        ([DOWN, waiting("CrashLoopBackOff")], "Pod z-1 has container proxy in state CrashLoopBackOff"),
+        (
+            [DOWN, waiting("ContainerCreating"), warning("z-1", "no ConfigMap")],
+            "not started yet: no ConfigMap",
+        ),
+        (
+            [DOWN, pod(conditions=[{"type": "PodScheduled", "status": "False", "message": "no CPU"}])],
+            "has no node: no CPU",
+        ),
         ([DOWN, warning("ztunnel", "violates PodSecurity")], "violates PodSecurity"),
         ([ztunnel(updatedNumberScheduled=0)], "0 of 1 Pods are up to date"),
         ([ztunnel(observedGeneration=1)], "Pods are up to date"),

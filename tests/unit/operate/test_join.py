@@ -14,6 +14,7 @@ from peerd.kube.base import ApiError, Response
 from peerd.model.problems.addon import AddonProblem
 from peerd.operate.install.foreign import refusals
 from peerd.operate.install.install_file import InstallFile
+from peerd.operate.pages import ClusterRow, NameRow
 from peerd.transport.tls import public_key_sha256
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.running_istio import (
@@ -247,11 +248,11 @@ def test_a_remote_secret_stays_while_a_caller_needs_it(meshes):
         (1, 1, "left-out", True),
         (0, 1, "serving", False),
     ):
-        rows = [
-            {"cluster": "east", "healthy": here, "share": 100, "reason": "serving"},
-            {"cluster": "west", "healthy": there, "share": 100 * (reason == "serving"), "reason": reason},
-        ]
-        meshes.names = [{"host": host, "clusters": rows}]
+        rows = (
+            ClusterRow("east", "", here),
+            ClusterRow("west", "west", there, 100 * (reason == "serving"), reason),
+        )
+        meshes.names = [NameRow("reviews", "shop", host, rows)]
         assert ("shop/reviews would lose" in meshes.run(JOIN).stderr) == stays
         assert bool(east.get("Secret", "remote")) == stays
 

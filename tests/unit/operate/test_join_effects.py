@@ -6,6 +6,7 @@ import pytest
 
 from peerd.model.generated import GENERATED_VALUE
 from peerd.model.keys import GENERATED_LABEL, LOCAL_HOP
+from peerd.operate.pages import ClusterRow, NameRow
 from tests.support.fakes.running_istio import (
     REMOTE,
     SYSTEM,
@@ -113,10 +114,9 @@ def test_forgetting_names_the_services_that_end_and_ends_open_tunnels(meshes):
         "idle": {"west": 0},
     }
     meshes.names = [
-        {
-            "host": f"{host}.shop",
-            "clusters": [{"cluster": name, "healthy": pods} for name, pods in rows.items()],
-        }
+        NameRow(
+            host, "shop", f"{host}.shop", tuple(ClusterRow(name, name, pods) for name, pods in rows.items())
+        )
         for host, rows in servers.items()
     ]
     output = succeed(meshes, "leave --lost north --peers east,west")

@@ -70,7 +70,7 @@ async def test_the_binding_of_the_chart_or_of_kustomize_names_the_namespace(clus
 
 
 async def test_ztunnels_count_where_peerd_trusts_their_account(cluster):
-    namespaces = await component_namespaces(cluster, [{"ztunnelAccounts": ["mesh/ztunnel"]}])
+    namespaces = await component_namespaces(cluster, ["mesh/ztunnel"])
     assert await proxy_status.expected_ztunnels(cluster, namespaces) == [
         "ztunnel.istio-system",
         "ztunnel.mesh",

@@ -50,13 +50,14 @@ def _south_and_west_are_connected(monkeypatch):
         return ["south", "west"]
 
     async def page(_cluster, replica, _page):
+        row = {"proxy": "p", "istio_version": "", "resources": {}}
         return [
-            {"cluster_id": replica, "proxy_type": "peer"},
-            {"cluster_id": "east", "proxy_type": "workload"},
+            row | {"cluster_id": replica, "proxy_type": "peer"},
+            row | {"cluster_id": "east", "proxy_type": "workload"},
         ]
 
     monkeypatch.setattr("peerd.operate.one_way.running_replicas", replicas)
-    monkeypatch.setattr("peerd.operate.one_way.read_page", page)
+    monkeypatch.setattr("peerd.operate.pages.read_page", page)
 
 
 @pytest.mark.parametrize(

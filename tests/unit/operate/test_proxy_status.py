@@ -3,6 +3,7 @@
 import datetime as dt
 
 from peerd.observe.mesh import mesh_page
+from peerd.operate.pages import MESH, SYNCZ
 from peerd.operate.proxy_status import Client, client, details, documents, mesh_rows, rows
 from tests.support.builders.page_facts import SHARED
 
@@ -28,7 +29,7 @@ def proxy(name, replica="peerd-0", **types):
         for kind, (status, seconds) in types.items()
     }
     row = {"proxy": name, "cluster_id": "east", "istio_version": "1.32", "resources": resources}
-    return client(row, replica, NOW)
+    return client(SYNCZ.decode([row | {"proxy_type": "workload"}])[0], replica, NOW)
 
 
 FINE = proxy("a.mesh", WDS=("SYNCED", 3), WADS=("SYNCED", 3))
@@ -77,7 +78,7 @@ def test_one_client_shows_what_it_was_sent_and_what_it_accepted():
 
 
 def test_the_mesh_table_shows_the_shared_view_of_each_cluster():
-    assert mesh_rows(mesh_page(SHARED)) == [
+    assert mesh_rows(MESH.decode(mesh_page(SHARED))) == [
         ["CLUSTER", "STATE", "PEERS", "GLOBAL NAMES", "PROBLEMS"],
         ["east", "LIVE", "2 of 2", "2", "0"],
         ["far", "NOT LINKED (known by north)", "?", "?", "?"],

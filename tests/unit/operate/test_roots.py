@@ -23,7 +23,7 @@ def row(name, issuer=OLD, *, new="", changed=LONG_AGO, domain="cluster.local", h
     return {
         "cluster": name,
         "heard": heard,
-        "unknownSince": None if heard else TODAY,
+        "unknownSince": "" if heard else TODAY,
         "trustDomain": domain,
         "trust": {
             "issuer": issuer,
@@ -55,7 +55,7 @@ def ask(monkeypatch):
             return pages[name]
 
         monkeypatch.setattr(roots, "find_replicas", find)
-        monkeypatch.setattr(roots, "read_page", read)
+        monkeypatch.setattr("peerd.operate.pages.read_page", read)
         monkeypatch.setattr(roots, "public_key_sha256", lambda _root: key)
         clusters = [SimpleNamespace(context=name, system_namespaces=("istio-system",)) for name in pages]
         return await roots.obstacles(clusters, ROOT.certificate, step, NOW, changed)

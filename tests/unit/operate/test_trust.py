@@ -11,7 +11,8 @@ from peerd.kube.client import KubeClient
 from peerd.operate.card import CertificatesCard
 from peerd.operate.errors import NotDoneError
 from peerd.operate.links import Side
-from peerd.operate.overview import Certificate, Certificates, TrustedDomain
+from peerd.operate.overview import Certificate, Certificates
+from peerd.operate.pages import TrustedDomain
 from peerd.operate.trust import Consent, check_consent, check_policies, of_card, plan_trust
 from peerd.transport.tls import public_key_sha256
 from tests.support.builders import cas

@@ -5,6 +5,7 @@ import pytest
 from peerd.operate.errors import NotDoneError
 from peerd.operate.link import Wanted, plan
 from peerd.operate.links import Link, Side
+from peerd.operate.pages import ClusterRow, NameRow
 from peerd.operate.unlink import Effect, _check_owner, effect, sentences
 from tests.support.builders.cards import card, overview
 
@@ -13,8 +14,7 @@ WEST, NORTH = "istio-system/to-west", "istio-system/to-north"
 
 def name(host, *servers):
     """Return a global name. Each of *servers* is (cluster, gateway, healthy endpoints)."""
-    keys = ("cluster", "gateway", "healthy")
-    return {"host": host, "clusters": [dict(zip(keys, each, strict=True)) for each in servers]}
+    return NameRow(host, "shop", host, tuple(ClusterRow(*server) for server in servers))
 
 
 OURS, FROM_WEST, FROM_NORTH = ("east", "", 2), ("west", WEST, 1), ("north", NORTH, 1)

@@ -1,0 +1,64 @@
+"""The commands read what peerd's debug pages say, also those of other releases."""
+
+import msgspec
+import pytest
+
+from peerd.model.diagnostic import Level
+from peerd.model.printable import json_lines
+from peerd.observe import debug
+from peerd.observe.mesh import mesh_page
+from peerd.observe.names import names_page
+from peerd.operate import pages
+from peerd.operate.check import report
+from peerd.operate.check.catalogue import IDS
+from peerd.operate.check.gather import PAGES
+from peerd.operate.overview import OVERVIEW
+from tests.support.builders.checked_facts import cluster, mesh, overview, replica
+from tests.support.builders.page_facts import NAMES, SHARED
+
+
+def leaves(tree, path=()):
+    if not tree or not isinstance(tree, dict | list):
+        return {path: tree}
+    parts = tree.items() if isinstance(tree, dict) else enumerate(tree)
+    return {at: leaf for key, part in parts for at, leaf in leaves(part, (*path, key)).items()}
+
+
+@pytest.mark.parametrize(
+    ("page", "served"),
+    [
+        (OVERVIEW, debug.overview(SHARED)),
+        (pages.PEERS, debug.peers(SHARED)),
+        (pages.SYNCZ, debug.syncz(SHARED)),
+        (pages.MESH, mesh_page(SHARED)),
+        (pages.NAMES, names_page(NAMES, {})),
+    ],
+)
+def test_each_field_of_a_record_is_on_its_page(page, served):
+    """A misspelt field would silently get its default."""
+    sent = msgspec.json.decode(json_lines(served))
+    read = msgspec.json.decode(json_lines(page.decode(sent)))
+    only_of_roots = ("certificates", "chain", 0, "trustDomain")
+    assert leaves(read).keys() - leaves(sent).keys() <= {only_of_roots}
+
+
+def lines_with(**content):
+    east = cluster("east", "west", replicas=(replica("east", "west", **content),))
+    sections = report.run(mesh(east, cluster("west", "east")), IDS).sections
+    return {
+        result.check.id: result.line for part in sections if part.name != "west" for result in part.results
+    }
+
+
+@pytest.mark.parametrize("page", [*PAGES, "affected names"])
+def test_a_page_of_another_form_is_unknown_and_ends_no_report(page):
+    lines = lines_with(**{page: [{"new": 1}]}).values()
+    assert max(line.level for line in lines) is Level.UNKNOWN
+    assert f"too old or too new for this command (page {page}:" in str(lines)
+
+
+def test_the_first_release_is_checked_as_far_as_its_page_goes():
+    old = {key: overview("east")[key] for key in ("cluster", "network", "trustDomain", "lineage", "writer")}
+    lines = lines_with(overview=old)
+    assert {lines[check].level for check in ("writer", "peers", "trust", "network")} == {Level.OK}
+    assert "too old" in lines["env"].text
