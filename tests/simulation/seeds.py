@@ -37,7 +37,7 @@ _STEERING = 4  # one in so many seeds has annotations that steer calls
 
 
 @dataclass(frozen=True)
-class Step:
+class SeedStep:
     """An event (faults.py), and the seconds to wait after the previous event."""
 
     number: int
@@ -55,7 +55,7 @@ class Plan:
     on_demand: tuple[str, ...]
     gateways: tuple[str, ...]
     networks: dict[str, str]
-    steps: tuple[Step, ...]
+    steps: tuple[SeedStep, ...]
     addons: dict[str, int] = field(default_factory=dict)  # the number of istiods of each such cluster
 
 
@@ -114,7 +114,7 @@ def _steps(random, seconds, faults, users):
             wait = random.expovariate(1 / _BETWEEN)
             passed += wait
             events = faults if quiet or random.random() < 0.6 else users
-            steps.append(Step(len(steps), phase, wait, draw(random, events)))
+            steps.append(SeedStep(len(steps), phase, wait, draw(random, events)))
     return tuple(steps)
 
 

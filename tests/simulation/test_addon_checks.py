@@ -1,6 +1,7 @@
 """Each guarantee of mode addon fails if peerd is broken, and holds in the same history if it is not."""
 
 import asyncio
+import re
 from contextlib import suppress
 from dataclasses import replace
 
@@ -10,13 +11,15 @@ from msgspec import structs
 from peerd.app.federation import Federation
 from peerd.derive.mirrors.portions import Portions
 from peerd.derive.mirrors.services import Targets
+from peerd.derive.routing.decision import Routing
 from peerd.kube.base import ApiUnreachableError
 from peerd.mirror.keeper import Keeper
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.service import Mirrors
 from tests.simulation.breaking import wrap
-from tests.simulation.guarantees import LIVENESS, NO_WRITE_NEEDED, NOT_ERASED, RIGHT_SERVICE
-from tests.simulation.seeds import Step, addon_plan, make_ca, run_plan
+from tests.simulation.guarantees import DEAD_PATHS, LIVENESS, NO_WRITE_NEEDED, NOT_ERASED, RIGHT_SERVICE
+from tests.simulation.replica import Replica
+from tests.simulation.seeds import SeedStep, addon_plan, make_ca, run_plan
 
 
 def serves_whatever_it_knows(patch):
@@ -66,7 +69,7 @@ def never_wakes_istiod(patch):
     ],
 )
 def test_a_broken_peerd_breaks_the_expected_guarantee(change, event, guarantee, first_seed, tmp_path):
-    ca, steps = make_ca(tmp_path), (Step(0, 0, 1.0, event), Step(1, 0, 40.0, "drop"))
+    ca, steps = make_ca(tmp_path), (SeedStep(0, 0, 1.0, event), SeedStep(1, 0, 40.0, "drop"))
     plans = (replace(addon_plan(seed), steps=steps) for seed in range(first_seed, first_seed + 20))
     with pytest.MonkeyPatch.context() as patch:
         change(patch)
@@ -74,3 +77,23 @@ def test_a_broken_peerd_breaks_the_expected_guarantee(change, event, guarantee, 
     assert failed is not None, "no check noticed the broken peerd"
     assert getattr(failed.failure, "guarantee", None) == guarantee, failed.failure
     assert run_plan(failed.plan, tmp_path, ca).failure is None
+
+
+@pytest.mark.parametrize("has_imports", [False, True])
+def test_a_dead_peer_may_stay_only_while_the_new_replicas_know_no_other(has_imports, tmp_path, monkeypatch):
+    """Both replicas are replaced while north is away. Then west, which also serves cart, is cut off."""
+    steps = (
+        SeedStep(0, 0, 0.4, "new pods without peer"),
+        SeedStep(3, 0, 7.0, "partition"),
+        SeedStep(4, 0, 40.0, "drop"),
+    )
+    ca, plan = make_ca(tmp_path), replace(addon_plan(41000790), steps=steps)
+    if has_imports:
+        monkeypatch.setattr(Replica, "lose_disk", lambda _self: None)
+    assert run_plan(plan, tmp_path, ca).failure is None
+
+    monkeypatch.setattr(Routing, "_has_better", lambda *_: False)
+    broken = run_plan(plan, tmp_path, ca)
+    assert broken.failure.guarantee == DEAD_PATHS
+    seconds = int(re.search(r"cart.mesh of west, dead for (\d+) s", broken.failure.problem)[1])
+    assert (seconds <= 6) is has_imports, "without imports, the check waits until north answers"

@@ -6,11 +6,13 @@ A *route* is a cluster, its peer, a Service's name, and whether it is the detour
 from typing import NamedTuple
 
 from peerd.derive.names.generated_names import DETOUR_PREFIX
+from peerd.model.federation import count_healthy
 from peerd.peering.core.session import PeerState
 from tests.simulation.addon.oracle import exported_pods, spans
 from tests.simulation.call_checks import LEFT_WITHIN, PODS_LEFT_WITHIN
 from tests.simulation.checks import Checks
 from tests.simulation.guarantees import DEAD_PATHS, NO_WRITE_NEEDED, NOT_ERASED, RIGHT_SERVICE
+from tests.simulation.replica import gateway_key
 from tests.simulation.user_actions import NAMES
 
 LONG_EXPIRY = 86_400
@@ -174,15 +176,34 @@ class IstiodChecks(Checks):
             replica.name: replica.disturbed_at if _probes(replica) else now
             for replica in istiod.cluster.replicas
         }
-        watches = [remote.kinds["pods"] for remote in istiod.served().values() if remote.peer == peer]
-        followed = max(max(watch.since, running.get(watch.at, now)) for watch in watches)
+        followed = max(max(watch.since, running.get(watch.at, now)) for watch in _watches(istiod, peer))
         return min(followed, max(istiod.started, *running.values()) + _RECONNECTED)
 
     def _has_other_path(self, istiod, route):
         if not route.is_detour and exported_pods(self.truth, route.here, route.name):
             return True
         others = (other for other in self._held[istiod] if other[2:] == route[2:] and other in self._wanted)
-        return any(other[:2] not in self._shaken for other in others)
+        serving = [self.replicas[watch.at] for watch in _watches(istiod, route.peer) if watch.at]
+        return any(
+            other[:2] not in self._shaken and not any(_has_not_learned(replica, other) for replica in serving)
+            for other in others
+        )
+
+
+def _watches(istiod, peer):
+    return [remote.kinds["pods"] for remote in istiod.served().values() if remote.peer == peer]
+
+
+def _has_not_learned(replica, route):
+    """Return whether a new replica still waits for the route's peer, and has restored no such endpoint.
+
+    istiod may have the route from an earlier replica. The new one cannot know that, and keeps its last path.
+    """
+    link = gateway_key(route.peer)
+    if not replica.running or link not in replica.peerd.federation.unsynced():
+        return False
+    imported = replica.peerd.world.global_services.imports.values.get((str(link), f"shop/{route.name}"))
+    return imported is None or not count_healthy(imported.service.capacity)
 
 
 def _probes(replica):
