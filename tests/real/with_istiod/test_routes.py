@@ -110,6 +110,7 @@ def test_no_request_goes_round_when_both_clusters_answer_with_errors(pair):
         pytest.skip("in mode addon, joined/test_waypoints.py looks for circles")
     host, rule, route = sample.host("reviews"), _documented("DestinationRule"), _documented("VirtualService")
     del route["spec"]["http"][1]["retries"]
+    rule["spec"]["host"] = host
     files = shop.service("reviews", BEHIND_WAYPOINT | {SCOPE: "global"}), rule
 
     def crossings_of_failing_requests():
