@@ -15,7 +15,7 @@ from peerd.derive.policy.normal_forms import Meaning, Place, combine, unpack
 from peerd.model.differences import AppliedPolicy, Aspect, Comparison, PolicyDigests
 from peerd.model.federation import FederatedService
 
-_Key = tuple[str, Labels, object, object]  # a service, and the shape of some of its Pods
+_Key = tuple[str, PodShape]
 
 
 class Differences:
@@ -40,7 +40,7 @@ class Differences:
 
     def _labels_by_service(self, ctx: Context, shape: PodShape, _shape: PodShape) -> dict[_Key, Labels]:
         return {
-            (entry.service, shape.labels, shape.ports, shape.declared_ports): shape.labels
+            (entry.service, shape): shape.labels
             for entry in ctx.ask(self._endpoints.pod, shape).services
             if ctx.get(self._exported, entry.service)
         }

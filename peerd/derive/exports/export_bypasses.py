@@ -9,7 +9,7 @@ service, so other services cause no work.
 
 from collections.abc import Iterable
 
-from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.incremental.engine import Context, Engine
@@ -22,21 +22,25 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import EXPORT_TO
 from peerd.model.problems.exports import ExportProblem
 
+# What decides the ways round a restriction: the uids of a service's Pods, its waypoints and its audience.
+_Restricted = tuple[tuple[str, ...], tuple[GatewayAddress, ...], Audience]
+
 
 class ExportBypasses:
     """Looks at the workloads to which *gateway* may forward the calls of each service."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, summaries: Summaries, gateway: GatewayConfig
+        self, engine: Engine, given: GivenWorkloads, summaries: Summaries, gateway: GatewayConfig
     ) -> None:
         self._audiences = summaries.audiences
         self._hostnames = given.hostnames
         self._summaries = summaries
-        self._members = gateway.members
+        self._uids = gateway.uids
+        self._workloads = given.workloads
         self._exports = engine.index("exports by name and waypoint", given.global_services.scoped, _entrances)
         # Many services may share their Pods or their waypoint, and then share these answers.
         self._wider = engine.memo("wider exports", self._wider_exports)
-        self._waypoints = engine.memo("waypoints of services", self._waypoints_of)
+        self._bypasses = engine.memo("wider exports of Pods", self._find_bypasses)
         self.diagnostics = engine.derive_many(
             "ways round export-to", summaries.audiences.restricted, self._check
         )
@@ -45,27 +49,36 @@ class ExportBypasses:
         audience = self._audiences.of(ctx, scoped)
         if audience is None or scoped.definition is None:
             return {}
-        pods = tuple(self._members(ctx, scoped.definition.key))
+        restricted = self._uids(ctx, scoped.definition.key), waypoints_of(scoped.info), audience
+        where = f"{scoped.info.source}/{key}"
+        problems: dict[str, Diagnostic] = {}
+        for shared, wider in ctx.ask(self._bypasses, restricted).items():
+            if wider:
+                problem = ExportProblem.ExportToBypassed(where, EXPORT_TO.field, wider, shared)
+                problems |= keyed([problem], shared)
+        return problems
+
+    def _find_bypasses(self, ctx: Context, restricted: _Restricted) -> dict[str, str]:
+        """Name the wider exports that share a service's Pods, and those that share its waypoint."""
+        uids, own_waypoints, audience = restricted
+        pods = self._pods(ctx, uids)
         services = _services(pods)
         of_pods = (pod.waypoint for pod in pods if pod.waypoint is not None)
-        waypoints = dict.fromkeys((*waypoints_of(scoped.info), *ctx.ask(self._waypoints, services), *of_pods))
+        waypoints = dict.fromkeys((*own_waypoints, *self._waypoints_of(ctx, services), *of_pods))
         waypoint_pods = [
             pod
             for waypoint in waypoints
             for service in self._summaries.waypoint_services(ctx, waypoint)
-            for pod in self._members(ctx, service)
+            for pod in self._pods(ctx, self._uids(ctx, service))
         ]
         entrances: dict[str, tuple[object, ...]] = {
             "Pods": services,
             "waypoint": (*(each.destination for each in waypoints), *_services(waypoint_pods)),
         }
-        where = f"{scoped.info.source}/{key}"
-        problems: dict[str, Diagnostic] = {}
-        for shared, keys in entrances.items():
-            if wider := ctx.ask(self._wider, (keys, audience)):
-                problem = ExportProblem.ExportToBypassed(where, EXPORT_TO.field, wider, shared)
-                problems |= keyed([problem], shared)
-        return problems
+        return {shared: ctx.ask(self._wider, (keys, audience)) for shared, keys in entrances.items()}
+
+    def _pods(self, ctx: Context, uids: Iterable[str]) -> list[Workload]:
+        return [pod for uid in uids for table in self._workloads if (pod := ctx.get(table, uid))]
 
     def _waypoints_of(self, ctx: Context, services: tuple[str, ...]) -> tuple[GatewayAddress, ...]:
         infos = filter(None, (ctx.get(self._hostnames.table, service) for service in services))

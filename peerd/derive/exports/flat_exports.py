@@ -7,7 +7,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.model.address import Port, ServicePorts, TunnelProtocol, Workload, WorkloadStatus
+from peerd.model.address import ServicePorts, TunnelProtocol, Workload, WorkloadStatus
 from peerd.model.audience import ExportedWorkload, Visibility
 from peerd.model.federation import FederationScope
 from peerd.model.record import Record, shared
@@ -62,11 +62,13 @@ class FlatExports:
             # A Workload has one status for all its services. So it is sent as healthy, without the others.
             served = [(entry, name) for entry, name in served if name.publishes_unready]
             status = WorkloadStatus.HEALTHY
+        # Prefer the ports of our own Service, because the ports of the global name may come from peers.
+        own = {entry.service: entry.ports for entry in workload.services}
         exported = msgspec.structs.replace(
             workload,
             status=status,
             services=tuple(
-                ServicePorts(entry.service, _own_ports(workload, entry, name)) for entry, name in served
+                ServicePorts(entry.service, own.get(name.local, entry.ports)) for entry, name in served
             ),
             authorization_policies=(),
             waypoint=None,
@@ -95,9 +97,3 @@ def _is_candidate(workload: Workload, local: str) -> bool:
             has_address = bool(workload.addresses) and not workload.withheld
             return has_address and workload.tunnel_protocol is TunnelProtocol.HBONE
     return False
-
-
-def _own_ports(workload: Workload, entry: ServicePorts, name: ExportedName) -> tuple[Port, ...]:
-    """Prefer the ports of our own Service, because the ports of the global name may come from peers."""
-    local = (entry.ports for entry in workload.services if entry.service == name.local)
-    return next(local, entry.ports)

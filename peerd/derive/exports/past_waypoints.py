@@ -27,7 +27,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
-from peerd.derive.workloads.endpoints import takes_names
+from peerd.derive.workloads.endpoints import by_service, takes_names
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.audience import Audience
 from peerd.model.diagnostic import Diagnostic
@@ -67,7 +67,9 @@ class PastWaypoints:
         guarded = engine.derive_many(
             "services with a way past", names.scoped, self._own, joined=(self._imports,)
         )
-        self._pods = engine.index_of("Pods behind two waypoints", given.workloads, _names_of, wanted=guarded)
+        self._pods = engine.index_parts(
+            "Pods behind two waypoints", given.workloads, _names_of, by_service, wanted=guarded
+        )
         table = engine.derive("ways past waypoints", guarded, self._passage)
         self.clusters = engine.derive_many("clusters past waypoints", table, lambda _c, _k, way: way.clusters)
         self.endpoints = engine.derive_many("Pods past waypoints", table, lambda _c, _k, way: way.endpoints)
@@ -115,9 +117,7 @@ class PastWaypoints:
             if each.service.protection.waypoint_digest == digest
             and (not waypoints or not waypoints.isdisjoint(each.service.identities))
         }
-        served = [
-            (pod, each) for pod in ctx.find(self._pods, key) for each in pod.services if each.service == key
-        ]
+        served = [(pod, pod.services[0]) for pod in ctx.find(self._pods, key)]
         network = self._mesh.of(ctx).network
         reached = [
             (pod, name)

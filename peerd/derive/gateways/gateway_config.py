@@ -9,28 +9,25 @@ from collections.abc import Iterable, Mapping
 from peerd.derive.addresses import parse_address
 from peerd.derive.combined.alias_owners import age_rank
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.gateways.ambient_endpoints import AmbientEndpoints, has_hbone_port
 from peerd.derive.gateways.bridge_routes import BridgeRoutes
 from peerd.derive.gateways.gateway_endpoints import RANKED, Member, places
 from peerd.derive.gateways.sidecar_endpoints import SidecarEndpoints
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
 from peerd.derive.imports.network_gateways import gateway_service_account, untrusted
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import global_load_balancing
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, name_of
-from peerd.derive.workloads.endpoints import takes_names
 from peerd.derive.workloads.ownership import Ownership
 from peerd.model import keys
 from peerd.model.address import (
     GatewayAddress,
-    IPFamilies,
     Mode,
     NamespacedHostname,
     Port,
     Scope,
     Workload,
-    WorkloadStatus,
     parse_number,
 )
 from peerd.model.bridge import Bridge, Way
@@ -162,19 +159,7 @@ class GatewayConfig:
             by_alias,
             lambda _ctx, _alias, services: min(services, key=age_rank).resource_name,
         )
-        # Keep only the endpoints of global names and of waypoints, so that other Pods cause no work here.
-        local = f".svc.{given.settings.domain}"
-
-        def services_of(_uid: str, workload: Workload) -> Iterable[str]:
-            return [
-                entry.service
-                for entry in workload.services
-                if workload.addresses
-                and (not entry.service.endswith(local) or _has_port(entry.ports, HBONE_PORT))
-                and takes_names(workload, entry)
-            ]
-
-        self._members = engine.index("gateway members", workloads, services_of)
+        self._ambient = AmbientEndpoints(engine, given, workloads)
         ports = engine.derive("ports behind gateways", exports, self._ports)
         self.endpoints = engine.derive_many(
             "gateway endpoints",
@@ -205,9 +190,10 @@ class GatewayConfig:
         )
         self.diagnostics = engine.derive_many("gateway port diagnostics", own, _check_ports)
 
-    def members(self, ctx: Context, service: str) -> tuple[Workload, ...]:
+    def uids(self, ctx: Context, service: str) -> tuple[str, ...]:
         """Return the workloads of a global name or a waypoint that a gateway can reach, ready or not."""
-        return (*ctx.find(self._members, service), *ctx.find(self.sidecars.members, service))
+        sidecars = ctx.find(self.sidecars.members, service)
+        return (*self._ambient.uids(ctx, service), *(workload.uid for workload in sidecars))
 
     def _own_gateway(self, ctx: Context, _key: str, gateway: Gateway) -> Gateway | None:
         if not is_own(gateway) or untrusted(gateway, self._settings) is not None:
@@ -254,7 +240,8 @@ class GatewayConfig:
         waypoints = self._waypoints(ctx, scoped)
         if waypoints is None:
             name = f"{service.namespace}/{service.global_host}"
-            groups = _group_ports(numbers, self._healthy(ctx, name, scoped.info.key, service.ip_family))
+            healthy = self._ambient.healthy(ctx, name, scoped.info.key, service.ip_family)
+            groups = _group_ports(numbers, healthy)
         else:
             groups = [(numbers, waypoints)] if numbers else []
         if service.bridge:  # each port has a bridge of its own
@@ -265,25 +252,6 @@ class GatewayConfig:
         scoped = ctx.get(self._global_services.scoped, service.resource_name)
         groups = [] if scoped is None else self._groups(ctx, scoped, service)
         return {port: members for ports, members in groups for port in ports}
-
-    def _healthy(
-        self, ctx: Context, service: str, local: str = "", family: IPFamilies = IPFamilies.AUTOMATIC
-    ) -> list[tuple[tuple[Port, ...], Member]]:
-        """Return a service's healthy endpoints on our own network. Only these count as capacity (D27).
-
-        Each endpoint is returned with its ports. The ports of the *local* name are preferred, because peers
-        influence the ports of a global name.
-        """
-        network = self._mesh.of(ctx).network
-        publishes = ctx.get(self._global_services.publishing, local or service) is not None
-        return [
-            (_service_ports(workload, local, service), Member.of(workload, family))
-            for workload in ctx.find(self._members, service)
-            if (publishes or workload.status is WorkloadStatus.HEALTHY)
-            and workload.network == network
-            and workload.capacity != 0
-            and any(entry.service == service for entry in workload.services)
-        ]
 
     def _waypoints(self, ctx: Context, scoped: ScopedService) -> list[Member] | None:
         """Return the Pods of the service's waypoint, or None if the service uses no waypoint (D30).
@@ -324,19 +292,9 @@ class GatewayConfig:
         return [
             member
             for service in services
-            for ports, member in self._healthy(ctx, service)
-            if _has_port(ports, HBONE_PORT)
+            for ports, member in self._ambient.healthy(ctx, service)
+            if has_hbone_port(ports)
         ]
-
-
-def _service_ports(workload: Workload, *services: str) -> tuple[Port, ...]:
-    """Find the first of *services* that the workload serves, and return the workload's ports for it."""
-    ports = {entry.service: entry.ports for entry in workload.services}
-    return next((ports[service] for service in services if service in ports), ())
-
-
-def _has_port(ports: Iterable[Port], number: int) -> bool:
-    return number in [port.service_port for port in ports]
 
 
 def _group_ports(

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 
 from peerd.derive.gateways.gateway_endpoints import Member, places
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.workloads.endpoints import takes_names
+from peerd.derive.workloads.endpoints import by_service, takes_names
 from peerd.model.address import Service, Workload, WorkloadStatus
 from peerd.model.bridge import Way
 from peerd.model.federation import FederatedService
@@ -47,7 +47,9 @@ class SidecarEndpoints:
     ) -> None:
         self._publishing = publishing
         self._aliases = aliases
-        self.members = engine.index("endpoints with a sidecar", without_ztunnel, _services_of)
+        self.members = engine.index_parts(
+            "endpoints with a sidecar", (without_ztunnel,), _services_of, by_service
+        )
         self.clusters = engine.derive_many("gateway clusters for sidecars", exports, self._clusters)
         self.endpoints = engine.derive_many("gateway endpoints with sidecars", exports, self._endpoints)
 
@@ -87,8 +89,7 @@ class SidecarEndpoints:
                 continue
             if not publishes and workload.status is not WorkloadStatus.HEALTHY:
                 continue
-            ports = next(entry.ports for entry in workload.services if entry.service == key)
-            for port in ports:
+            for port in workload.services[0].ports:
                 if port.service_port in members:
                     members[port.service_port].append(
                         Member.of(workload, service.ip_family, port.target_port)

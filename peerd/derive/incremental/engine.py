@@ -149,7 +149,25 @@ class Engine:
         wanted: Collection[K2, Any],
     ) -> Index[K2, V]:
         """Make an index of only those groups whose keys are in *wanted*. Use it if few groups are needed."""
-        return PartialIndex(self, name, sources, keys, wanted)
+        return PartialIndex(self, name, sources, keys, wanted=wanted)
+
+    def index_parts(
+        self,
+        name: str,
+        sources: Sequence[Collection[Any, V]],
+        keys: Callable[[Any, V], Iterable[K2]],
+        parts: Callable[[V], Mapping[K2, V2]],
+        *,
+        wanted: Collection[K2, Any] | None = None,
+    ) -> Index[K2, V2]:
+        """Like `index` or `index_of`, but a group holds only its part of a record: `parts(record)[group]`.
+
+        Use it if a record may be in hundreds of groups, as a Pod is if many Services select it. When the
+        record joins one more, the readers of the others do not run again.
+        """
+        if wanted is None:
+            return Index(self, name, sources, keys, parts)
+        return PartialIndex(self, name, sources, keys, parts, wanted=wanted)
 
     def union(self, name: str, *sources: Collection[K, V]) -> Union[K, V]:
         """Join all records of *sources*. If two sources have the same key, the earlier source wins."""

@@ -135,32 +135,42 @@ class DerivedMany(Tracked[K2, V2], Generic[K, V, K2, V2]):
 
 
 class Index(Collection[K2, tuple[V, ...]], Generic[K2, V]):
-    """Records grouped under keys that a function returns. Each group is a tuple in key order."""
+    """Records grouped under keys that a function returns. Each group is a tuple in key order.
+
+    With *parts*, a group holds `parts(record)[group]` instead of the whole record.
+    """
 
     def __init__(
         self,
         engine: Engine,
         name: str,
-        sources: Sequence[Collection[Any, V]],
-        keys: Callable[[Any, V], Iterable[K2]],
+        sources: Sequence[Collection[Any, Any]],
+        keys: Callable[[Any, Any], Iterable[K2]],
+        parts: Callable[[Any], Mapping[K2, V]] | None = None,
     ) -> None:
         super().__init__(engine, name)
         # If a group has one member, only the member's key is stored here: `_join` puts its record into
         # `values` at once.
         self._groups: dict[K2, Any] = {}
         self._keys = keys
+        self._parts = parts
         for source in sources:
             source.listen(self._changed)
 
-    def _changed(self, key: Any, old: V | None, new: V | None) -> None:
+    def _changed(self, key: Any, old: Any, new: Any) -> None:
         groups = () if new is None else tuple(self._keys(key, new))
         if old is not None:
+            kept = set(groups)  # there, `_join` replaces the record in place
             for group in self._keys(key, old):
-                if group not in groups:  # otherwise `_join` below replaces the record in place
+                if group not in kept:
                     self._leave(group, key)
-        if new is not None:
-            for group in groups:
-                self._join(group, key, new)
+        if groups:
+            self._join_all(groups, key, new)
+
+    def _join_all(self, groups: Iterable[K2], key: Any, record: Any) -> None:
+        parts = None if self._parts is None else self._parts(record)
+        for group in groups:
+            self._join(group, key, record if parts is None else parts[group])
 
     def keys_of(self, group: K2) -> Sequence[Any]:
         """Return the keys that the members of *group* have in their sources."""
@@ -209,21 +219,23 @@ class PartialIndex(Index[K2, V]):
         self,
         engine: Engine,
         name: str,
-        sources: Sequence[Collection[Any, V]],
-        keys: Callable[[Any, V], Iterable[K2]],
+        sources: Sequence[Collection[Any, Any]],
+        keys: Callable[[Any, Any], Iterable[K2]],
+        parts: Callable[[Any], Mapping[K2, V]] | None = None,
+        *,
         wanted: Collection[K2, Any],
     ) -> None:
-        super().__init__(engine, name, sources, self._kept_keys)
+        super().__init__(engine, name, sources, self._kept_keys, parts)
         self._sources = tuple(sources)
         self._all_keys = keys
         self._kept: set[K2] = set()
         self._new: set[K2] = set()
         wanted.listen(self._wanted_changed)
 
-    def _kept_keys(self, key: Any, record: V) -> Iterable[K2]:
+    def _kept_keys(self, key: Any, record: Any) -> Iterable[K2]:
         return [group for group in self._all_keys(key, record) if group in self._kept]
 
-    def _changed(self, key: Any, old: V | None, new: V | None) -> None:
+    def _changed(self, key: Any, old: Any, new: Any) -> None:
         if self._kept:
             super()._changed(key, old, new)
 
@@ -241,9 +253,8 @@ class PartialIndex(Index[K2, V]):
         if self._new:
             for source in self._sources:
                 for member, record in source.values.items():
-                    for group in self._all_keys(member, record):
-                        if group in self._new:
-                            self._join(group, member, record)
+                    if groups := [group for group in self._all_keys(member, record) if group in self._new]:
+                        self._join_all(groups, member, record)
             self._kept |= self._new
             self._new.clear()
             self.dirty.clear()  # the new groups are among the keys that are being run

@@ -55,7 +55,7 @@ def node_ips(node: Node) -> tuple[bytes, ...]:
     return tuple(dict.fromkeys(address for address in addresses if address is not None))
 
 
-class PodShape(Record, frozen=True, cache_hash=True):
+class PodShape(Record, frozen=True, order=True, cache_hash=True):
     """The fields that the Pods of a Deployment have in common."""
 
     namespace: str

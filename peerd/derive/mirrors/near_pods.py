@@ -45,10 +45,9 @@ class NearPods:
         self.objects = engine.derive_many("mirrored Pods on our network", members, self._objects)
         self.heavy = engine.derive_many("heavy Pods on our network", members, _if_heavy)
 
-    def _objects(self, ctx: Context, key: tuple[str, str], member: _Member) -> dict[MirrorKey, Mirrored]:
+    def _objects(self, ctx: Context, _key: tuple[str, str], member: _Member) -> dict[MirrorKey, Mirrored]:
         target, workload = member.target, member.workload
-        served = next(entry.ports for entry in workload.services if entry.service == key[0])
-        theirs = {port.service_port: port.target_port for port in served}
+        theirs = {port.service_port: port.target_port for port in workload.services[0].ports}
         pod = MirrorPod(
             addresses=tuple(map(ip_text, workload.addresses)),
             account=workload.service_account,
@@ -97,10 +96,9 @@ def _members(_ctx: Context, key: tuple[str, str], portion: Portion) -> dict[tupl
     }
 
 
-def _if_heavy(_ctx: Context, key: tuple[str, str], member: _Member) -> dict[str, Workload]:
+def _if_heavy(_ctx: Context, _key: tuple[str, str], member: _Member) -> dict[str, Workload]:
     """Istiod takes an entry for a Pod of our own cluster, so `clusterLocal` would not keep Envoys from it."""
     if member.weight == 1 or not member.for_envoys:
         return {}
     uid = f"{member.workload.uid}.{member.target.name}"
-    services = tuple(entry for entry in member.workload.services if entry.service == key[0])
-    return {uid: replace(member.workload, uid=uid, services=services, capacity=member.weight)}
+    return {uid: replace(member.workload, uid=uid, capacity=member.weight)}

@@ -14,6 +14,7 @@ from peerd.derive.problems import keyed
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.hop_names import HopName
 from peerd.derive.routing.shares import Plan
+from peerd.derive.workloads.endpoints import by_service
 from peerd.limits import MIRROR_PODS, MIRROR_WEIGHT, SELECTED_ACCOUNTS
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.bridge import Way
@@ -35,7 +36,7 @@ class Portion(Record, frozen=True):
     identities: tuple[str, ...]
     bridged: Way | None
     for_envoys: bool
-    workloads: tuple[Workload, ...]
+    workloads: tuple[Workload, ...]  # they list only this name
     sidecars: tuple[Workload, ...]
     weight: int = 0
     envoy_weight: int = 0
@@ -80,7 +81,7 @@ class Portions:
         self._plans = calls.routing.plans
         self._farther = calls.nearness.farther
         self._hop = calls.hop_names.table
-        self._workloads = engine.index("workloads of peers by name", workloads, _names_of)
+        self._workloads = engine.index_parts("workloads of peers by name", workloads, _names_of, by_service)
         joined = (self._workloads, self._plans, self._names.definitions, self._hostnames, self._farther)
         wanted = engine.derive_many("wanted portions", targets, self._portions, joined=(*joined, self._hop))
         self._caps = engine.derive("caps of large mirrors", engine.aggregate("sizes", (wanted,), _size), _cap)

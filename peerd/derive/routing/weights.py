@@ -12,6 +12,7 @@ import msgspec
 
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.routing.shares import Plan
+from peerd.derive.workloads.endpoints import by_service
 from peerd.model.address import (
     HealthPolicy,
     LoadBalancing,
@@ -42,7 +43,9 @@ class Weights:
         self._cluster = cluster
         self.usual = services
         self.plans = engine.filter("weighted plans", (plans,), lambda plan: plan.weighted)
-        self._endpoints = engine.index_of("endpoints of steered names", workloads, _names_of, wanted=plans)
+        self._endpoints = engine.index_parts(
+            "endpoints of steered names", workloads, _names_of, self._by_name, wanted=plans
+        )
         self.services = engine.derive("weighted services", self.plans, self._service, joined=(services,))
         self.copies = engine.derive_many("weighted copies", self.services, self._copies, joined=(self.plans,))
 
@@ -53,6 +56,12 @@ class Weights:
             if workload.status is WorkloadStatus.HEALTHY or not only_ready:
                 clusters.setdefault(workload.cluster_id, []).append(workload)
         return clusters
+
+    def _by_name(self, workload: Workload) -> dict[str, Workload]:
+        """Return what each name holds of a Workload. That of a peer stays whole, for its WorkloadEntry."""
+        if workload.cluster_id == self._cluster:
+            return by_service(workload)
+        return {entry.service: workload for entry in workload.services}
 
     def _service(self, ctx: Context, _key: str, _plan: Plan) -> Service | None:
         """Ztunnel applies a preference before the weights, so the Service must have none."""

@@ -7,6 +7,8 @@ twenty.
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
@@ -68,6 +70,11 @@ def takes_names(workload: Workload, entry: ServicePorts) -> bool:
 def has_ztunnel(workload: Workload) -> bool:
     """Whether other clusters can call *workload* through a ztunnel. Usually true, so rules check it first."""
     return workload.tunnel_protocol is TunnelProtocol.HBONE and not workload.sidecar and not workload.withheld
+
+
+def by_service(workload: Workload) -> dict[str, Workload]:
+    """Return, for each of its services, *workload* as it would be with only that one."""
+    return {entry.service: replace(workload, services=(entry,)) for entry in workload.services}
 
 
 def pod_ports(info: ServiceInfo, named: Mapping[str, int]) -> ServicePorts:
