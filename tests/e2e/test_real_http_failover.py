@@ -50,6 +50,7 @@ def documented(kind, name):
 
 def rule_for(name, **policy):
     rule = documented("DestinationRule", name)
+    rule["spec"]["host"] = f"{name}.shop.mesh.internal"  # as the page says for mode split
     rule["spec"]["trafficPolicy"] |= policy
     return rule
 

@@ -30,6 +30,7 @@ _PAGE = (Path(__file__).parents[3] / "docs/apps/http-failover.md").read_text()
 DOCUMENTED = {
     each.get("kind"): each for each in map(yaml.safe_load, re.findall(r"(?s)```yaml\n(.*?)```", _PAGE))
 }
+DOCUMENTED["DestinationRule"]["spec"]["host"] = "reviews.shop.mesh.internal"  # as the page says for split
 NO_CLIENT = policy(TO_WAYPOINT, source={"principals": ["cluster.local/ns/shop/sa/client"]})
 TOKENS = attached("RequestAuthentication", targetRefs=[TO_WAYPOINT], jwtRules=[{"issuer": "a"}])
 
