@@ -8,10 +8,13 @@ from pathlib import Path
 
 from peerd.model.documents import read_yaml
 
-SERVICE = "reviews"
+SERVICE = "catalog"
 NAMESPACE = "books"
-_PODS = Path("books", "reviews-pods.yaml")
-_SEPARATOR = "---\n"
+HOST = f"{SERVICE}.{NAMESPACE}.svc.cluster.local"
+SERVICE_PORT = 80
+POD_PORT = 8080
+_LOCAL_LABELS = "labels: {app: catalog}"
+_GLOBAL_LABELS = 'labels: {app: catalog, istio.io/global: "true"}'
 
 
 def write_manifests(
@@ -49,13 +52,8 @@ def pods(manifests: Path) -> Iterator[tuple[str, str, str]]:
                 )
 
 
-def replicas(manifests: Path) -> int:
-    return len((manifests / _PODS).read_text("utf-8").split(_SEPARATOR))
-
-
-def scale(manifests: Path, count: int) -> Path:
-    """Keep only the first *count* Pods of SERVICE. Return the edited file."""
-    path = manifests / _PODS
-    pods = path.read_text("utf-8").split(_SEPARATOR)
-    path.write_text(_SEPARATOR.join(pods[:count]), "utf-8")
-    return path
+def label(manifests: Path, *, is_global: bool) -> None:
+    """Give SERVICE the label istio.io/global, or take it away."""
+    path = manifests / NAMESPACE / f"{SERVICE}.yaml"
+    old, new = (_LOCAL_LABELS, _GLOBAL_LABELS) if is_global else (_GLOBAL_LABELS, _LOCAL_LABELS)
+    path.write_text(path.read_text("utf-8").replace(old, new), "utf-8")

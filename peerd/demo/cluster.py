@@ -101,27 +101,18 @@ class Cluster:
         self._process = self._started()
 
     def _started(self) -> subprocess.Popen[bytes]:
-        # Do not use asyncio here. It kills its child processes when the event loop closes, but --keep must
-        # leave them running.
-        with self.log.open("ab") as log:
-            try:
-                return subprocess.Popen(  # noqa: S603 (our own command, or the user's)
-                    [*self._command, *self.arguments()],
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                    start_new_session=True,  # the demo handles Ctrl-C; --keep leaves the process running
-                )
-            except OSError as error:
-                raise DemoError(f"{self.name}: cannot start {self._command[0]}: {error.strerror}") from error
+        try:
+            return spawn([*self._command, *self.arguments()], self.log)
+        except OSError as error:
+            raise DemoError(f"{self.name}: cannot start {self._command[0]}: {error.strerror}") from error
 
-    async def stop(self) -> int:
-        """Send SIGTERM, wait, and return the exit code. A process that does not stop in time is killed."""
+    async def stop(self, sent: signal.Signals = signal.SIGTERM) -> int:
+        """Send a signal, wait, and return the exit code. A process that does not stop in time is killed."""
         process, self._process = self._process, None
         if process is None:
             return 0
         with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGTERM)
+            os.killpg(process.pid, sent)
         try:
             async with asyncio.timeout(STOP_SECONDS):
                 return await asyncio.to_thread(process.wait)
@@ -129,7 +120,7 @@ class Cluster:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
             await asyncio.to_thread(process.wait)
-            raise DemoError(f"{self.name}: did not stop within {STOP_SECONDS:.0f} s of SIGTERM") from None
+            raise DemoError(f"{self.name}: did not stop within {STOP_SECONDS:.0f} s of {sent.name}") from None
 
     async def until_ready(self, seconds: float) -> None:
         reason = "nothing listens"
@@ -201,6 +192,19 @@ class Cluster:
                 return response.status, await response.read()
         except (aiohttp.ClientError, TimeoutError) as error:
             raise OSError(f"no answer to {path}: {str(error) or 'timeout'}") from error
+
+
+def spawn(command: Sequence[str], log: Path) -> subprocess.Popen[bytes]:
+    """Start a process that can outlive the demo, as --keep needs. asyncio would kill it with its loop."""
+    with log.open("ab") as file:
+        return subprocess.Popen(  # noqa: S603 (our own command, or the user's)
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=file,
+            stderr=file,
+            start_new_session=True,  # the demo handles Ctrl-C
+            env={**os.environ, "PYTHONUNBUFFERED": "1"},
+        )
 
 
 def last_words(log: Path) -> str:

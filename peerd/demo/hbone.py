@@ -6,7 +6,7 @@ mutual TLS. The receiver is a Pod's ztunnel with the application behind it. Test
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 
 from peerd.demo.pipes import HboneError, Http2, Pipe, SocketPipe, TlsPipe, Tunnel
 from peerd.transport.tcp_server import TcpServer
@@ -30,6 +30,20 @@ async def tunnel_through(pipe: Pipe, material: TlsMaterial, expected: Collection
         await tls.close()
         raise
     return http
+
+
+async def exchange(connection: Http2, authority: str, headers: Mapping[str, str], payload: bytes) -> bytes:
+    """Send *payload* through a new tunnel, return the whole answer, and close the connection."""
+    try:
+        tunnel = await connection.connect(authority, headers)
+        await tunnel.write(payload)
+        await tunnel.close()
+        answer = bytearray()
+        while data := await tunnel.read():
+            answer += data
+        return bytes(answer)
+    finally:
+        await connection.close()
 
 
 def _check(uris: Collection[str], expected: Collection[str], name: str) -> None:
@@ -80,16 +94,7 @@ class Caller:
         headers = {"baggage": f"k8s.cluster.name={self._network}"}
         outer = await self._outer.connect(authority, headers)
         inner = await tunnel_through(outer, self._material, identities, authority)
-        try:
-            tunnel = await inner.connect(authority, {"x-forwarded-network": self._network, **headers})
-            await tunnel.write(payload)
-            await tunnel.close()
-            answer = bytearray()
-            while data := await tunnel.read():
-                answer += data
-            return bytes(answer)
-        finally:
-            await inner.close()
+        return await exchange(inner, authority, {"x-forwarded-network": self._network, **headers}, payload)
 
     async def close(self) -> None:
         if self._outer is not None:

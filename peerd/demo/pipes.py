@@ -183,6 +183,8 @@ class Http2:
 
     async def connect(self, authority: str, headers: Mapping[str, str]) -> "Tunnel":
         """Open a tunnel. Raises RefusedError if the status is not 200, and HboneError if no answer comes."""
+        if self._runner is not None and self._runner.done():
+            raise HboneError(f"no answer to CONNECT {authority}: {self._ended}")
         stream = self._state.get_next_available_stream_id()
         tunnel = self._tunnels[stream] = Tunnel(self, stream, authority, headers)
         self._state.send_headers(

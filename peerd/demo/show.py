@@ -1,13 +1,16 @@
-"""The output of the demo: one block for each step, with its facts and the time it took."""
+"""The output of the demo: one block for each step, with its calls and the time it took."""
+
+from collections import Counter
 
 from rich.console import Console
 from rich.markup import escape
 from rich.padding import Padding
 from rich.panel import Panel
-from rich.table import Table
 from rich.text import Text
 
+FAILED = "failed"
 _INDENT = (0, 0, 0, 4)
+_MARKS = (("east", "E", "cyan"), ("west", "W", "magenta"), (FAILED, "x", "bold red"))
 
 
 class Show:
@@ -35,13 +38,18 @@ class Show:
     def note(self, text: str) -> None:
         self._console.print(Padding(f"[dim]{escape(text)}[/dim]", _INDENT, expand=False))
 
-    def facts(self, rows: list[tuple[str, str]]) -> None:
-        table = Table.grid(padding=(0, 2))
-        table.add_column(style="magenta", no_wrap=True)
-        table.add_column(overflow="fold")
-        for name, value in rows:
-            table.add_row(name, Text(value))
-        self._console.print(Padding(table, (0, 0, 0, 6), expand=False))
+    def calls(self, seconds: float, counts: Counter[str]) -> None:
+        """Print one round of calls: a mark for each, and how many each cluster answered."""
+        line = Text.assemble((f"{seconds:7.0f} s   ", "dim"))
+        for name, mark, style in _MARKS:
+            line.append(mark * counts[name], style)
+        for name, _, style in _MARKS:
+            line.append(f"   {name} {counts[name]:2}", style if counts[name] else "dim")
+        self._console.print(line)
+
+    def heading(self, text: str) -> None:
+        self._console.print()
+        self._console.print(Text(text, "bold"))
 
     def command(self, text: str) -> None:
         """Print a command to copy. It is never wrapped."""

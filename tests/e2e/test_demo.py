@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -14,28 +15,16 @@ import pytest
 from click.testing import CliRunner
 
 from peerd.cli.main import main
-from tests.support.rigs.broken_serve import PATIENCE, demo_with
+from tests.support.rigs.broken_serve import demo_with
 from tests.support.waiting import eventually, has_ended
 
 
-def check_steps(result):
-    for step in (
-        "east and west are ready",
-        "east sent its ztunnel",
-        "east has 5 global services of west",
-        "east's ztunnel has received them",
-        "spiffe://cluster.local/ns/books/sa/reviews",
-        "both gateways are ready",
-        "to “hello from east”",
-        "to “hello from west”",
-        "east's ztunnel received capacity 2",
-        "west drained and ended",
-        "east reports it: istio-system/istio-remote-peer-west is disconnected since",
-        "east keeps serving: a new ztunnel gets the same",
-        "the resync moved no data",
-        "every step happened",
-    ):
-        assert step in result.stdout
+def counts_by_step(output):
+    """Return the lines of calls in each step, as (east, west, failed)."""
+    return [
+        [tuple(map(int, line)) for line in re.findall(r"east +(\d+) +west +(\d+) +failed +(\d+)", step)]
+        for step in re.split(r"(?m)^\d  ", output)[1:]
+    ]
 
 
 @pytest.fixture(scope="module")
@@ -44,27 +33,17 @@ def results(request):
     items = [item for item in request.session.items if item.module is request.module]
     chosen = [item.callspec.params for item in items if hasattr(item, "callspec")]
     with ThreadPoolExecutor(3) as pool:
-        yield {
-            each["fault"]: pool.submit(
-                demo_with, each["fault"], "--patience", str(each.get("patience", PATIENCE))
-            )
-            for each in chosen
-            if "fault" in each
-        }
-
-
-NOT_ANSWERED = "does not answer: the gateway answers CONNECT"
+        yield {case["fault"]: pool.submit(demo_with, case["fault"]) for case in chosen if "fault" in case}
 
 
 @pytest.mark.parametrize(
-    ("fault", "patience", "reason"),
+    ("fault", "reason"),
     [
-        ("nobody-answers", PATIENCE, f"east: reviews.books.mesh.internal {NOT_ANSWERED}"),
-        # This case needs more time, because the step before the resync waits until the peer is dialled again.
-        ("disable-resume", 60, "east: the resync moved"),
+        ("nobody-answers", "east: east and west should answer all calls"),
+        ("no-failover", "east: east should answer all calls"),
     ],
 )
-def test_a_step_that_does_not_happen_fails_the_demo(results, fault, patience, reason):
+def test_a_step_that_does_not_happen_fails_the_demo(results, fault, reason):
     result = results[fault].result()
     assert result.returncode == 1, result.stdout + result.stderr
     assert reason in result.stdout
@@ -95,26 +74,30 @@ def test_a_serve_command_with_an_open_quote_is_refused():
     assert "--serve-command: No closing quotation" in result.output
 
 
-def test_every_step_happens():
+def test_calls_reach_both_clusters_and_leave_the_dead_one(tmp_path):
     """Nothing is left behind. test_packages.py runs a demo without an Envoy."""
-    result = demo_with("", "--patience", "60")
-    assert result.returncode == 0, result.stdout + result.stderr
-    check_steps(result)
-    (home,) = set(re.findall(r"(\S*peerd-demo-\w+)/east/manifests", result.stdout))
-    assert not Path(home).exists()
+    result = demo_with("", "--patience", "60", TMPDIR=str(tmp_path))
+    assert (result.returncode, result.stderr) == (0, ""), result.stdout
+    _, local, shared, dead, back = counts_by_step(result.stdout)
+    assert local == [(12, 0, 0)]
+    assert (shared[-1], dead[-1], back[-1]) == ((8, 4, 0), (12, 0, 0), (8, 4, 0))
+    assert not any(west for _, west, _ in dead)
+    _, *suggested = shlex.split(result.stdout.splitlines()[-1])
+    assert CliRunner().invoke(main, [*suggested, "--help"]).exit_code == 0
+    assert list(tmp_path.iterdir()) == []
 
 
-def test_a_kept_demo_keeps_its_gateways_and_names_its_pages():
+def test_a_kept_demo_keeps_its_gateways_and_pods_and_names_its_pages():
     result = demo_with("", "--patience", "60", "--keep")
     assert result.returncode == 0, result.stdout + result.stderr
     ((pids, home),) = re.findall(r"kill ([\d ]+) && rm -r (\S+)", result.stdout)
     try:
-        pages = re.findall(r"status page is (\S+)", result.stdout)
+        pages = re.findall(r"dashboard is (\S+)", result.stdout)
         for page, peer in zip(pages, ("west", "east"), strict=True):
             with urlopen(page, timeout=60) as answer:
                 assert peer in answer.read().decode()
         commands = [Path(f"/proc/{pid}/cmdline").read_text().split("\0")[3] for pid in pids.split()]
-        assert commands == ["gateway", "gateway", "serve", "serve"]
+        assert commands == ["gateway", "gateway", "east", "west", "serve", "serve"]
     finally:
         for pid in map(int, pids.split()):
             os.kill(pid, signal.SIGTERM)
@@ -135,12 +118,12 @@ def test_a_demo_that_is_interrupted_leaves_nothing_behind(tmp_path, sent, code):
     )
     with demo:
         for line in demo.stdout:
-            if "sent its ztunnel" in line:
+            if "gateways and Pods are ready" in line:
                 break
         else:
             pytest.fail(f"the demo ended early: {demo.stderr.read()}")
         children = Path(f"/proc/{demo.pid}/task/{demo.pid}/children").read_text().split()
-        assert len(children) == 2
+        assert len(children) == 6
         demo.send_signal(sent)
         _, errors = demo.communicate(timeout=60)
     assert (demo.returncode, errors) == (code, "")

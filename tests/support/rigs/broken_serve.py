@@ -1,6 +1,6 @@
 """`peerd serve` with one fault, started by `peerd demo --serve-command "… broken_serve.py FAULT"`.
 
-Each fault patches one function in one cluster.
+Each fault changes one function, flag or file.
 """
 
 import os
@@ -12,13 +12,9 @@ from pathlib import Path
 PATIENCE = 20  # seconds; enough to start several processes on a busy machine
 
 
-def disable_resume(cluster: str) -> None:
-    """When east reconnects, it does not tell its peer which imports it already has."""
-    if cluster != "east":
-        return
-    from peerd.peering.core.importer import Importer, ResumeState
-
-    Importer.resume_state = lambda self, key: ResumeState("", {})
+def no_failover(cluster: str) -> None:
+    """Calls stay with a dead peer until it is stale, which takes longer than the demo waits."""
+    sys.argv.append("--probe-failover=off")
 
 
 def nobody_answers(cluster: str) -> None:
@@ -61,7 +57,7 @@ def dead_peer(cluster: str) -> None:
 
 
 FAULTS = (
-    disable_resume,
+    no_failover,
     nobody_answers,
     wrong_ca,
     wrong_network,

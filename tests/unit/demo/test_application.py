@@ -1,4 +1,4 @@
-"""The manifests of the demo are valid, and scaling edits the right objects."""
+"""The manifests of the demo are valid, and its edit changes the right object."""
 
 import tomllib
 from pathlib import Path
@@ -29,17 +29,15 @@ def test_manifests_are_written_whole_and_parse(tmp_path, cluster, pods):
     assert not any("$" in path.read_text() for path in tmp_path.rglob("*.yaml"))
 
 
-def test_scaling_keeps_the_first_pods(tmp_path):
-    application.write_manifests("west", tmp_path, PORTS)
-    before = objects(tmp_path)
-    assert application.replicas(tmp_path) == 4
-    application.scale(tmp_path, 2)
-    assert application.replicas(tmp_path) == 2
-    after = objects(tmp_path)
-    gone = before.keys() - after.keys()
-    assert len(gone) == 2
-    assert all(kind == "Pod" and "reviews" in key.name for kind, key in gone)
-    assert after.items() <= before.items()
+@pytest.mark.parametrize("cluster", ["east", "west"])
+def test_the_label_changes_one_service_and_comes_back(tmp_path, cluster):
+    application.write_manifests(cluster, tmp_path, PORTS)
+    shared = objects(tmp_path)
+    application.label(tmp_path, is_global=False)
+    changed = [(kind, key.name) for (kind, key), new in objects(tmp_path).items() if new != shared[kind, key]]
+    assert changed == [("Service", "catalog")]
+    application.label(tmp_path, is_global=True)
+    assert objects(tmp_path) == shared
 
 
 def test_the_wheel_carries_the_manifests():

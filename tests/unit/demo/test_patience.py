@@ -1,5 +1,6 @@
 """After a timeout, the demo says what it waited for."""
 
+import asyncio
 from types import SimpleNamespace
 
 import pytest
@@ -19,8 +20,8 @@ async def test_a_ztunnel_that_receives_too_little_is_reported():
 
 async def test_a_gateway_that_is_not_ready_in_time_is_reported(tmp_path):
     async def answers(_port, _path):
-        return False
+        await asyncio.Event().wait()
 
-    cluster = SimpleNamespace(ports={"health": 1}, answers=answers)
-    with pytest.raises(DemoError, match="east: its gateway is not ready within 0 s"):
-        await Traffic()._until_ready("east", cluster, tmp_path / "log", 0.01)
+    cluster = SimpleNamespace(name="east", root=tmp_path, ports={"health": 1}, answers=answers)
+    with pytest.raises(DemoError, match="east: its gateway did not become ready within 0 s"):
+        await Traffic().until_ready(cluster, 0.01)

@@ -4,13 +4,13 @@ metadata:
   name: books
   labels: {istio.io/dataplane-mode: ambient}
 ---
-# In both clusters: each one serves catalog.books.mesh.internal from its own Pods and the other's.
+# In both clusters: each one serves catalog.books from its own Pods and the other's.
 apiVersion: v1
 kind: Service
 metadata:
   name: catalog
   namespace: books
-  labels: {app: catalog, solo.io/service-scope: global}
+  labels: {app: catalog, istio.io/global: "true"}
   creationTimestamp: "2026-01-10T02:00:00Z"
 spec:
   clusterIP: 10.96.0.20

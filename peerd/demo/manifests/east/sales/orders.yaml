@@ -10,7 +10,7 @@ kind: Service
 metadata:
   name: orders
   namespace: sales
-  labels: {app: orders, solo.io/service-scope: global}
+  labels: {app: orders, istio.io/global: "true"}
   creationTimestamp: "2026-01-10T03:00:00Z"
 spec:
   clusterIP: 10.96.0.30

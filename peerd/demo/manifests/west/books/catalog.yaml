@@ -10,7 +10,7 @@ kind: Service
 metadata:
   name: catalog
   namespace: books
-  labels: {app: catalog, solo.io/service-scope: global}
+  labels: {app: catalog, istio.io/global: "true"}
   creationTimestamp: "2026-01-10T05:00:00Z"
 spec:
   clusterIP: 10.96.0.20

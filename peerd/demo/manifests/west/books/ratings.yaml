@@ -3,7 +3,7 @@ kind: Service
 metadata:
   name: ratings
   namespace: books
-  labels: {app: ratings, solo.io/service-scope: global}
+  labels: {app: ratings, istio.io/global: "true"}
   creationTimestamp: "2026-01-10T07:00:00Z"
 spec:
   clusterIP: 10.96.0.22

@@ -3,7 +3,7 @@ kind: Service
 metadata:
   name: recommendations
   namespace: books
-  labels: {app: recommendations, solo.io/service-scope: global}
+  labels: {app: recommendations, istio.io/global: "true"}
   creationTimestamp: "2026-01-10T08:00:00Z"
 spec:
   clusterIP: 10.96.0.23

@@ -4,7 +4,7 @@ kind: Service
 metadata:
   name: reviews
   namespace: books
-  labels: {app: reviews, solo.io/service-scope: global}
+  labels: {app: reviews, istio.io/global: "true"}
   creationTimestamp: "2026-01-10T06:00:00Z"
 spec:
   clusterIP: 10.96.0.21

@@ -9,7 +9,7 @@ kind: Service
 metadata:
   name: shipping
   namespace: sales
-  labels: {app: shipping, solo.io/service-scope: global}
+  labels: {app: shipping, istio.io/global: "true"}
   creationTimestamp: "2026-01-10T09:00:00Z"
 spec:
   clusterIP: 10.96.0.32
