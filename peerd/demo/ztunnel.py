@@ -90,8 +90,8 @@ class Ztunnel:
             "the first Address response and the first Authorization response",
         )
 
-    async def until(self, happened: Callable[[], bool], seconds: float, what: str) -> float:
-        """Wait until *happened* is true. Return the monotonic time of the message that made it true.
+    async def until(self, happened: Callable[[], bool], seconds: float, what: str) -> None:
+        """Wait until *happened* is true.
 
         Raises DemoError if *happened* does not become true in time, or if the stream ends first.
         """
@@ -104,7 +104,6 @@ class Ztunnel:
             ) from None
         if not happened():
             raise DemoError(f"{self._cluster}: its ztunnel's stream ended ({self.ended}) before: {what}")
-        return self.messages[-1].at if self.messages else time.monotonic()
 
     async def close(self) -> None:
         await cancel_all(self._reader)

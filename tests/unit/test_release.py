@@ -21,6 +21,27 @@ def test_the_image_installs_the_versions_that_are_tested():
     assert locked <= pinned("requirements.txt"), "run `make lock`"
 
 
+@pytest.mark.parametrize(
+    ("before", "places"),
+    [
+        ("^(version|appVersion): ", ["manifests/charts/*/Chart.yaml"]),
+        ("app.kubernetes.io/version: ", ["manifests/base"]),
+        (
+            r"peerd[:-]|image\.tag=",
+            ["README.md", "docs", "examples", "manifests", "peerd", ".ci", "tests/real"],
+        ),
+    ],
+)
+def test_every_place_names_the_version_of_the_package(before, places):
+    command = ["git", "grep", "-InoE", rf"({before})[0-9]+\.[0-9]+\.[0-9]+", "--", *places]
+    found = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()  # fails if it finds none
+    assert [line for line in found if not line.endswith(__version__)] == []
+
+
+def test_the_newest_release_in_the_changelog_is_this_one():
+    assert re.findall(r"(?m)^## ([\d.]+)", (ROOT / "CHANGELOG.md").read_text())[0] == __version__
+
+
 def test_nothing_tells_people_to_install_peerd_by_name():
     """A package of that name on PyPI is somebody else's."""
     by_name = r"""(pip3?|pipx|uv tool) (install|run)( -[-a-zA-Z]+)* ['"]?peerd([]['"`=<> )]|$)|uvx peerd"""

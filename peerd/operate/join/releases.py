@@ -53,8 +53,18 @@ async def plan_install(plan: Plan, site: Site) -> None:
     if not (planned := _releases(plan, site, wanted, kept)):
         return
     after = {release.name: release.values for release in planned}
-    if site.peerd and journal.installed and not values.changes(live, after) and not _has_old_chart(site):
+    other = _other_chart_version(site)
+    # A tag such as `latest` may hold the new release, so naming it again asks for the upgrade.
+    keeps_image = journal.image == _image(live) and (not options.image or options.image.endswith(f":{other}"))
+    if site.peerd and journal.installed and not values.changes(live, after) and (keeps_image or not other):
         journal.applied = None
+        return
+    if other and keeps_image:
+        plan.refuse(
+            site,
+            f"--image: {journal.image} came with chart {other}, and may not start with this command's chart;"
+            f" name the image of peerd {__version__}",
+        )
         return
     await _preflight(plan, site, wanted, planned)
     journal.installed = ""
@@ -150,10 +160,10 @@ def _image(live: Values) -> str:
     return f"{image['repository']}:{image.get('tag', '')}".rstrip(":") if "repository" in image else ""
 
 
-def _has_old_chart(site: Site) -> bool:
-    """A new chart needs the new image, so it counts only together with --image."""
-    chart = label(site.peerd, "helm.sh/chart") if site.peerd and site.options.image else ""
-    return chart not in {"", f"peerd-{__version__}"}
+def _other_chart_version(site: Site) -> str:
+    """Return the version of the installed chart, or empty if it is this release's or unknown."""
+    version = label(site.peerd, "helm.sh/chart").removeprefix("peerd-") if site.peerd else ""
+    return "" if version == __version__ else version
 
 
 def _choose_values(site: Site, live: Values) -> tuple[Values, Values]:

@@ -154,6 +154,30 @@ def test_proxies_that_have_renewed_are_not_restarted(meshes, monkeypatch):
     assert "ztunnel" not in east.restarts
 
 
+def joined_by_an_earlier_release(meshes, image):
+    east, _ = apart(meshes)
+    succeed(meshes, f"{JOIN} --image {image}")
+    deployment = east.get("Deployment", "peerd")
+    deployment["metadata"]["labels"]["helm.sh/chart"] = "peerd-0.1.0"
+    east.api.put(deployment)
+
+
+@pytest.mark.parametrize("image", ["", " --image peerd:0.1.0"])
+def test_the_new_chart_never_gets_the_image_of_an_earlier_release(meshes, values, image):
+    """That peerd would refuse the chart's new flags."""
+    joined_by_an_earlier_release(meshes, "peerd:0.1.0")
+    assert "nothing to do" in succeed(meshes, AGAIN + image)
+    result = meshes.run(AGAIN + image + values({"peerd": {"replicas": 3}}))
+    assert "--image: peerd:0.1.0 came with chart 0.1.0" in result.output
+    assert (result.exit_code, meshes.writes) == (1, 0)
+
+
+@pytest.mark.parametrize(("old", "new"), [("peerd:0.1.0", "peerd:2"), ("peerd:latest", "peerd:latest")])
+def test_a_named_image_brings_the_new_chart(meshes, old, new):
+    joined_by_an_earlier_release(meshes, old)
+    assert "Upgrade peerd" in succeed(meshes, f"{AGAIN} --image {new}")
+
+
 def test_a_rollback_stays_until_the_image_is_named_again(meshes):
     east, _ = apart(meshes)
     succeed(meshes, JOIN)
