@@ -39,14 +39,14 @@ def results(request):
 @pytest.mark.parametrize(
     ("fault", "reason"),
     [
-        ("nobody-answers", "east: east and west should answer all calls"),
-        ("no-failover", "east: east should answer all calls"),
+        ("nobody-answers", "One label shares.*east: east and west should answer all calls"),
+        ("no-failover", "West dies.*east: east should answer all calls"),
     ],
 )
 def test_a_step_that_does_not_happen_fails_the_demo(results, fault, reason):
     result = results[fault].result()
     assert result.returncode == 1, result.stdout + result.stderr
-    assert reason in result.stdout
+    assert re.search(reason, result.stdout, re.DOTALL), result.stdout
     assert "every step happened" not in result.stdout
     shutil.rmtree(re.findall(r"logs are in (\S+)", result.stdout)[0])
 
