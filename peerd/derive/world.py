@@ -85,6 +85,7 @@ from peerd.model.changes import Change
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
 from peerd.model.mesh import Settings
+from peerd.model.routing import ClusterRoute
 
 _Offers = Collection[str, FederatedService]
 
@@ -112,24 +113,11 @@ class World:
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics)
         offers = self._choose_probes(given, calls.drained.offers)
-        hops = calls.hop.links.table
-        past = PastWaypoints(self.engine, given, exports, hops) if settings.mode.has_mirrors else None
-        differences = self._compare_policies(given, calls, offers, past)
-        self._configure_gateways(given, exports)
-        istiod = None
-        if settings.mode.writes_objects:
-            istiod = self._generate(given, calls)
-            self._commit_as("federation", NameStatus(self.engine, given, calls, obstacles, istiod).table)
+        if settings.mode.has_mirrors:
+            self.served_names = self._with_mirrors(given, calls, offers, obstacles)
         else:
-            self._commit_as("takeovers", self.global_services.takeovers)
-        if istiod is not None and past is not None:
-            hop = IstiodHopRoutes(self.engine, given, calls, istiod.shares, past)
-            self._commit_as("hop_routes", hop.table)
-            self._report(calls.hop_names.diagnostics)
-        routes = calls.unusual.table if istiod is None else istiod.table
-        self._commit_as("routes", routes)
-        self._commit_as("affected", affected_by_links(self.engine, routes))
-        self.served_names = ServedNames(given, calls, differences, istiod, past)
+            self.served_names = self._without_mirrors(given, calls, offers, obstacles)
+        self._configure_gateways(given, exports)
         self.engine.submit([(self.mesh.anchor, ONLY, "mesh")])
 
     def _commit_as(self, field: str, *tables: Collection[Any, Any]) -> None:
@@ -303,16 +291,51 @@ class World:
         self._commit_as("gateway_pods", suspects.gateway_pods)
         return suspects.add_to(self.engine, offers)
 
-    def _compare_policies(
-        self, given: GivenWorkloads, calls: Calls, offers: _Offers, past: PastWaypoints | None
-    ) -> Differences:
+    def _with_mirrors(
+        self, given: GivenWorkloads, calls: Calls, offers: _Offers, obstacles: Obstacles
+    ) -> ServedNames:
         engine = self.engine
-        if past is not None:
-            self._commit_as("gateway_clusters", past.clusters)
-            self._commit_as("gateway_endpoints", past.endpoints)
-            self._report(past.diagnostics)
-            if given.settings.sends_digests:
-                offers = past.add_to(engine, offers)
+        past = PastWaypoints(engine, given, calls.exports, calls.hop.links.table)
+        self._commit_as("gateway_clusters", past.clusters)
+        self._commit_as("gateway_endpoints", past.endpoints)
+        if given.settings.sends_digests:
+            offers = past.add_to(engine, offers)
+        differences = self._compare_policies(given, calls, offers)
+        generation = self._generation(given, calls)
+        mirrors = generation.for_addon()
+        self._commit_as("mirrors", mirrors.networks.mirrors)
+        self._commit_as("mirrored", *mirrors.tables)
+        istiod = IstiodRoutes(engine, given, calls, mirrors.shares)
+        self._commit_objects(given, generation, NameStatus(engine, given, calls, obstacles, istiod))
+        self._commit_as("hop_routes", IstiodHopRoutes(engine, given, calls, mirrors.shares, past).table)
+        self._commit_routes(istiod.table)
+        self._report(past.diagnostics, calls.hop_names.diagnostics)
+        return ServedNames(given, calls, differences, istiod, past)
+
+    def _without_mirrors(
+        self, given: GivenWorkloads, calls: Calls, offers: _Offers, obstacles: Obstacles
+    ) -> ServedNames:
+        mode, differences = given.settings.mode, self._compare_policies(given, calls, offers)
+        if mode.writes_objects:
+            generation = self._generation(given, calls)
+            if not mode.has_istiod:
+                generation.without_istiod()
+            elif mode.istiod_serves_only_envoys:
+                generation.for_split()
+            else:
+                generation.for_beside()
+            self._commit_objects(given, generation, NameStatus(self.engine, given, calls, obstacles, None))
+        else:
+            self._commit_as("takeovers", self.global_services.takeovers)
+        self._commit_routes(calls.unusual.table)
+        return ServedNames(given, calls, differences, None, None)
+
+    def _commit_routes(self, routes: Collection[tuple[str, str], ClusterRoute]) -> None:
+        self._commit_as("routes", routes)
+        self._commit_as("affected", affected_by_links(self.engine, routes))
+
+    def _compare_policies(self, given: GivenWorkloads, calls: Calls, offers: _Offers) -> Differences:
+        engine = self.engine
         groups = Groups(engine, given)
         digests = Digests(engine, given, groups=groups, summaries=calls.exports)
         self._commit_as("exports", digests.add_to(engine, offers) if given.settings.sends_digests else offers)
@@ -336,10 +359,9 @@ class World:
         self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, bypasses.diagnostics)
 
-    def _generate(self, given: GivenWorkloads, calls: Calls) -> IstiodRoutes | None:
-        engine = self.engine
-        generation = Generation(
-            engine,
+    def _generation(self, given: GivenWorkloads, calls: Calls) -> Generation:
+        return Generation(
+            self.engine,
             given,
             segments=self._segments,
             placement=self._placement,
@@ -347,12 +369,13 @@ class World:
             flat=self.flat.wire,
             weights=self._weights,
         )
+
+    def _commit_objects(self, given: GivenWorkloads, generation: Generation, status: NameStatus) -> None:
+        engine = self.engine
+        self._commit_as("federation", status.table)
         self._commit_as("generated", *generation.tables)
         self._commit_as("takeovers", generation.takeovers)
         self._report(*generation.diagnostics)
-        if generation.mirrors is not None:
-            self._commit_as("mirrors", generation.mirrors.networks.mirrors)
-            self._commit_as("mirrored", *generation.mirrors.tables)
         if given.settings.mode.has_istiod:
             callers = SidecarCallers(engine, given, workloads=given.workloads)
             lost = LostFields(engine, given, workloads=given.workloads)
@@ -361,8 +384,6 @@ class World:
                 engine, given, of_peers=self._trust.in_placeholders, sidecars=callers.by_namespace
             )
             self._report(misread.diagnostics)
-        mirrors = generation.mirrors
-        return None if mirrors is None else IstiodRoutes(engine, given, calls, mirrors.shares)
 
     @property
     def transformations(self) -> int:

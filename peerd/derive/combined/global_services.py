@@ -219,7 +219,13 @@ class GlobalServices:
         key = f"{theirs.namespace}/{theirs.local_host}" if own is None else own.info.key
         return self.protections.compare(ctx, key, theirs.protection)
 
-    def imports_of(self, key: str) -> list[tuple[str, str]]:
+    def imports_of(self, ctx: Context, key: str) -> list[Import]:
+        """Return the imports that define the name with the resource name *key*."""
+        definitions = ctx.find(self.definitions, key)
+        keys = ((theirs.peer, f"{theirs.namespace}/{theirs.name}") for theirs in definitions if theirs.peer)
+        return [imported for found in keys if (imported := ctx.get(self.imports, found)) is not None]
+
+    def import_keys(self, key: str) -> list[tuple[str, str]]:
         """Return the keys of the imports that define a name, for `Collection.read_by`."""
         return [each[:2] for each in self.definitions.keys_of(key) if each[0]]
 

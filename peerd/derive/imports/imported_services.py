@@ -143,6 +143,14 @@ class Import(Record, frozen=True):
     def has_ports(self, ports: Iterable[FederatedPort]) -> bool:
         return {port.number for port in ports} <= {port.number for port in self.service.ports}
 
+    def bridge_of_envoys(self, *, behind_our_waypoint: bool) -> Way | None:
+        """Return the way over the peer's bridge that its endpoints would give istiod's Envoys.
+
+        There is none if only this cluster has a waypoint for the name. The endpoints are then for that
+        waypoint, and sidecars must not go past it.
+        """
+        return None if behind_our_waypoint and not self.service.waypoint else self.bridged
+
     @property
     def replaces_waypoint(self) -> bool:
         return bool(self.service.waypoint) and self.pairing.in_place_of_ours

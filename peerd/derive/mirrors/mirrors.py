@@ -32,7 +32,7 @@ from peerd.model.mirror import (
 _Objects = dict[MirrorKey, Mirrored]
 
 
-class Mirrors:
+class MirrorContents:
     """`tables` have the objects of all mirrors. *workloads* are the endpoints of peers.
 
     `shares` has the weight that each cluster really gets, ours too, by the resource name of a mirrored name.

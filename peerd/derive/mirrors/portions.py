@@ -1,6 +1,6 @@
 """Each peer's portion of a name: what `Routing` has decided, in numbers that a mirror can show."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -74,7 +74,6 @@ class Portions:
         targets: Collection[str, Target],
         workloads: Sequence[Collection[str, Workload]],
     ) -> None:
-        self._cluster = given.settings.cluster_id
         self._names = given.global_services
         self._hostnames = given.hostnames.table
         self._exports = calls.exports
@@ -82,8 +81,8 @@ class Portions:
         self._farther = calls.nearness.farther
         self._hop = calls.hop_names.table
         self._workloads = engine.index_parts("workloads of peers by name", workloads, _names_of, by_service)
-        joined = (self._workloads, self._plans, self._names.definitions, self._hostnames, self._farther)
-        wanted = engine.derive_many("wanted portions", targets, self._portions, joined=(*joined, self._hop))
+        joined = (self._workloads, self._plans, self._hostnames, self._farther, self._hop)
+        wanted = engine.derive_many("wanted portions", targets, self._portions, joined=joined)
         self._caps = engine.derive("caps of large mirrors", engine.aggregate("sizes", (wanted,), _size), _cap)
         self.table = engine.derive("portions", wanted, self._within_limit)
         self.diagnostics = (
@@ -98,7 +97,8 @@ class Portions:
         hop = ctx.same(self._hop)
         portions = [
             _with_hop(_portion(target, imported, members.get(imported.origin.cluster, ())), hop)
-            for imported in self._imports(ctx, target)
+            for imported in self._names.imports_of(ctx, key)
+            if _can_use(target, imported)
         ]
         ours, plan = self._exports.count_endpoints(ctx, key), ctx.same(self._plans)
         if target.is_detour:
@@ -107,7 +107,7 @@ class Portions:
         called = [portion for portion in portions if portion.link not in farther]
         if not ours and not any(portion.workloads for portion in called):
             called, farther = portions, frozenset()  # the nearer Pods have not arrived
-        weights = self._weights([portion for portion in called if portion.workloads], ours, plan)
+        weights = _weights([portion for portion in called if portion.workloads], ours, plan)
         waiting = plan.reserves if plan else {p.link for p in portions if p.link in farther and p.workloads}
         detects = (waiting or farther) and (weights or ours) and self._detects_outliers(ctx)
         reserves = waiting if detects else ()
@@ -124,33 +124,6 @@ class Portions:
             )
             for portion in portions
         }
-
-    def _imports(self, ctx: Context, target: Target) -> Iterator[Import]:
-        """Yield the imports that *target* can use.
-
-        A detour leads only to other networks. The callers of a headless Service dial real addresses.
-        """
-        for definition in ctx.same(self._names.definitions) or ():
-            key = definition.peer, f"{definition.namespace}/{definition.name}"
-            imported = ctx.get(self._names.imports, key) if definition.peer else None
-            if imported is not None and (
-                imported.is_direct and not target.is_detour
-                if imported.origin.flat
-                else target.is_detour or target.service.addresses
-            ):
-                yield imported
-
-    def _weights(self, portions: list[Portion], ours: int, plan: Plan | None) -> dict[str, int]:
-        weights: dict[str, float] = {portion.cluster: _sum(portion.workloads) for portion in portions}
-        if plan is not None and plan.weighted:
-            parts = {to.cluster: to.route.part or 0 for to in plan.routes.values()}
-            whole = ours / parts[self._cluster] if ours and parts.get(self._cluster) else MIRROR_WEIGHT.value
-            weights = {cluster: whole * parts.get(cluster, 0) for cluster in weights}
-        weights = {cluster: weight for cluster, weight in weights.items() if weight}
-        if ours:
-            real = sum(len(portion.workloads) for portion in portions if portion.is_direct)
-            return beside_ours(weights, most_pods(ours) + real)
-        return without_ours(weights, {p.cluster: p.least for p in portions if p.cluster in weights})
 
     def _detects_outliers(self, ctx: Context) -> bool:
         info = ctx.same(self._hostnames)
@@ -172,10 +145,31 @@ class Portions:
         )
 
 
+def _can_use(target: Target, imported: Import) -> bool:
+    """Return whether *target* can lead to a peer.
+
+    A detour leads only to other networks. The callers of a headless Service dial real addresses.
+    """
+    if imported.origin.flat:
+        return imported.is_direct and not target.is_detour
+    return target.is_detour or bool(target.service.addresses)
+
+
+def _weights(portions: list[Portion], ours: int, plan: Plan | None) -> dict[str, int]:
+    weights: dict[str, float] = {portion.cluster: _sum(portion.workloads) for portion in portions}
+    if plan is not None and plan.weighted:
+        whole, parts = plan.whole_weight(ours) or MIRROR_WEIGHT.value, plan.parts
+        weights = {cluster: whole * parts.get(cluster, 0) for cluster in weights}
+    weights = {cluster: weight for cluster, weight in weights.items() if weight}
+    if ours:
+        real = sum(len(portion.workloads) for portion in portions if portion.is_direct)
+        return beside_ours(weights, most_pods(ours) + real)
+    return without_ours(weights, {p.cluster: p.least for p in portions if p.cluster in weights})
+
+
 def _portion(target: Target, imported: Import, members: Sequence[Workload]) -> Portion:
     origin, service = imported.origin, imported.service
-    # If only we have a waypoint, the endpoints are for that waypoint, and sidecars must not go past it.
-    bridged = None if target.has_waypoint and not service.waypoint else imported.bridged
+    bridged = imported.bridge_of_envoys(behind_our_waypoint=target.has_waypoint)
     is_usable = imported.is_direct or 0 < len(service.identities) <= SELECTED_ACCOUNTS.value
     members = members if is_usable else ()
     if family := imported.ip_family.single:

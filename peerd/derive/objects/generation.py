@@ -4,16 +4,16 @@ from typing import Any
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Engine
-from peerd.derive.mirrors.mirrors import Mirrors
+from peerd.derive.mirrors.mirrors import MirrorContents
 from peerd.derive.names.segments import Segments
 from peerd.derive.objects.addon_limits import AddonLimits
 from peerd.derive.objects.global_detours import GlobalDetours
 from peerd.derive.objects.istiod_limits import check_flags, check_takeover
 from peerd.derive.objects.istiod_weights import IstiodWeights
-from peerd.derive.objects.local_name_entries import LocalNameEntries
+from peerd.derive.objects.local_name_entries import FailoverEntries, WeightEntries
 from peerd.derive.objects.peer_entries import PeerEntries
 from peerd.derive.objects.placement import Placement
-from peerd.derive.objects.remote_sidecars import RemoteSidecars
+from peerd.derive.objects.remote_sidecars import AddonSidecars, RemoteSidecars
 from peerd.derive.objects.service_entries import GeneratedServices, Target
 from peerd.derive.objects.service_imports import ServiceImports
 from peerd.derive.objects.standby_endpoints import StandbyEndpoints
@@ -27,11 +27,7 @@ from peerd.model.federation import Takeover
 
 
 class Generation:
-    """Tables of Generated records under `<Kind>/<namespace>/<name>`.
-
-    If the cluster has no istiod, peerd generates no WorkloadEntries. It still generates ServiceEntries,
-    because they record addresses and takeovers, and because policies can refer to them.
-    """
+    """Tables of Generated records under `<Kind>/<namespace>/<name>`. Call one method, that of the mode."""
 
     def __init__(
         self,
@@ -45,49 +41,29 @@ class Generation:
         weights: Weights,
     ) -> None:
         self._engine, self._given, self._placement = engine, given, placement
-        self._calls, self._flat = calls, flat
+        self._calls, self._flat, self._weights = calls, flat, weights
         self._services = GeneratedServices(
             engine, given, segments=segments, placement=placement, weighted=weights.plans
         )
-        self.tables: list[Collection[str, Any]] = []
+        self.tables: list[Collection[str, Any]] = [ServiceImports(engine, given).table]
         self.diagnostics: list[Collection[str, Diagnostic]] = []
         self.takeovers: Collection[str, Takeover] = given.global_services.takeovers
-        self.mirrors: Mirrors | None = None
-        mode = given.settings.mode
-        self.tables.append(ServiceImports(engine, given).table)
-        if not mode.has_istiod:
-            self.tables.append(self._services.table)
-            return
-        weighted = IstiodWeights(
-            engine,
-            given,
-            placement=placement,
-            steering=calls.steering.table,
-            plans=calls.routing.plans,
-            weights=weights,
-        )
-        flags = engine.derive_many(
-            "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod, mode)
-        )
-        self.diagnostics += [self._services.diagnostics, weighted.diagnostics, flags]
-        called = engine.union("workloads that get calls", weighted.workloads, calls.remote.wire, flat)
-        if mode.has_mirrors:
-            self._for_addon(called)
-        elif mode.istiod_serves_only_envoys:
-            self._for_split(called)
-        else:
-            self._for_beside(called)
 
-    def _for_addon(self, called: Collection[str, Workload]) -> None:
+    def without_istiod(self) -> None:
+        """Add only ServiceEntries. They record addresses and takeovers, and policies can refer to them."""
+        self.tables.append(self._services.table)
+
+    def for_addon(self) -> MirrorContents:
+        called = self._for_any_istiod()
         engine, given, calls, routing = self._engine, self._given, self._calls, self._calls.routing
         detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, routing=routing)
-        sidecars = RemoteSidecars(engine, given, routing=routing, near=detours.near)
+        sidecars = AddonSidecars(engine, given, routing, near=detours.near)
         of_peers = (calls.remote.wire, self._flat, sidecars.table)
-        self.mirrors = mirrors = Mirrors(engine, given, calls, detours=detours.by_name, workloads=of_peers)
+        mirrors = MirrorContents(engine, given, calls, detours=detours.by_name, workloads=of_peers)
         peers = PeerEntries(engine, given, calls, switched_off=mirrors.networks.switched_off)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
-        local = LocalNameEntries(engine, given, self._placement, routing, heavy=mirrors.heavy)
+        local = WeightEntries(engine, given, self._placement, mirrors.heavy)
         entries = engine.union("all generated service entries", detours.entries, local.table)
         self.tables += [entries, detours.table]
         self._add_workload_entries(self._services.targets, endpoints, sidecars=sidecars)
@@ -95,11 +71,13 @@ class Generation:
         limits = AddonLimits(engine, given, calls)
         self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics]
         self.diagnostics += [*limits.diagnostics, *mirrors.diagnostics, calls.nearness.diagnostics]
+        return mirrors
 
-    def _for_split(self, called: Collection[str, Workload]) -> None:
+    def for_split(self) -> None:
+        called = self._for_any_istiod()
         engine, given, routing = self._engine, self._given, self._calls.routing
-        local = LocalNameEntries(engine, given, self._placement, routing)
-        sidecars = RemoteSidecars(engine, given, routing=routing, near=None)
+        local = FailoverEntries(engine, given, self._placement, routing)
+        sidecars = RemoteSidecars(engine, given, routing)
         reserves = StandbyEndpoints(engine, given, routing=routing)
         loops = WaypointLoops(engine, given.global_services, routing)
         self.tables.append(engine.union("all generated service entries", self._services.table, local.table))
@@ -111,8 +89,9 @@ class Generation:
         )
         self.diagnostics += [local.diagnostics, sidecars.diagnostics, loops.diagnostics]
 
-    def _for_beside(self, called: Collection[str, Workload]) -> None:
+    def for_beside(self) -> None:
         """Mode both writes the same objects."""
+        called = self._for_any_istiod()
         engine, names = self._engine, self._given.global_services
         loops = WaypointLoops(engine, names, self._calls.routing)
         self.tables.append(self._services.table)
@@ -131,6 +110,23 @@ class Generation:
         self.diagnostics.append(
             engine.derive_many("takeovers that istiod cannot serve", names.scoped, check_takeover)
         )
+
+    def _for_any_istiod(self) -> Collection[str, Workload]:
+        """Add the problems of any mode with an istiod. Return the remote Workloads, with istiod's weights."""
+        engine, given, calls, mode = self._engine, self._given, self._calls, self._given.settings.mode
+        weighted = IstiodWeights(
+            engine,
+            given,
+            placement=self._placement,
+            steering=calls.steering.table,
+            plans=calls.routing.plans,
+            weights=self._weights,
+        )
+        flags = engine.derive_many(
+            "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod, mode)
+        )
+        self.diagnostics += [self._services.diagnostics, weighted.diagnostics, flags]
+        return engine.union("workloads that get calls", weighted.workloads, calls.remote.wire, self._flat)
 
     def _add_workload_entries(
         self,

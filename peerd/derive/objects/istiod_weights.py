@@ -14,13 +14,11 @@ from peerd.derive.objects.placement import Placement
 from peerd.derive.problems import keyed
 from peerd.derive.routing.shares import Plan
 from peerd.derive.routing.steering_policies import SteeringPolicy
-from peerd.derive.routing.weights import Weights, spread
+from peerd.derive.routing.weights import ALL_PEERS, Weights, spread
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.routing import SteeringProblem
 
-# The weight of all remote endpoints if ours get no calls. istiod multiplies it, and Envoy allows 32 bits.
-_MOST = 1_000_000
 _TOLERANCE = 0.03
 
 
@@ -50,12 +48,11 @@ class IstiodWeights:
 
     def _totals(self, plan: Plan, endpoints: dict[str, list[Workload]]) -> dict[str, int]:
         """Return the weight of all endpoints of each cluster. A small part may be rounded to 0."""
-        parts = {each.cluster: each.route.part or 0 for each in plan.routes.values()}
         ours = sum(each.weight for each in endpoints.get(self._cluster, ()))
-        whole = min(_MOST, ours / parts[self._cluster]) if ours and parts.get(self._cluster) else _MOST
+        whole = min(ALL_PEERS, plan.whole_weight(ours) or ALL_PEERS)
         if ours and self._mode.has_mirrors:
             whole = min(whole, ours + most_pods(ours))
-        totals = {cluster: round(whole * part) for cluster, part in parts.items()}
+        totals = {cluster: round(whole * part) for cluster, part in plan.parts.items()}
         return totals | {self._cluster: ours} if self._cluster in totals else totals
 
     def _workloads(self, ctx: Context, key: str, plan: Plan) -> dict[str, Workload]:
@@ -102,19 +99,17 @@ class IstiodWeights:
         if other := self._placement.same_selector(ctx, policy.service):
             text = f"Service {other} has the same selector, so the annotations of the older apply to both"
             yield SteeringProblem.SteeringSharesSelector(where, policy.steering.field, callers, text)
-        for each in ctx.find(self._global_services.definitions, policy.key):
-            imported = ctx.get(self._global_services.imports, (each.peer, policy.service))
-            if imported is not None and imported.service.sidecars and self._mode.istiod_is_multi_network:
-                text = "the annotations do not apply to Pods with a sidecar in other clusters"
-                yield SteeringProblem.SteeringSkipsSidecars(where, policy.steering.field, callers, text)
-                break
+        imports = self._global_services.imports_of(ctx, policy.key)
+        if self._mode.istiod_is_multi_network and any(imported.service.sidecars for imported in imports):
+            text = "the annotations do not apply to Pods with a sidecar in other clusters"
+            yield SteeringProblem.SteeringSkipsSidecars(where, policy.steering.field, callers, text)
         plan = ctx.same(self._weights.plans)
         if plan is None:
             return
         endpoints = self._weights.endpoints(ctx, policy.key)
         totals = self._totals(plan, endpoints)
         whole = sum(totals.values())
-        errors = (abs(totals[each.cluster] / whole - (each.route.part or 0)) for each in plan.routes.values())
+        errors = (abs(totals[cluster] / whole - part) for cluster, part in plan.parts.items())
         if whole and max(errors) > _TOLERANCE:
             text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
             yield SteeringProblem.WeightsTooCoarse(where, policy.steering.field, callers, text)

@@ -5,6 +5,8 @@ adds the entry's endpoints. It cannot be told to prefer the Service's own. So in
 only while there are none. In mode addon it only adds the weights that a mirror cannot give (near_pods.py).
 """
 
+from abc import ABC, abstractmethod
+
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -21,28 +23,22 @@ from peerd.model.generated import GeneratedPort, GeneratedServiceEntry
 from peerd.model.key_values import split_list
 from peerd.model.keys import AUTO_ALLOCATE, ISTIO_EXPORT_TO, LOCAL_ENTRY_LABEL, USE_WAYPOINT
 from peerd.model.problems.addon import AddonProblem
+from peerd.model.problems.base import Problem
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.routing import Reason
 
 
-class LocalNameEntries:
+class _Entries(ABC):
     """`table` and `targets` are keyed like those of `GeneratedServices`."""
 
     def __init__(
-        self,
-        engine: Engine,
-        given: GivenNames,
-        placement: Placement,
-        routing: Routing,
-        *,
-        heavy: Collection[str, Workload] | None = None,
+        self, engine: Engine, given: GivenNames, placement: Placement, unnamed_port: Problem[str]
     ) -> None:
         names, hostnames = given.global_services, given.hostnames
-        self._heavy = None if heavy is None else engine.aggregate("names with heavy Pods", (heavy,), _name_of)
         self._objects = given.inputs.services
         self._hostnames = hostnames
         self._placement = placement
-        self._routing = routing
+        self._unnamed_port = unnamed_port
         wanted = engine.derive(
             "entries of cluster-local names", names.names, self._entry, joined=(hostnames.table,)
         )
@@ -59,16 +55,16 @@ class LocalNameEntries:
         )
         self.diagnostics = engine.derive_many("cluster-local names without port names", wanted, self._check)
 
-    def _is_needed(self, ctx: Context, key: str, service: str) -> bool:
-        if self._heavy is not None:
-            return ctx.get(self._heavy, key) is not None
-        return self._routing.own(ctx, service, key) is Reason.NO_ENDPOINTS
+    @abstractmethod
+    def _is_needed(self, ctx: Context, key: str, service: str) -> bool: ...
+
+    @abstractmethod
+    def _selector(self, host: str, object_name: str) -> labels.Labels: ...
 
     def _check(self, _ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, Diagnostic]:
         if _has_port_names(entry):
             return {}
-        kind = WaypointProblem.PortNeedsName if self._heavy is None else AddonProblem.WeightsNeedPortName
-        return keyed([kind(f"Service/{entry.service}", "spec.ports", entry.hosts[0])])
+        return keyed([self._unnamed_port(f"Service/{entry.service}", "spec.ports", entry.hosts[0])])
 
     def _entry(self, ctx: Context, key: str, name: GlobalName) -> GeneratedServiceEntry | None:
         info = ctx.same(self._hostnames.table)
@@ -94,13 +90,41 @@ class LocalNameEntries:
             service=service,
             hosts=(name.host,),
             ports=tuple(ports.values()),
-            selector=private_selector(name.host)
-            if self._heavy is not None
-            else ((LOCAL_ENTRY_LABEL, label_value(object_name)),),
+            selector=self._selector(name.host, object_name),
             subject_alt_names=name.identities,
             labels=labels.freeze({AUTO_ALLOCATE: "false", USE_WAYPOINT: "none"}),
             export_to=tuple(split_list(ISTIO_EXPORT_TO.text(original.metadata))),
         )
+
+
+class FailoverEntries(_Entries):
+    """The entries of mode split."""
+
+    def __init__(self, engine: Engine, given: GivenNames, placement: Placement, routing: Routing) -> None:
+        self._routing = routing
+        super().__init__(engine, given, placement, WaypointProblem.PortNeedsName)
+
+    def _is_needed(self, ctx: Context, key: str, service: str) -> bool:
+        return self._routing.own(ctx, service, key) is Reason.NO_ENDPOINTS
+
+    def _selector(self, _host: str, object_name: str) -> labels.Labels:
+        return ((LOCAL_ENTRY_LABEL, label_value(object_name)),)
+
+
+class WeightEntries(_Entries):
+    """The entries of mode addon, for the names that have *heavy* Pods."""
+
+    def __init__(
+        self, engine: Engine, given: GivenNames, placement: Placement, heavy: Collection[str, Workload]
+    ) -> None:
+        self._heavy = engine.aggregate("names with heavy Pods", (heavy,), _name_of)
+        super().__init__(engine, given, placement, AddonProblem.WeightsNeedPortName)
+
+    def _is_needed(self, ctx: Context, key: str, _service: str) -> bool:
+        return ctx.get(self._heavy, key) is not None
+
+    def _selector(self, host: str, _object_name: str) -> labels.Labels:
+        return private_selector(host)
 
 
 def _has_port_names(entry: GeneratedServiceEntry) -> bool:

@@ -16,11 +16,11 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.mirrors.networks import private_network, switched_network
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid, remote_workloads
+from peerd.derive.routing.weights import ALL_PEERS, weight_of
 from peerd.model.address import Locality, ServicePorts, Workload
 from peerd.model.federation import count_healthy
 from peerd.model.routing import Health, Reason
 
-_WHOLE = 1_000_000  # the weight of all peers of a steered name; a reserve has 1
 _NEAREST = 10_000  # the weight of each Pod of the nearest peers
 _NEARER = 30  # the weight of a farther peer in our region; one in another region has 1
 
@@ -116,11 +116,10 @@ class PeerEntries:
         if usual and (behind := ctx.get(self._behind, key)):
             if imported.origin.peer in behind:
                 return _NEARER if behind[imported.origin.peer] else 1, True
-            return min(usual * _NEAREST, 10 * _WHOLE), True
+            return min(usual * _NEAREST, 10 * ALL_PEERS), True
         if plan is None or not (plan.weighted or plan.reserves):
             return usual, False
-        weight = usual if route.part is None else round(_WHOLE * route.part)
-        return weight or int(imported.origin.peer in plan.reserves), True
+        return weight_of(imported, route) or int(imported.origin.peer in plan.reserves), True
 
 
 def _common(places: Sequence[Locality]) -> Locality:

@@ -23,15 +23,9 @@ from peerd.model.problems.istiod import IstiodProblem
 
 
 class RemoteSidecars:
-    """The Workloads of remote sidecars, by uid. No ztunnel may call them.
+    """The Workloads of remote sidecars, by uid. No ztunnel may call them."""
 
-    In mode addon, ztunnels call the endpoints of those generated ServiceEntries whose names are *near*.
-    """
-
-    def __init__(
-        self, engine: Engine, given: GivenNames, *, routing: Routing, near: Collection[str, Total] | None
-    ) -> None:
-        self._near = near
+    def __init__(self, engine: Engine, given: GivenNames, routing: Routing) -> None:
         self._mesh = given.mesh
         self._global_services = given.global_services
         self._gateways = given.gateways
@@ -56,19 +50,8 @@ class RemoteSidecars:
         ]
         return list(dict.fromkeys(place.address for place in places if isinstance(place, NetworkAddress)))
 
-    def _names(self, ctx: Context, key: tuple[str, str], imported: Import) -> list[ServicePorts]:
-        names = self._global_services.served_names(ctx, imported)
-        if self._near is None:
-            return names
-        names = [name for name in names if ctx.get(self._near, name.service) is None]
-        if ctx.get(self._global_services.taken_over, key) is not None:
-            names += [
-                name
-                for name in self._global_services.served_local_name(ctx, imported)
-                if ctx.get(self._global_services.local_ports, name.service) is not None  # it is mirrored
-                or ctx.get(self._near, name.service) is None
-            ]
-        return names
+    def _names(self, ctx: Context, _key: tuple[str, str], imported: Import) -> list[ServicePorts]:
+        return self._global_services.served_names(ctx, imported)
 
     def _workloads(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Workload]:
         if not imported.service.sidecars or not imported.origin.sidecar_port:
@@ -110,15 +93,11 @@ class RemoteSidecars:
         return workloads
 
     def way(self, ctx: Context, workload: Workload) -> Way | None:
-        """Return the way over the peer's bridge that a remote Workload would give istiod's Envoys.
-
-        There is none if only this cluster has a waypoint for the name. The Workload is then for that
-        waypoint, and sidecars must not go past it.
-        """
+        """Return the way over the peer's bridge that a remote Workload would give istiod's Envoys."""
         for entry in workload.services:
             for imported in ctx.find(self._bridged, (workload.cluster_id, entry.service)):
                 guarded = any(self._routing.has_waypoint(ctx, each.service) for each in workload.services)
-                return None if guarded and not imported.service.waypoint else imported.bridged
+                return imported.bridge_of_envoys(behind_our_waypoint=guarded)
         return None
 
     def _check(self, ctx: Context, peer: tuple[str, str, str], _total: Total) -> dict[str, Diagnostic]:
@@ -126,6 +105,31 @@ class RemoteSidecars:
         if self._addresses(ctx, gateway, network) or not self._gateways.for_calls(ctx, gateway, network):
             return {}
         return keyed([IstiodProblem.SidecarsNeedGatewayIp(f"Gateway/{gateway}", "spec.addresses", cluster)])
+
+
+class AddonSidecars(RemoteSidecars):
+    """In mode addon, ordinary names get remote sidecars too.
+
+    The generated ServiceEntries whose names are *near* get none, because ztunnels call their endpoints.
+    """
+
+    def __init__(
+        self, engine: Engine, given: GivenNames, routing: Routing, *, near: Collection[str, Total]
+    ) -> None:
+        super().__init__(engine, given, routing)
+        self._near = near
+
+    def _names(self, ctx: Context, key: tuple[str, str], imported: Import) -> list[ServicePorts]:
+        names = super()._names(ctx, key, imported)
+        names = [name for name in names if ctx.get(self._near, name.service) is None]
+        if ctx.get(self._global_services.taken_over, key) is not None:
+            names += [
+                name
+                for name in self._global_services.served_local_name(ctx, imported)
+                if ctx.get(self._global_services.local_ports, name.service) is not None  # it is mirrored
+                or ctx.get(self._near, name.service) is None
+            ]
+        return names
 
 
 def _of_bridged(_key: tuple[str, str], imported: Import) -> Iterable[tuple[str, str]]:

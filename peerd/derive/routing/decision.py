@@ -125,7 +125,7 @@ class Routing:
         return {
             imported.origin.peer: self.route(ctx, imported, waypoint)
             for waypoint in self._waypoints.services_of_waypoints(ctx, info)
-            for imported in self._waypoints.imports_of(ctx, waypoint)
+            for imported in self._global_services.imports_of(ctx, waypoint)
         }
 
     def is_idle(self, ctx: Context, host: str) -> bool:
@@ -272,20 +272,15 @@ class Routing:
         prefers_network = balancing is not None and Scope.NETWORK in balancing.routing_preference
         served = ctx.get(names.local_ports, name.key) or ctx.get(names.ports, name.key)
         ports = frozenset(port.service_port for port in (() if served is None else served.ports))
-        for each in ctx.find(names.definitions, name.key):
-            imported = ctx.get(names.imports, (each.peer, f"{each.namespace}/{each.name}"))
-            if (
-                imported is None
-                or imported.is_closed(name.key)
-                or (key != name.key and not imported.replaces_waypoint)
-            ):
+        for imported in names.imports_of(ctx, name.key):
+            if imported.is_closed(name.key) or (key != name.key and not imported.replaces_waypoint):
                 continue
             usual = self._usual(ctx, imported, key)
             ready = self._ready(ctx, imported)
             if usual.is_called and ready:
                 yield Candidate(
-                    cluster=each.cluster,
-                    peer=each.peer,
+                    cluster=imported.origin.cluster,
+                    peer=imported.origin.peer,
                     ready=ready,
                     ports=ports.intersection(port.number for port in imported.service.ports),
                     near=imported.is_direct or not prefers_network,

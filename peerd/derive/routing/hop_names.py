@@ -3,7 +3,7 @@
 Nothing here depends on the health of peers. So when one dies, the hop's routes change, and little in istiod.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
@@ -35,7 +35,8 @@ class HopName(Record, frozen=True):
     """A name that the hop can serve."""
 
     host: str
-    links: frozenset[str]  # whose calls take the hop now
+    usable: frozenset[str]  # the links that only health, a drain or steering could keep calls from
+    links: frozenset[str]  # those of them whose calls take the hop now
     # The links whose mirrored Pods stay the same when calls switch to the hop or back. If Pods changed at
     # that moment, istiod would drop the old ones first, and the name would have no endpoint for seconds.
     prepared: frozenset[str]
@@ -68,12 +69,7 @@ class HopNames:
         self.bypassed = engine.derive("any name past the hop", bypassed, lambda _ctx, _key, _names: True)
         self.diagnostics = engine.derive_many("Envoys without the hop", bypassed, self._report)
 
-    def imports(self, ctx: Context, key: str) -> Iterator[Import]:
-        for theirs in ctx.find(self._names.definitions, key):
-            if imported := ctx.get(self._names.imports, (theirs.peer, f"{theirs.namespace}/{theirs.name}")):
-                yield imported
-
-    def may_serve(self, ctx: Context, imported: Import, key: str) -> bool:
+    def _may_serve(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether only its health, a drain or steering could keep calls from a peer's gateway."""
         origin, service = imported.origin, imported.service
         if not count_healthy(service.capacity) or not 0 < len(service.identities) <= SELECTED_ACCOUNTS.value:
@@ -85,12 +81,12 @@ class HopNames:
         return bool(routing.choose(ctx, replace(imported, origin=well), names, routing.ranks)[1])
 
     def _name(self, ctx: Context, key: str, name: GlobalName) -> HopName | None:
-        imports = list(self.imports(ctx, key))
+        imports = self._names.imports_of(ctx, key)
         hopping = {to.origin.peer for to in imports if ctx.get(self._targets.in_use, to.origin.peer)}
-        serving = [to for to in imports if self.may_serve(ctx, to, key)]
-        links = frozenset(hopping.intersection(to.origin.peer for to in serving))
+        serving = [to for to in imports if self._may_serve(ctx, to, key)]
         if not serving:
             return None
+        usable = frozenset(to.origin.peer for to in serving)
         identities = {identity for to in serving for identity in to.service.identities}
         is_mixed = ctx.same(self._hostnames) is not None and self._exports.count_endpoints(ctx, key) > 0
         if is_mixed and (export := ctx.get(self._exports.table, f"{name.namespace}/{name.name}")):
@@ -98,8 +94,9 @@ class HopNames:
         obstacle = self._obstacle(ctx, name, serving)
         return HopName(
             host=name.host,
-            links=links,
-            prepared=frozenset(() if is_mixed else (to.origin.peer for to in serving)),
+            usable=usable,
+            links=usable & hopping,
+            prepared=frozenset() if is_mixed else usable,
             identities=tuple(sorted(identities)) if len(identities) <= SELECTED_ACCOUNTS.value else (),
             obstacle=obstacle,
             is_steady=len(hopping) == len(imports) and not (is_mixed or obstacle),

@@ -80,9 +80,8 @@ class HopRoutes:
         policy, own, targets = ctx.same(self._steering), ctx.same(self._own), self._targets
         if own is not None and called == name.key and ctx.get(targets, OWN_CLUSTER) is not None:
             yield own_candidate(own)
-        for each in ctx.find(self._names.definitions, name.key):
-            imported = ctx.get(self._names.imports, (each.peer, f"{each.namespace}/{each.name}"))
-            if imported is None or imported.refusal or ctx.get(targets, each.peer) is None:
+        for imported in self._names.imports_of(ctx, name.key):
+            if imported.refusal or ctx.get(targets, imported.origin.peer) is None:
                 continue
             rank, service = rank_of(imported), imported.service
             if rank is None or not count_healthy(service.capacity) or imported.is_closed(name.key):

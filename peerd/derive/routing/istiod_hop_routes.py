@@ -13,9 +13,10 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.hop_attempts import ALL, Candidate, choices, own_candidate, peer_candidate
+from peerd.derive.routing.hop_attempts import Candidate, choices, own_candidate, peer_candidate
 from peerd.derive.routing.istiod_routes import Shares
 from peerd.derive.routing.ranks import rank_of
+from peerd.derive.routing.weights import weight_of
 from peerd.model.bridge import Way
 from peerd.model.federation import count_healthy
 from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute
@@ -29,7 +30,7 @@ class IstiodHopRoutes:
         self, engine: Engine, given: GivenNames, calls: Calls, shares: Shares, past: PastWaypoints
     ) -> None:
         self._names = given.global_services
-        self._hop = calls.hop_names
+        self._hop = calls.hop_names.table
         self._targets = calls.hop
         self._routing = calls.routing
         self._exports = calls.exports.table
@@ -37,17 +38,20 @@ class IstiodHopRoutes:
         self._farther = calls.nearness.farther
         self._shares = shares
         self._returns = past.returns
-        joined = (self._steering, self._farther, shares)
+        joined = (self._steering, self._farther, self._hop, shares)
         self.table = engine.derive_many("routes of the hop", calls.hop.names, self._routes, joined=joined)
 
     def _routes(self, ctx: Context, key: str, name: GlobalName) -> dict[str, HopRoute]:
         if self._names.is_closed(ctx, key):
             return {}
-        imports = [to for to in self._hop.imports(ctx, key) if ctx.get(self._targets.known, to.origin.peer)]
+        imports = [
+            to for to in self._names.imports_of(ctx, key) if ctx.get(self._targets.known, to.origin.peer)
+        ]
         routes = [(to, self._routing.route(ctx, to, key)) for to in imports]
         has_waypoint = self._routing.has_waypoint(ctx, key)
         own = list(self._own(ctx, name, has_waypoint=has_waypoint))
-        usable = [(to, route) for to, route in routes if self._hop.may_serve(ctx, to, key)]
+        hop = ctx.same(self._hop)
+        usable = [(to, route) for to, route in routes if hop is not None and to.origin.peer in hop.usable]
         if not usable and not own:  # our Pods have just returned, and some callers do not know that yet
             usable = [(to, route) for to, route in routes if route.reason is Reason.STANDBY]
         mirrored = ctx.same(self._shares)
@@ -94,7 +98,7 @@ class IstiodHopRoutes:
             return Counter({to.origin.cluster: mirrored.get(to.origin.cluster, 0) for to, _ in routes})
         farther = ctx.same(self._farther) or ()
         return Counter(
-            {to.origin.cluster: _weight(to, route) for to, route in routes if to.origin.peer not in farther}
+            {to.origin.cluster: weight_of(to, route) for to, route in routes if to.origin.peer not in farther}
         )
 
     def _line(
@@ -110,11 +114,6 @@ class IstiodHopRoutes:
 
 def _admits_envoys(imported: Import) -> bool:
     return not imported.refusal_of_envoys and imported.bridged is not Way.TO_SIDECARS
-
-
-def _weight(imported: Import, route: Route) -> int:
-    usual = route.weight(count_healthy(imported.service.capacity))
-    return usual if route.part is None else round(ALL * route.part)
 
 
 def _on_port(port: int, line: Sequence[Candidate], weights: Counter[str]) -> tuple[HopChoice, ...]:

@@ -81,7 +81,10 @@ class IstiodRoutes:
     def _way(
         self, ctx: Context, key: str, called: list[str], near: set[str], *, serves: bool
     ) -> tuple[bool, list[str]]:
-        """Return whether the Pods of mirrors carry a name's calls, and the links that istiod leaves idle."""
+        """Return whether the Pods of mirrors carry a name's calls, and the links that istiod leaves idle.
+
+        For a global name, this follows from the ServiceEntry that `GlobalDetours` makes.
+        """
         if (info := ctx.same(self._hostnames)) is not None:
             return True, _farther(info.service.load_balancing, called, near, serves=serves)
         if serves:  # the ServiceEntry of a global name selects only our Pods

@@ -4,7 +4,7 @@ istiod gives an endpoint behind a gateway no locality, and knows neither PreferN
 callers get the same endpoints, so our nodes stand for them: their regions, and their zone if they have one.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
@@ -79,7 +79,7 @@ class Nearness:
 
     def _farther(self, ctx: Context, key: str, wish: _Preference) -> frozenset[str] | None:
         callers = ctx.find(self._callers, ONLY)
-        called = [to for to in self._imports(ctx, key, wish) if self._routing.route(ctx, to, key).share]
+        called = [to for to in self._names.imports_of(ctx, key) if self._routing.route(ctx, to, key).share]
         serves = self._routing.own(ctx, wish.service, key) is Reason.SERVING
         if wish.by_istiod and (serves or any(to.is_direct and _is_usable(to) for to in called)):
             return None  # all peers stay, so that istiod can fail over without us
@@ -92,7 +92,7 @@ class Nearness:
         return frozenset(to.origin.peer for to in farther) or None
 
     def _behind(self, ctx: Context, key: str, wish: _Preference) -> dict[str, int] | None:
-        far = [to for to in self._imports(ctx, key, wish) if not to.is_direct]
+        far = [to for to in self._names.imports_of(ctx, key) if not to.is_direct]
         return _outdone(far, wish.scopes, ctx.find(self._callers, ONLY)) or None
 
     def _check(self, ctx: Context, key: str, wish: _Preference) -> dict[str, Diagnostic]:
@@ -100,7 +100,7 @@ class Nearness:
         callers = ctx.find(self._callers, ONLY)
         if len(callers) <= 1 or Scope.REGION not in wish.scopes:
             return {}
-        peers = [to for to in self._imports(ctx, key, wish) if not (wish.by_istiod and to.is_direct)]
+        peers = [to for to in self._names.imports_of(ctx, key) if not (wish.by_istiod and to.is_direct)]
         outdone = _outdone(peers, wish.scopes, callers)
         is_common = all(_outdone(peers, wish.scopes, [place]).keys() == outdone.keys() for place in callers)
         peers = [to for to in peers if to.origin.peer not in outdone and _is_usable(to)]
@@ -111,11 +111,6 @@ class Nearness:
         where, field = f"Service/{wish.service}", "spec.trafficDistribution"
         clusters = some_of({to.origin.cluster for to in peers})
         return keyed([AddonProblem.CallersInSeveralPlaces(where, field, clusters)])
-
-    def _imports(self, ctx: Context, key: str, wish: _Preference) -> Iterator[Import]:
-        for definition in ctx.find(self._names.definitions, key):
-            if (imported := ctx.get(self._names.imports, (definition.peer, wish.service))) is not None:
-                yield imported
 
 
 def _zone_of(_node: str, place: Locality) -> list[tuple[tuple[str, str], int]]:

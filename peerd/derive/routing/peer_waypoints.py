@@ -61,11 +61,6 @@ class PeerWaypoints:
         """Return the keys of the Services of the waypoints of *info*."""
         return [key for to in waypoints_of(info) for key in self._exports.waypoint_services(ctx, to)]
 
-    def imports_of(self, ctx: Context, key: str) -> list[Import]:
-        definitions = ctx.find(self._names.definitions, key)
-        keys = ((theirs.peer, f"{theirs.namespace}/{theirs.name}") for theirs in definitions)
-        return [imported for place in keys if (imported := ctx.get(self._names.imports, place))]
-
     def _may_pass(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
         told, needed = imported.service.protection, self._grants(ctx, info)
         return (
@@ -129,7 +124,7 @@ class PeerWaypoints:
     def _check_spreading(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         """A peer that stands by is a problem only if the owner wants to move calls, or can mend it here."""
         info = scoped.info
-        imports = self.imports_of(ctx, info.key) if scoped.waypoint else ()
+        imports = self._names.imports_of(ctx, info.key) if scoped.waypoint else ()
         waiting = [imported for imported in imports if self.must_wait(ctx, info, imported)]
         if not waiting or not self._grants(ctx, info):
             return {}
@@ -150,7 +145,7 @@ class PeerWaypoints:
         waypoint = ctx.get(self._hostnames, key)
         gaps = [
             (imported.origin.cluster, str(info.object))
-            for imported in self.imports_of(ctx, key)
+            for imported in self._names.imports_of(ctx, key)
             for info in self._unguarded_by(ctx, imported.origin.peer, key)
         ]
         if waypoint is None or not gaps:

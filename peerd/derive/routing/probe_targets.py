@@ -43,7 +43,7 @@ class ProbeTargets:
             self._service,
             joined=(given.global_services.taken_over,),
         )
-        self._shared.read_by(self.services, given.global_services.imports_of)
+        self._shared.read_by(self.services, given.global_services.import_keys)
         self.endpoints = engine.derive(
             "probed endpoints", accepted, self._endpoint, joined=(given.inputs.imported_workloads,)
         )

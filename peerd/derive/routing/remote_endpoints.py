@@ -174,9 +174,9 @@ class RemoteEndpoints:
             self._workloads,
             joined=(given.global_services.taken_over, routing.steered),
         )
-        imports_of = given.global_services.imports_of
-        given.global_services.ports.read_by(self.wire, imports_of)
-        routing.ranks.reduced.read_by(self.wire, lambda place: imports_of(without_detour(place[0])))
+        import_keys = given.global_services.import_keys
+        given.global_services.ports.read_by(self.wire, import_keys)
+        routing.ranks.reduced.read_by(self.wire, lambda place: import_keys(without_detour(place[0])))
         # Problems are checked per peer, because all services of a peer have the same problems.
         origins = engine.aggregate("origins of imports", (imports,), _origin)
         self.diagnostics = engine.derive_many("import diagnostics", origins, self._check_origin)

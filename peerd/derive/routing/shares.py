@@ -38,6 +38,16 @@ class Plan(Record, frozen=True):
     # The peers that are next in line, if all candidates are behind gateways (objects/standby_endpoints.py).
     reserves: frozenset[str] = frozenset()
 
+    @property
+    def parts(self) -> dict[str, float]:
+        """Each cluster's part of the calls, from 0 to 1."""
+        return {to.cluster: to.route.part or 0 for to in self.routes.values()}
+
+    def whole_weight(self, ours: int) -> float:
+        """Return the weight of all clusters if this one has the weight *ours*; 0 if it gets no calls."""
+        own = self.routes.get("")
+        return ours / own.route.part if own is not None and own.route.part else 0
+
 
 class _Group(Record, frozen=True):
     members: tuple[Candidate, ...]

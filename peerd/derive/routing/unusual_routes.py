@@ -76,19 +76,17 @@ class UnusualRoutes:
         own = self._routing.own(ctx, f"{service.namespace}/{service.name}", key)
         stand_ins = self._routing.stand_ins(ctx, f"{service.namespace}/{service.name}", key)
         routes: _Routes = {}
-        for each in ctx.find(self._global_services.definitions, key):
-            imported = ctx.get(self._global_services.imports, (each.peer, f"{each.namespace}/{each.name}"))
-            if imported is not None:
-                route = Route(Reason.NO_WAYPOINT, 0)
-                if imported.is_closed(key):
-                    route = Route(imported.service.why_closed(key.partition("/")[2]), 0)
-                elif not imported.pairing.in_place_of_ours:
-                    route = Route(Reason.OTHER_POLICIES, 0)
-                elif detour is not None and imported.service.waypoint:
-                    route = self._routing.route(ctx, imported, detour.service)
-                elif each.peer in stand_ins:
-                    route = _through(stand_ins[each.peer], imported)
-                routes[key, each.peer] = ClusterRoute(each.cluster, each.peer, route)
+        for imported in self._global_services.imports_of(ctx, key):
+            link, route = imported.origin.peer, Route(Reason.NO_WAYPOINT, 0)
+            if imported.is_closed(key):
+                route = Route(imported.service.why_closed(key.partition("/")[2]), 0)
+            elif not imported.pairing.in_place_of_ours:
+                route = Route(Reason.OTHER_POLICIES, 0)
+            elif detour is not None and imported.service.waypoint:
+                route = self._routing.route(ctx, imported, detour.service)
+            elif link in stand_ins:
+                route = _through(stand_ins[link], imported)
+            routes[key, link] = ClusterRoute(imported.origin.cluster, link, route)
         is_last = detour is None and not any(to.route.is_called for to in routes.values())
         return {(key, ""): ClusterRoute(self._cluster, "", Route(own, 0, last=is_last)), **routes}
 

@@ -10,6 +10,7 @@ from itertools import accumulate, pairwise
 
 import msgspec
 
+from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.routing.shares import Plan
 from peerd.derive.workloads.endpoints import by_service
@@ -22,8 +23,12 @@ from peerd.model.address import (
     Workload,
     WorkloadStatus,
 )
+from peerd.model.federation import count_healthy
+from peerd.model.routing import Route
 from peerd.model.steering import copy_uid
 
+# The weight of all peers of a steered name in an Envoy. istiod multiplies it, and Envoy allows 32 bits.
+ALL_PEERS = 1_000_000
 _ALL_COPIES = 4_000_000_000  # the weight of all copies of a name; one weight must fit into 32 bits
 _BITS = 8  # of a large weight
 
@@ -103,6 +108,13 @@ class Weights:
             services=tuple(entry for entry in workload.services if entry.service == key),
             capacity=weight,
         )
+
+
+def weight_of(imported: Import, route: Route) -> int:
+    """Return a peer's weight in an Envoy: its part of a steered name, or else that of its ready endpoints."""
+    if route.part is None:
+        return route.weight(count_healthy(imported.service.capacity))
+    return round(ALL_PEERS * route.part)
 
 
 def spread(total: float, workloads: Sequence[Workload], *, exact: bool = False) -> list[tuple[Workload, int]]:
