@@ -81,7 +81,7 @@ def path_problem(facts: PathFacts, link: str = "") -> Diagnostic | None:
 def with_affected(facts: PathFacts, affected: Affected) -> PathFacts:
     """Add to the message what the peer's fault does to calls. The names' own status has the details."""
     texts = [
-        text.format(f"{count} global name{'s' * (count > 1)}")
+        text.format(f"{count} name{'s' * (count > 1)}")
         for count, text in (
             (affected.failing, "the calls of {} have no other path"),
             (affected.moved, "the calls of {} go to other clusters"),

@@ -4,7 +4,7 @@ The objects of a service go in this order, each step after the API server has re
 
 1. The endpoints of a peer, once istiod has taken its mirror and their replacements are written.
 2. The entries that made callers accept the accounts of these endpoints.
-3. The ServiceEntry of the cluster-local name and the detour's Service, once they select no such entry.
+3. The ServiceEntry of the ordinary name and the detour's Service, once they select no such entry.
 
 An endpoint that nothing replaces waits for nothing: it is dead, or its name is closed.
 """

@@ -9,7 +9,7 @@ from peerd.model.federation import FederatedName
 from peerd.model.routing import Effect
 
 SETTLE_SECONDS = 10.0
-_OURS = ""  # stands for our own Pods under a cluster-local name, which has no obstacles
+_OURS = ""  # stands for our own Pods under an ordinary name, which has no obstacles
 
 
 class SteadyNames:

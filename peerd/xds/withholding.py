@@ -90,7 +90,7 @@ class Withholding:
         return of_its_namespace and not name.endswith(self._local) and bool(self._unknown())
 
     def _shared(self, name: str) -> bool:
-        """Return whether a peer without stored imports may also serve a local name (decision D23)."""
+        """Return whether a peer without stored imports may also serve an ordinary name (decision D23)."""
         if name not in self._world.hostnames.table.values:
             return True  # no local object has this name, so the name must come from a takeover
         scoped = self._world.global_services.scoped.values.get(_key(name))

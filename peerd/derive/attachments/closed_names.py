@@ -1,4 +1,4 @@
-"""Closes each name of a service under which a policy of the local name would not apply (decision D80).
+"""Closes each name of a service under which a policy of the ordinary name would not apply (decision D80).
 
 A closed name keeps its address, but has no port and no endpoint. Without a port, no proxy has a route for it.
 """
@@ -76,7 +76,7 @@ class ClosedNames:
         self.names = engine.union(
             "closed names",
             engine.derive_many("closed global names", self.table, _resource_names),
-            engine.derive("closed cluster-local names", misread, lambda _ctx, _key, _problem: True),
+            engine.derive("closed ordinary names", misread, lambda _ctx, _key, _problem: True),
         )
         self.diagnostics = (
             engine.derive_many("problems of closures", self.table, _problems),
@@ -91,19 +91,19 @@ class ClosedNames:
         if scoped.definition is None or (closure is None and self._has_global_names):
             return told
         hosts = set(() if closure is None else closure.hosts)
-        if scoped.definition.host in hosts and not self._keeps_local_name(ctx, scoped.info):
+        if scoped.definition.host in hosts and not self._keeps_ordinary_name(ctx, scoped.info):
             hosts.add(local_host)
         if not self._has_global_names:
             hosts.add(scoped.definition.host)
         return msgspec.structs.replace(told, closed=tuple(sorted(hosts)))
 
-    def _keeps_local_name(self, ctx: Context, info: ServiceInfo) -> bool:
-        """Whether peers still reach the cluster-local name when the global name is closed."""
+    def _keeps_ordinary_name(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Whether peers still reach the ordinary name when the global name is closed."""
         # Without a waypoint, both names use the same endpoints.
         return info.service.has_waypoint and info.source == SERVICE and not self._skipped(ctx, info)
 
     def _skipped(self, ctx: Context, info: ServiceInfo) -> list[str]:
-        """Callers dial the Pods of a headless Service, so the Pods' waypoints apply to its local name."""
+        """Callers dial the Pods of a headless Service, so the Pods' waypoints apply to its ordinary name."""
         is_headless = info.source == SERVICE and not info.service.addresses
         return sorted(map(str, self._policies.skipped_waypoints(ctx, info))) if is_headless else []
 
@@ -119,7 +119,7 @@ class ClosedNames:
         closes = [is_misread or any(closing for closing, _ in each) for each in gaps]
         # All other names use the endpoints of the global name.
         hosts = tuple(name.host for name, closed in zip(names, closes, strict=True) if closed or closes[0])
-        is_spare = scoped.reach.takeover and self._keeps_local_name(ctx, info)
+        is_spare = scoped.reach.takeover and self._keeps_ordinary_name(ctx, info)
         problems = dict.fromkeys(
             ClosedProblem.AddedNameClosed(each.object, each.field, each.message, each.fix)
             if closing and is_spare
@@ -170,7 +170,7 @@ class ClosedNames:
             yield True, ClosedProblem.PolicyMissesName(*at, some_of(map(str, missing)), reference)
 
     def _missing_values(self, ctx: Context, listed: Condition, info: ServiceInfo, name: _Name) -> list[str]:
-        """Return what a list needs to treat *name* as it treats the cluster-local name."""
+        """Return what a list needs to treat *name* as it treats the ordinary name."""
         services = [each.service for each in self._protections.hosts_of(ctx, info)]
         if listed.attribute == ADDRESS:
             addresses = (str(ip_address(each.address)) for service in services for each in service.addresses)

@@ -12,7 +12,7 @@ from peerd.derive.local.service_entries import Hostnames, ServiceEntries
 
 @dataclass(frozen=True)
 class GivenNames(Given):
-    """Adds the local names, the peers and their gateways, and the global names."""
+    """Adds the ordinary names, the peers and their gateways, and the global names."""
 
     claims: Claims
     entries: ServiceEntries

@@ -3,7 +3,7 @@
 Local endpoints list the global names of their Services, so this part of the graph is derived before
 workloads. Capacities are not computed here, but in summaries.py and remote_endpoints.py.
 
-With `--global-names=off`, the tables have only the cluster-local names of our own Services. Our endpoints
+With `--global-names=off`, the tables have only the ordinary names of our own Services. Our endpoints
 still list the global name, because exports and gateways find them by it.
 """
 
@@ -60,7 +60,7 @@ class Membership(Record, frozen=True):
 
 
 class GlobalServices:
-    """Global names with their Services, and the local names that are taken over.
+    """Global names with their Services, and the ordinary names that are taken over.
 
     Tables are keyed by `<namespace>/<host>`, unless a comment names a different key.
     """
@@ -120,7 +120,7 @@ class GlobalServices:
         # By the keys of `imports`.
         self.taken_over: Collection[tuple[str, str], Definition] = self._takeovers.definitions
         if not self._has_global_names:
-            self.taken_over = engine.derive("local names with a Service", self.taken_over, self._if_ours)
+            self.taken_over = engine.derive("ordinary names with a Service", self.taken_over, self._if_ours)
         named = self._if_global(engine, described)
         self.local_host = self._takeovers.local_host
         self._aliases = AliasOwners(engine, scoped=self.scoped, imports=named, gateways=gateways)
@@ -138,7 +138,7 @@ class GlobalServices:
         self.shared = engine.derive(
             "names in several clusters", self.definitions, lambda _ctx, _key, group: len(group) > 1 or None
         )
-        # `names` also includes local names that are taken over.
+        # `names` also includes ordinary names that are taken over.
         self.names = engine.derive("global names", self.definitions, lambda _ctx, _key, group: merge(group))
         self.wire = engine.derive(
             "global services", self.names, self._service, joined=(hostnames.table, self.closed.names)
@@ -189,7 +189,7 @@ class GlobalServices:
         return engine.filter(f"no {imports.name}", (imports,), lambda _imported: False)
 
     def _if_ours(self, ctx: Context, _key: tuple[str, str], local: Definition) -> Definition | None:
-        """Drop a cluster-local name that no Service has, because it would need a ServiceEntry."""
+        """Drop an ordinary name that no Service has, because it would need a ServiceEntry."""
         return None if ctx.get(self._hostnames.table, local.key) is None else local
 
     def _own_definition(
@@ -256,8 +256,8 @@ class GlobalServices:
         keys = self.global_keys(ctx, imported)
         return [ports for key in keys if (ports := ctx.get(self.ports, key)) is not None]
 
-    def served_local_name(self, ctx: Context, imported: Import) -> list[ServicePorts]:
-        """Return the Service, with all its ports, for an import's local name after a takeover."""
+    def served_ordinary_name(self, ctx: Context, imported: Import) -> list[ServicePorts]:
+        """Return the Service, with all its ports, for an import's ordinary name after a takeover."""
         key = f"{imported.service.namespace}/{imported.service.local_host}"
         ports = ctx.get(self.local_ports, key) or ctx.get(self.ports, key)
         return [] if ports is None else [ports]

@@ -1,4 +1,4 @@
-"""Takeovers: local names that also reach other clusters (decision D23).
+"""Takeovers: ordinary names that also reach other clusters (decision D23).
 
 Our own Service, its Namespace or a mesh rule can request a takeover. A peer can request one too, if our
 Gateway for that peer allows it. The request of a Service is recorded, because the takeover must continue
@@ -28,7 +28,7 @@ from peerd.model.record import Record, shared
 
 
 class TakeoverPolicy(Record, frozen=True):
-    """This cluster's decision about the takeover of a local name."""
+    """This cluster's decision about the takeover of an ordinary name."""
 
     requested: bool  # by our Service or Namespace
     by_rule: bool = False  # a mesh rule requested it
@@ -39,7 +39,7 @@ _NO_TAKEOVER = TakeoverPolicy(requested=False)
 
 
 class Takeovers:
-    """The definitions of local names that are taken over, keyed like the table of imports."""
+    """The definitions of ordinary names that are taken over, keyed like the table of imports."""
 
     def __init__(
         self,
@@ -66,7 +66,7 @@ class Takeovers:
             engine.derive_many("takeover policies of services", hostnames.table, self._of_service),
             engine.derive("takeover policies after services", given.inputs.takeovers, self._of_record),
         )
-        self.definitions = engine.derive("definitions of local names", imports, self._definition)
+        self.definitions = engine.derive("definitions of ordinary names", imports, self._definition)
         peers, imported = given.inputs.views.values, imports.values
         self._decided.read_by(
             self.definitions,
@@ -84,21 +84,21 @@ class Takeovers:
         self.diagnostics = engine.derive_many("takeover diagnostics", other_domain, self._check_domain)
 
     def policy(self, ctx: Context, service: str) -> TakeoverPolicy:
-        """Return the policy for the local name of *service*, `<namespace>/<name>`."""
+        """Return the policy for the ordinary name of *service*, `<namespace>/<name>`."""
         decided = ctx.get(self._decided, service)
         if decided is None:
             decided = ctx.get(self._usual, shared(service.partition("/")[0]))
         return decided or _NO_TAKEOVER
 
     def to_record(self, engine: Engine, names: Collection[str, GlobalName]) -> Collection[str, Takeover]:
-        """Return the takeovers to record. A taken-over local name stays in *names* while a peer serves it."""
+        """Return the takeovers to record. A taken-over name stays in *names* while a peer serves it."""
         return engine.derive_many("takeovers to record", names, self._to_record)
 
     def local_host(self, name: str, namespace: str) -> str:
         return hostname(name, namespace, self._settings.domain)
 
     def _of_service(self, ctx: Context, _key: str, own: ServiceInfo) -> dict[str, TakeoverPolicy]:
-        """Return the policy for the local name of a Service or ServiceEntry in this cluster."""
+        """Return the policy for the ordinary name of a Service or ServiceEntry in this cluster."""
         namespace, host = own.service.namespace, own.service.hostname
         name = host.removesuffix(f".{namespace}.svc.{self._settings.domain}")
         if name == host:
@@ -144,8 +144,8 @@ class Takeovers:
         return {} if recorded is None or not self.policy(ctx, service).requested else {service: recorded}
 
     def _definition(self, ctx: Context, key: tuple[str, str], imported: Import) -> Definition | None:
-        """Return how a peer defines a local name, if that name is taken over."""
-        # In another tenant's segment, the same local name means another service (D25).
+        """Return how a peer defines an ordinary name, if that name is taken over."""
+        # In another tenant's segment, the same ordinary name means another service (D25).
         if not imported.origin.same_names or not self._has_our_local_host(imported):
             return None
         policy = self.policy(ctx, key[1])

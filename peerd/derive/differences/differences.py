@@ -33,7 +33,7 @@ class Differences:
         self._members = groups.members.values
         self._own = digests.table.values
         self._exported = engine.derive_many(
-            "local names of exported services", digests.table, lambda _ctx, _key, own: {own.service: True}
+            "ordinary names of exported services", digests.table, lambda _ctx, _key, own: {own.service: True}
         )
         labels = engine.derive_many("labels of exported Pods", given.kinds.shapes, self._labels_by_service)
         self._labels = engine.index("labels by service", labels, lambda key, _labels: (key[0],)).values
@@ -86,7 +86,7 @@ class Differences:
                         yield _applied(Aspect.AUTHORIZATION, each, further)
                     else:
                         yield _applied(Aspect.AUTHENTICATION, each, (further, *_level(place), each.mtls.text))
-        for name, places in {"local": own.by_local_name, "global": own.by_global_name}.items():
+        for name, places in {"local": own.by_ordinary_name, "global": own.by_global_name}.items():
             members = (each for place in places for each in self._members.get(place, ()) if each.rules)
             yield from (_applied(Aspect.WAYPOINT_AUTHORIZATION, each, name) for each in members)
 

@@ -43,7 +43,7 @@ class OwnPolicies(Record, frozen=True):
     selector: labels.Labels
     surely: tuple[Place, ...]
     perhaps: tuple[Place, ...]
-    by_local_name: tuple[Place, ...]  # at the waypoint, for calls to the cluster-local name
+    by_ordinary_name: tuple[Place, ...]  # at the waypoint, for calls to the ordinary name
     by_global_name: tuple[Place, ...]
 
 

@@ -33,7 +33,7 @@ class FlatExports:
         local = f".svc.{given.settings.domain}"
         # The key is `<namespace>/<global host>`.
         self._names = engine.derive_many("exported names", given.global_services.scoped, self._exported_name)
-        # Most workloads serve only local names, and are left out here.
+        # Most workloads serve only ordinary names, and are left out here.
         candidates = engine.filter(
             "candidates of flat exports", given.workloads, lambda workload: _is_candidate(workload, local)
         )

@@ -22,7 +22,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.record import Record
 
-_BEFORE_RESERVES = 1000  # the weight in Envoys of the peers that get calls, while a reserve has the weight 1
+_BEFORE_STANDBYS = 1000  # the weight in Envoys of the peers that get calls, while a standby has the weight 1
 
 
 class Portion(Record, frozen=True):
@@ -108,19 +108,19 @@ class Portions:
         if not ours and not any(portion.workloads for portion in called):
             called, farther = portions, frozenset()  # the nearer Pods have not arrived
         weights = _weights([portion for portion in called if portion.workloads], ours, plan)
-        waiting = plan.reserves if plan else {p.link for p in portions if p.link in farther and p.workloads}
+        waiting = plan.standbys if plan else {p.link for p in portions if p.link in farther and p.workloads}
         detects = (waiting or farther) and (weights or ours) and self._detects_outliers(ctx)
-        reserves = waiting if detects else ()
+        standbys = waiting if detects else ()
         with_sidecars = portions if detects else called
         sidecars = beside_ours({p.cluster: _sum(p.sidecars) for p in with_sidecars}, most_pods(ours))
-        factor = max(1, _BEFORE_RESERVES // sum(weights.values())) if reserves and not ours else 1
+        factor = max(1, _BEFORE_STANDBYS // sum(weights.values())) if standbys and not ours else 1
         return {
             (key, portion.cluster): replace(
                 portion,
                 weight=weights.get(portion.cluster, 0),
-                envoy_weight=weights.get(portion.cluster, 0) * factor or int(portion.link in reserves),
+                envoy_weight=weights.get(portion.cluster, 0) * factor or int(portion.link in standbys),
                 sidecar_weight=sidecars.get(portion.cluster, 0),
-                keeps_locality=portion.keeps_locality and not (plan and (reserves or plan.weighted)),
+                keeps_locality=portion.keeps_locality and not (plan and (standbys or plan.weighted)),
             )
             for portion in portions
         }
@@ -196,9 +196,9 @@ def _with_hop(portion: Portion, hop: HopName | None) -> Portion:
     """Any cluster may answer a call that a ztunnel has meant for this peer, so it must accept all of them."""
     if hop is None or (portion.link not in hop.links and portion.link not in hop.prepared):
         return portion
-    if hop.prepared and not hop.obstacle:
+    if hop.prepared and not hop.why_direct:
         portion = replace(portion, keeps_locality=False)  # as in `shown`
-    if portion.for_envoys and not hop.obstacle:
+    if portion.for_envoys and not hop.why_direct:
         portion = replace(portion, network=private_network(portion.cluster))
     return replace(portion, identities=hop.identities or portion.identities, is_steady=hop.is_steady)
 

@@ -168,7 +168,7 @@ class NarrowNames:
         """*count* includes the *pods* of this name, and those of all names before it."""
         if count > POD_NAMES.value:
             return NarrowNameProblem.TooManyPodNames
-        # A call to a Pod's cluster-local name goes through the waypoint of the Pod, not that of the Service.
+        # A call to a Pod's ordinary name goes through the waypoint of the Pod, not that of the Service.
         if whole.info.service.has_waypoint or any(
             self._waypoints.for_workload(ctx, pod.namespace, pod.labels).waypoint for pod in pods
         ):
@@ -213,7 +213,7 @@ def _selector(whole: ScopedService, pods: tuple[PodName, ...]) -> labels.Labels:
 def _service(
     whole: ScopedService, definition: Definition, name: str, hosts: tuple[str, ...], selector: labels.Labels
 ) -> ScopedService:
-    """Return the service of a narrow name. It has no local name, so its endpoints are counted by its host."""
+    """Return the service of a narrow name. It has no ordinary name, so its endpoints count by its host."""
     host, *aliases = hosts
     service = msgspec.structs.replace(whole.info.service, name=name, hostname=host, addresses=())
     return msgspec.structs.replace(

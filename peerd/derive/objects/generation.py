@@ -10,7 +10,7 @@ from peerd.derive.objects.addon_limits import AddonLimits
 from peerd.derive.objects.global_detours import GlobalDetours
 from peerd.derive.objects.istiod_limits import check_flags, check_takeover
 from peerd.derive.objects.istiod_weights import IstiodWeights
-from peerd.derive.objects.local_name_entries import FailoverEntries, WeightEntries
+from peerd.derive.objects.ordinary_name_entries import FailoverEntries, WeightEntries
 from peerd.derive.objects.peer_entries import PeerEntries
 from peerd.derive.objects.placement import Placement
 from peerd.derive.objects.remote_sidecars import AddonSidecars, RemoteSidecars
@@ -78,12 +78,12 @@ class Generation:
         engine, given, routing = self._engine, self._given, self._calls.routing
         local = FailoverEntries(engine, given, self._placement, routing)
         sidecars = RemoteSidecars(engine, given, routing)
-        reserves = StandbyEndpoints(engine, given, routing=routing)
+        standbys = StandbyEndpoints(engine, given, routing=routing)
         loops = WaypointLoops(engine, given.global_services, routing)
         self.tables.append(engine.union("all generated service entries", self._services.table, local.table))
         self._add_workload_entries(
             engine.union("all generated targets", self._services.targets, local.targets),
-            engine.union("all remote workloads", called, sidecars.table, reserves.table),
+            engine.union("all remote workloads", called, sidecars.table, standbys.table),
             loops=loops,
             sidecars=sidecars,
         )

@@ -23,7 +23,7 @@ _TOLERANCE = 0.03
 
 
 class IstiodWeights:
-    """`workloads` replace the remote Workloads of names that are weighted or have reserves, by uid."""
+    """`workloads` replace the remote Workloads of names that are weighted or have standbys, by uid."""
 
     def __init__(
         self,
@@ -56,7 +56,7 @@ class IstiodWeights:
         return totals | {self._cluster: ours} if self._cluster in totals else totals
 
     def _workloads(self, ctx: Context, key: str, plan: Plan) -> dict[str, Workload]:
-        if not plan.weighted and not (plan.reserves and self._mode.istiod_is_multi_network):
+        if not plan.weighted and not (plan.standbys and self._mode.istiod_is_multi_network):
             return {}
         endpoints = self._weights.endpoints(ctx, key)
         return {

@@ -53,7 +53,7 @@ class PeerEntries:
         names = self._names.served_names(ctx, imported)
         local = ctx.same(self._names.taken_over)
         if local is not None and ctx.get(self._hostnames, local.key) is None:
-            names += self._names.served_local_name(ctx, imported)
+            names += self._names.served_ordinary_name(ctx, imported)
         workloads = (
             self._workload(ctx, imported, name) for name in names if self._is_needed(ctx, imported, name)
         )
@@ -73,7 +73,7 @@ class PeerEntries:
         weight, is_steered = self._weight(ctx, imported, key)
         hop = ctx.get(self._hop, key)
         if hop is not None and origin.peer in hop.links:
-            is_switched = bool(hop.obstacle)  # only the private network leads to the hop
+            is_switched = bool(hop.why_direct)  # only the private network leads to the hop
         else:
             hop, is_switched = None, ctx.get(self._with_rivals, key) is not None
         is_off = is_switched and ctx.get(self._switched_off, origin.cluster) is not None
@@ -117,9 +117,9 @@ class PeerEntries:
             if imported.origin.peer in behind:
                 return _NEARER if behind[imported.origin.peer] else 1, True
             return min(usual * _NEAREST, 10 * ALL_PEERS), True
-        if plan is None or not (plan.weighted or plan.reserves):
+        if plan is None or not (plan.weighted or plan.standbys):
             return usual, False
-        return weight_of(imported, route) or int(imported.origin.peer in plan.reserves), True
+        return weight_of(imported, route) or int(imported.origin.peer in plan.standbys), True
 
 
 def _common(places: Sequence[Locality]) -> Locality:

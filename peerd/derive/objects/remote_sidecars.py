@@ -125,7 +125,7 @@ class AddonSidecars(RemoteSidecars):
         if ctx.get(self._global_services.taken_over, key) is not None:
             names += [
                 name
-                for name in self._global_services.served_local_name(ctx, imported)
+                for name in self._global_services.served_ordinary_name(ctx, imported)
                 if ctx.get(self._global_services.local_ports, name.service) is not None  # it is mirrored
                 or ctx.get(self._near, name.service) is None
             ]

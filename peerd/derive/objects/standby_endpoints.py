@@ -15,7 +15,7 @@ from peerd.model.address import ServicePorts, Workload
 
 
 class StandbyEndpoints:
-    """One Workload for each import that is a reserve, by uid. No ztunnel gets them."""
+    """One Workload for each import that is a standby, by uid. No ztunnel gets them."""
 
     def __init__(self, engine: Engine, given: GivenNames, *, routing: Routing) -> None:
         self._mesh = given.mesh
@@ -23,7 +23,7 @@ class StandbyEndpoints:
         self._gateways = given.gateways
         self._plans = routing.plans
         self.table = engine.derive_many(
-            "reserves",
+            "standbys",
             routing.steered,
             self._workload,
             joined=(given.global_services.imports, given.global_services.taken_over),
@@ -35,12 +35,12 @@ class StandbyEndpoints:
             return {}
         names = self._global_services.served_names(ctx, imported)
         if ctx.same(self._global_services.taken_over) is not None:
-            names += self._global_services.served_local_name(ctx, imported)
+            names += self._global_services.served_ordinary_name(ctx, imported)
         peer = imported.origin.peer
         services = tuple(
             ServicePorts(name.service, remote_ports(imported.service.ports, name.ports))
             for name in names
-            if (plan := ctx.get(self._plans, name.service)) is not None and peer in plan.reserves
+            if (plan := ctx.get(self._plans, name.service)) is not None and peer in plan.standbys
         )
         networks = sorted({capacity.network for capacity in imported.service.capacity})
         gateways = [each for network in networks for each in self._gateways.for_calls(ctx, peer, network)]
@@ -49,5 +49,5 @@ class StandbyEndpoints:
         first = next((each for each in usual.values() if each.services), None)
         if first is None:
             return {}
-        uid = remote_uid(imported, "reserve")
+        uid = remote_uid(imported, "reserve")  # the name of its WorkloadEntry depends on this word
         return {uid: msgspec.structs.replace(first, uid=uid, name=uid, locality=None, capacity=1)}

@@ -319,7 +319,7 @@ class Routing:
         return Reason.SERVING if self._exports.count_endpoints(ctx, info.key) else Reason.NO_ENDPOINTS
 
     def _local(self, ctx: Context, service: str, key: str) -> ServiceInfo | None:
-        """Return our own service behind the name *key*, which may be global, an alias or a local name."""
+        """Return our own service behind the name *key*, which may be global, an alias or an ordinary name."""
         local = ctx.get(self._hostnames.table, key)
         if local is not None:
             return local if local.source == SERVICE else None

@@ -97,7 +97,7 @@ class FlatEndpoints:
             return None
         names = self._global_services.served_names(ctx, imported)
         if ctx.get(self._global_services.taken_over, key) is not None:
-            names += self._global_services.served_local_name(ctx, imported)
+            names += self._global_services.served_ordinary_name(ctx, imported)
         if not names:
             return None  # none of the import's names has an address yet
         route, names = self._routing.choose(ctx, imported, names)

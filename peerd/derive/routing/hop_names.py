@@ -41,13 +41,13 @@ class HopName(Record, frozen=True):
     # that moment, istiod would drop the old ones first, and the name would have no endpoint for seconds.
     prepared: frozenset[str]
     identities: tuple[str, ...]  # of all clusters that a retry may reach; empty if these are too many
-    obstacle: str  # why Envoys call the peers directly
+    why_direct: str  # why Envoys call the peers directly
     # The hop alone shares the calls, so each link keeps the weight 1 in istiod, whether it gets calls or not.
     is_steady: bool
 
 
 class HopNames:
-    """`table` is keyed by the resource name of a name. `bypassed` has a record while any has an obstacle."""
+    """`table` is keyed by the resource name of a name. `bypassed` has a record while Envoys skip the hop."""
 
     def __init__(
         self, engine: Engine, given: GivenWorkloads, exports: Summaries, routing: Routing, targets: Targets
@@ -64,7 +64,7 @@ class HopNames:
         bypassed = engine.index(
             "names that Envoys call past the hop",
             self.table,
-            lambda _key, name: (ONLY,) if name.links and name.obstacle not in {"", _IS_WAYPOINT} else (),
+            lambda _key, name: (ONLY,) if name.links and name.why_direct not in {"", _IS_WAYPOINT} else (),
         )
         self.bypassed = engine.derive("any name past the hop", bypassed, lambda _ctx, _key, _names: True)
         self.diagnostics = engine.derive_many("Envoys without the hop", bypassed, self._report)
@@ -91,18 +91,18 @@ class HopNames:
         is_mixed = ctx.same(self._hostnames) is not None and self._exports.count_endpoints(ctx, key) > 0
         if is_mixed and (export := ctx.get(self._exports.table, f"{name.namespace}/{name.name}")):
             identities.update(export.identities)
-        obstacle = self._obstacle(ctx, name, serving)
+        why_direct = self._why_direct(ctx, name, serving)
         return HopName(
             host=name.host,
             usable=usable,
             links=usable & hopping,
             prepared=frozenset() if is_mixed else usable,
             identities=tuple(sorted(identities)) if len(identities) <= SELECTED_ACCOUNTS.value else (),
-            obstacle=obstacle,
-            is_steady=len(hopping) == len(imports) and not (is_mixed or obstacle),
+            why_direct=why_direct,
+            is_steady=len(hopping) == len(imports) and not (is_mixed or why_direct),
         )
 
-    def _obstacle(self, ctx: Context, name: GlobalName, imports: Sequence[Import]) -> str:
+    def _why_direct(self, ctx: Context, name: GlobalName, imports: Sequence[Import]) -> str:
         if any(port.number == HBONE_PORT for port in name.ports):
             return _IS_WAYPOINT
         aliases = () if ctx.same(self._hostnames) else sorted({host for to in imports for host in to.aliases})
@@ -119,5 +119,5 @@ class HopNames:
 
     def _report(self, ctx: Context, _key: str, names: Sequence[HopName]) -> dict[str, Diagnostic]:
         where = f"Gateway/{ctx.find(self._gateways, ONLY)[0].key}", LOCAL_HOP.field
-        hosts = some_of(f"{name.host} ({name.obstacle})" for name in names)
+        hosts = some_of(f"{name.host} ({name.why_direct})" for name in names)
         return keyed([HopProblem.HopNotForEnvoys(*where, hosts)], "hop of Envoys")

@@ -26,7 +26,7 @@ from peerd.model.protection import grant_for
 
 
 class PeerWaypoints:
-    """A *key* is the resource name of a cluster-local name."""
+    """A *key* is the resource name of an ordinary name."""
 
     def __init__(
         self, engine: Engine, given: GivenNames, exports: Summaries, steering: Collection[str, SteeringPolicy]

@@ -65,7 +65,7 @@ class Ranks:
     ) -> None:
         self.refusal = refusal
         self.offered = offered
-        # Imports that also serve a local name count once more, under that name.
+        # Imports that also serve an ordinary name count once more, under that name.
         taken_over = engine.derive(
             f"imports that took a name over, for {callers}",
             names.taken_over,

@@ -184,7 +184,7 @@ class RemoteEndpoints:
     def _workloads(self, ctx: Context, _key: tuple[str, str], imported: Import) -> dict[str, Workload]:
         names = self._global_services.served_names(ctx, imported)
         if ctx.same(self._global_services.taken_over) is not None:
-            names += self._global_services.served_local_name(ctx, imported)
+            names += self._global_services.served_ordinary_name(ctx, imported)
         if not names:
             return {}  # none of the import's names has an address yet
         own = self._mesh.of(ctx).network

@@ -86,7 +86,7 @@ class ServedNames:
 
     def hop_obstacle(self, key: str) -> str:
         name = self._behind_hop.get(key)
-        return "" if name is None or not name.links else name.obstacle
+        return "" if name is None or not name.links else name.why_direct
 
     def is_exported(self, service: str) -> bool:
         return service in self._exports

@@ -36,7 +36,7 @@ class Plan(Record, frozen=True):
     # It is not enough to leave clusters out. The endpoints need weights, and no preference may come first.
     weighted: bool
     # The peers that are next in line, if all candidates are behind gateways (objects/standby_endpoints.py).
-    reserves: frozenset[str] = frozenset()
+    standbys: frozenset[str] = frozenset()
 
     @property
     def parts(self) -> dict[str, float]:
@@ -78,10 +78,10 @@ def plan(service: str, author: str, steering: Steering, candidates: Sequence[Can
     for each in waiting:
         reason = Reason.NO_WEIGHT if groups[0].weights else Reason.STANDBY
         routes[each.peer] = _route(each, reason, WHOLE if each.peer in staying else 0, 0)
-    reserves = frozenset[str]()
+    standbys = frozenset[str]()
     if all(each.behind_gateway for each in candidates):
-        reserves = frozenset(_share_out(_groups(steering, waiting), steering.min_ready)[0])
-    return Plan(service, author, routes, weighted, reserves)
+        standbys = frozenset(_share_out(_groups(steering, waiting), steering.min_ready)[0])
+    return Plan(service, author, routes, weighted, standbys)
 
 
 def _groups(steering: Steering, candidates: Sequence[Candidate]) -> list[_Group]:

@@ -1,4 +1,4 @@
-"""Lets waypoints and ingress gateways reach other clusters by a Service's local name.
+"""Lets waypoints and ingress gateways reach other clusters by a Service's ordinary name.
 
 If a ServiceEntry has the host of a Service, istiod keeps the Service with all that is attached to it, and
 adds the entry's endpoints. It cannot be told to prefer the Service's own. So in mode split the entry exists
@@ -40,20 +40,20 @@ class _Entries(ABC):
         self._placement = placement
         self._unnamed_port = unnamed_port
         wanted = engine.derive(
-            "entries of cluster-local names", names.names, self._entry, joined=(hostnames.table,)
+            "entries of ordinary names", names.names, self._entry, joined=(hostnames.table,)
         )
-        entries = engine.filter("valid entries of cluster-local names", (wanted,), _has_port_names)
+        entries = engine.filter("valid entries of ordinary names", (wanted,), _has_port_names)
         self.table = engine.derive_many(
-            "entries of cluster-local names by key",
+            "entries of ordinary names by key",
             entries,
             lambda _ctx, _key, entry: {f"ServiceEntry/{entry.namespace}/{entry.name}": entry},
         )
         self.targets = engine.derive(
-            "targets of cluster-local names",
+            "targets of ordinary names",
             entries,
             lambda _c, _k, entry: Target(entry.namespace, entry.selector, entry.ports),
         )
-        self.diagnostics = engine.derive_many("cluster-local names without port names", wanted, self._check)
+        self.diagnostics = engine.derive_many("ordinary names without port names", wanted, self._check)
 
     @abstractmethod
     def _is_needed(self, ctx: Context, key: str, service: str) -> bool: ...
