@@ -55,7 +55,7 @@ def _service_entry(service: str, name: str, port: int) -> dict[str, Any]:
         "metadata": {
             "name": name,
             "namespace": NAMESPACE,
-            "labels": {"solo.io/service-scope": "global"},
+            "labels": {"solo.io/service-scope": "global"},  # istio.io/global is only for Services
         },
         "spec": {
             "hosts": [f"{service}.service.consul"],

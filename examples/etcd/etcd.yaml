@@ -9,6 +9,7 @@ kind: Service
 metadata:
   name: etcd
   labels:
+    # Not istio.io/global: the ordinary name of a headless Service cannot reach other networks.
     solo.io/service-scope: global
   annotations:
     # For clients that want the member of one cluster: west.etcd.<namespace>.mesh.internal

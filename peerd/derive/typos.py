@@ -23,8 +23,9 @@ from peerd.model.key import (
 )
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import EAST_WEST_CLASSES, REMOTE_CLASS, Gateway
+from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import KubeObject, ObjectMeta
-from peerd.model.problems.keys import KeyProblem
+from peerd.model.problems.keys import KeyProblem, LabelProblem
 
 # Only keys in peerd's domains are checked on these. Many charts give a Service and its Pods the same labels.
 _OWN_DOMAINS_ONLY = frozenset({"Pod", "Node", "ConfigMap"})
@@ -44,9 +45,17 @@ def find_typos(kind: str, obj: KubeObject, system_namespace: str) -> tuple[Diagn
     for key in keys.restrictions(kinds[0]):
         if mistake := key.closing_mistake(meta):
             problems[mistake.field] = KeyProblem.UnreadableRestriction(where, *mistake)
-    if isinstance(obj, Service) and keys.SCOPE.name in obj.spec.selector and not keys.SCOPE.text(meta):
-        return (*problems.values(), KeyProblem.KeyInWrongField(where, f"spec.selector[{keys.SCOPE}]", LABELS))
-    return tuple(problems.values())
+    return (*problems.values(), *_misplaced_sharing(where, obj))
+
+
+def _misplaced_sharing(where: str, obj: KubeObject) -> Iterator[Diagnostic]:
+    labels = obj.metadata.labels
+    for name in (keys.ISTIO_GLOBAL, keys.SCOPE.name):
+        if isinstance(obj, Service) and name in obj.spec.selector and not labels.get(name):
+            yield KeyProblem.KeyInWrongField(where, f"spec.selector[{name}]", LABELS)
+    is_entry = isinstance(obj, ServiceEntry)
+    if is_entry and labels.get(keys.ISTIO_GLOBAL) == "true" and keys.SCOPE.name not in labels:
+        yield LabelProblem.GlobalLabelOnEntry(where, KEYS[keys.ISTIO_GLOBAL].field)
 
 
 def _kinds(kind: str, obj: KubeObject, system_namespace: str) -> tuple[str, ...]:

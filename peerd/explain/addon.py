@@ -9,7 +9,7 @@ from peerd.explain.records import Chosen, by_weight, identity_of
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.keys import SCOPE, TAKEOVER
+from peerd.model.keys import TAKEOVER
 from peerd.model.problems.addon import AddonProblem as Addon
 from peerd.model.routing import Reason
 
@@ -50,7 +50,7 @@ def obstacles(service: Service, home: View) -> list[Diagnostic]:
         return problems
     has_peers = any(share.link for share in home.served.shares)
     is_local = not has_peers and name.is_ordinary(service.hostname, home)
-    return [problem for problem in problems if is_local and problem.field in {TAKEOVER.field, SCOPE.field}]
+    return [problem for problem in problems if is_local and problem.field == TAKEOVER.field]
 
 
 def passes_waypoint(caller: Caller, service: Service, home: View, far: View) -> bool:

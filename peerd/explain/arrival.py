@@ -200,7 +200,11 @@ def _refusal(
     if first.action is Action.DENY:
         fix = _fix(view, answer, "change or delete that policy")
         return failure(CallProblem.PolicyDenies.of(names, who, fix))
-    fix = _fix(view, answer, f"add {who} to a rule" if connection.principal else "add the caller to the mesh")
+    fix = _fix(
+        view,
+        answer,
+        f"add {who} to a rule for that port" if connection.principal else "add the caller to the mesh",
+    )
     if admission(workload, answer.policies, msgspec.structs.replace(connection, port=called)).admitted:
         fix = f"write the Pod's port {port} in the policy, not the Service's port {called}"
     # An ALLOW policy that cannot be read might admit the caller.

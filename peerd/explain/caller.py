@@ -68,7 +68,10 @@ def _outside_mesh(workload: Workload, view: View) -> tuple[str, str]:
         if own != "ambient":
             return f"is outside the mesh by its label {DATAPLANE_MODE}={own}", "remove that label"
     elif pod is None or view.inherited(pod, "labels", DATAPLANE_MODE) != "ambient":
-        return "is outside the mesh", f"label namespace {workload.namespace} {DATAPLANE_MODE}=ambient"
+        namespace, label = workload.namespace, f"{DATAPLANE_MODE}=ambient"
+        if pod is None or not view.objects.has("Namespace", namespace):
+            return "is outside the mesh", f"check that namespace {namespace} has the label {label}"
+        return "is outside the mesh", f"label namespace {namespace} {label}"
     return (
         "is labelled for the mesh, but istio-cni has not added it",
         f"see istio-cni on node {workload.node}",

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from fractions import Fraction
 
-from peerd.explain.hops import Destination, Finding, Hop, Result, Step, failure, listed, percent
+from peerd.explain.hops import ASK_OPERATOR, Destination, Finding, Hop, Result, Step, failure, listed, percent
 from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, target_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
@@ -14,7 +14,10 @@ from peerd.model.problems.links import PeerProblem
 from peerd.model.routing import WORKLOADS_FIX, Reason
 
 
-def unseen(cluster: str, home: View) -> str:
+def unseen(cluster: str, home: View, far: View | None) -> str:
+    """Say how to look into *cluster*. *far* is its view, if the user has named its context."""
+    if far is not None:
+        return ASK_OPERATOR if far.from_objects else CHECK
     return f"name the context of {cluster} too: --contexts {home.context or home.cluster},{cluster}"
 
 
@@ -97,7 +100,7 @@ def _path(service: Service | None, port: int, endpoints: list[Workload], home: V
         path, silent = "none, because the clusters share a network", f"{cluster}'s Pods do not answer"
     elif not gateways or any(home.records.gateway(each, first.namespace) is None for each in gateways):
         cause = f"no gateway into network {first.network} is known"
-        return failure(CallProblem.NoPathToCluster.of(cause, "link to one"))
+        return failure(CallProblem.NoPathToCluster.of(cause, CHECK))
     elif cluster in {"", home.cluster}:
         return Finding(Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known")
     if link is not None and bars_importer(link.error) and first.network != home.served.network:

@@ -18,7 +18,7 @@ from peerd.model.authorization import Authorization
 from peerd.model.changes import AllocationChange, Change, ObjectChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import is_derived, is_generated
-from peerd.model.keys import ENTRY_CLUSTERS, ENTRY_SERVICE, SCOPE
+from peerd.model.keys import ENTRY_CLUSTERS, ENTRY_SERVICE, ISTIO_GLOBAL, SCOPE
 from peerd.model.kube.attached import ATTACHED_KINDS, Attached
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.mesh import Settings
@@ -101,7 +101,8 @@ def _changes(objects: Objects) -> Iterator[Change]:
 def _as_exported(service: Tree) -> dict[str, object]:
     """The status says that a Service is global, even if the cause is in an object that cannot be read."""
     metadata = dict(service["metadata"])
-    if condition(service, FEDERATED).get("status") == "True":
+    has_label = dig(metadata, "labels", ISTIO_GLOBAL) == "true"
+    if condition(service, FEDERATED).get("status") == "True" and not has_label:
         metadata["labels"] = {SCOPE.name: "global", **(metadata.get("labels") or {})}
     return {**service, "metadata": metadata}
 

@@ -6,22 +6,25 @@ from fractions import Fraction
 
 import msgspec
 
-from peerd.explain.facts import Call, Tree, dig
+from peerd.derive.names.clusterset import clusterset_host
+from peerd.derive.names.scope import sharing_label
+from peerd.explain.facts import Call, dig
 from peerd.explain.hops import ASK_OPERATOR, Hop, Result, Step, failure, listed
 from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, object_of, service_of
+from peerd.explain.sharing import Cause, not_shared
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
 from peerd.model.audience import EVERYBODY, NOBODY
 from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.key_values import split_list
-from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, ISTIO_GLOBAL, SCOPE
+from peerd.model.keys import CLUSTER_NAMES, EXPORT_TO, SCOPE
 from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.keys import KeyProblem
 from peerd.model.problems.names import NarrowNameProblem
 from peerd.model.problems.waypoints import ClosedProblem
 
 _DNS_CAPTURE = "ambient.istio.io/dns-capture"
-_Cause = tuple[str, str]  # a text and its fix
+CALL_ORDINARY_NAME = "call the ordinary name of the Service"
 
 
 def is_ordinary(host: str, home: View) -> bool:
@@ -97,7 +100,7 @@ def closed(service: Service, view: View, share: Fraction = Fraction(1)) -> Hop |
     return view.fails(Step.POLICY, problem, share)
 
 
-def _no_dns(call: Call, home: View) -> _Cause | None:
+def _no_dns(call: Call, home: View) -> Cause | None:
     own = dig(home.objects.get("Pod", call.namespace, call.pod), "metadata", "annotations", _DNS_CAPTURE)
     if own == "false":
         return f"the caller has the annotation {_DNS_CAPTURE}=false", "remove it, and replace the Pod"
@@ -140,7 +143,9 @@ def unresolved(call: Call, home: View, others: Sequence[View]) -> Hop:
     if not home.sees(place[0]) and (is_full or host.count(".") < 2):
         return hidden(call, home)
     if is_full or "." not in host or (host.count(".") == 1 and home.objects.of("Namespace", place[0])):
-        return home.fails(Step.NAME, CallProblem.NameDoesNotResolve.of(host, *next(_of_ordinary(call, home))))
+        return home.fails(
+            Step.NAME, CallProblem.NameDoesNotResolve.of(host, *next(_of_ordinary(call, home, others)))
+        )
     text = f"{host} is no name of the mesh, so the cluster's DNS decides where the call goes"
     close = _similar(call, home)
     return home.hop(Step.NAME, Result.UNKNOWN, text, f"perhaps you mean {close}" if close else "")
@@ -175,31 +180,37 @@ def _similar(call: Call, home: View) -> str:
     )
 
 
-def _of_ordinary(call: Call, home: View) -> Iterator[_Cause]:
+def _of_ordinary(call: Call, home: View, others: Sequence[View]) -> Iterator[Cause]:
     namespace, name = service_of(call.host, call.namespace)
     if home.objects.get("Service", namespace, name) is not None:
         yield f"Service {namespace}/{name} has no ready Pod of that name", "check the name and the Pod"
-    text, shared = f"{home.cluster} has no Service {namespace}/{name}", f"{name}.{namespace}.{DEFAULT_DOMAIN}"
-    if shared in home.served.nearby:
-        yield text, f"call the global name {shared}, which reaches other clusters"
+    text = f"{home.cluster} has no Service {namespace}/{name}"
+    shared, mode, ways = f"{name}.{namespace}.{home.served.global_domain}", home.served.mode, []
+    is_imported = shared in home.served.nearby
+    is_elsewhere = is_imported or any(far.objects.get("Service", namespace, name) for far in others)
+    if is_elsewhere and mode.shares_ordinary_names:
+        ways.append(f"create it here too, even without Pods, with the label {sharing_label(mode)}")
+    if is_imported:
+        ways.append(f"call the global name {shared}, which reaches other clusters")
+    if ways:
+        yield text, ", or ".join(ways)
     close = _similar(call, home)
     yield text, f"perhaps you mean {close}" if close else "check the name, or create the Service"
 
 
-def names_off(view: View) -> _Cause:
+def names_off(view: View) -> Cause:
     """Return why a cluster has no global name at all."""
-    fix = f"label the Service {ISTIO_GLOBAL}=true in each cluster, and call its cluster-local name"
-    return f"{view.cluster} has global names off", fix
+    return f"{view.cluster} has global names off", CALL_ORDINARY_NAME
 
 
-def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[_Cause]:
+def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[Cause]:
     """Yield possible causes, the likeliest first."""
     namespace, name = service_of(call.host, call.namespace)
     for view in (home, *others):
         if not view.served.global_names and (view is home or view.objects.get("Service", namespace, name)):
             yield names_off(view)
     if home.records.service(call) is not None:
-        yield "it has no address yet", "if that lasts, run `peerd multicluster check --only writer`"
+        yield "it has no address yet", "if that lasts, run `peerd check --only writer`"
     for far in others:
         if far.records.service(call) is not None and (far.from_objects or _exports(far)):
             yield _not_imported(call, home, far)
@@ -207,18 +218,21 @@ def _of_global(call: Call, home: View, others: Sequence[View]) -> Iterator[_Caus
         if call.host.endswith(f".{whole}") and whole in home.served.nearby:
             yield _no_narrow_name(call, call.host.removesuffix(f".{whole}"), (home, *others))
     for view in (*others, home):
-        if (service := view.objects.get("Service", namespace, name)) is not None:
-            yield _not_global(call, service, view)
+        if view.objects.get("Service", namespace, name) and (cause := _lacks_name(call, view)):
+            yield cause
+    whole = f"{name}.{namespace}.{home.served.global_domain}"
+    if whole != call.host and whole in home.served.nearby:
+        yield f"Service {namespace}/{name} has no such name", f"perhaps you mean {whole}"
     text = f"no cluster that is linked to {home.cluster} exports a Service {namespace}/{name} to it"
     if close := _similar(call, home):
         yield text, f"perhaps you mean {close}"
     if down := [link.cluster or link.key for link in home.served.links if link.state not in {"live", "self"}]:
         yield f"{text}, and the link to {listed(down)} is down", CHECK
-    look = "" if others else ", and add --contexts to look into its cluster"
-    yield text, f"check that the Service has the label {SCOPE}=global{look}"
+    look = "the context of its cluster to --contexts" if others else "--contexts to look into its cluster"
+    yield text, f"check the name, or add {look}"
 
 
-def _no_narrow_name(call: Call, front: str, views: Sequence[View]) -> _Cause:
+def _no_narrow_name(call: Call, front: str, views: Sequence[View]) -> Cause:
     """The service is known, but not the name of one cluster or Pod. *front* is `[<hostname>.]<cluster>`."""
     hostname, _, cluster = front.rpartition(".")
     service = "Service/{}/{}".format(*service_of(call.host, call.namespace))
@@ -233,6 +247,9 @@ def _no_narrow_name(call: Call, front: str, views: Sequence[View]) -> _Cause:
         return f"{cluster} exports no Pod with the hostname {hostname}", fix
     if call.host.endswith(GLOBAL_DOMAINS[1]):
         return "the standard has no names for one cluster", f"use the domain {DEFAULT_DOMAIN}"
+    known = {*(view.cluster for view in views), *(link.cluster for link in views[0].served.links)}
+    if cluster not in known and (len(known) > 1 or not views[0].from_objects):
+        return f"no cluster {cluster} is known", f"write a cluster's id, such as {listed(sorted(known))}"
     return f"{cluster} exports no name of its own", f"annotate the Service there with {CLUSTER_NAMES}=true"
 
 
@@ -240,15 +257,13 @@ def _exports(view: View) -> bool:
     return any(not share.link for share in view.served.shares)
 
 
-def not_offered(service: Service, home: View, far: View) -> _Cause | None:
+def not_offered(service: Service, home: View, far: View) -> Cause | None:
     """Say why *far* adds no endpoint to a name that should span clusters."""
-    call, own = Call(service.hostname, namespace=service.namespace), home.service_object(service)
-    if not home.served.shares and dig(own, "metadata", "labels", ISTIO_GLOBAL) != "true":
-        return None
+    call = Call(service.hostname, namespace=service.namespace)
     return _not_imported(call, home, far) if _exports(far) else _not_chosen(call, home, far)
 
 
-def _not_imported(call: Call, home: View, far: View) -> _Cause:
+def _not_imported(call: Call, home: View, far: View) -> Cause:
     link = home.served.link(far.cluster)
     service = far.objects.get("Service", *service_of(call.host, call.namespace))
     if service is not None and far.inherited(service, "labels", SCOPE.name) == "segment":
@@ -257,6 +272,8 @@ def _not_imported(call: Call, home: View, far: View) -> _Cause:
         return cause
     if link is None and not home.from_objects:
         fix = f"run `peerd multicluster link --from {home.context} --to {far.context}`"
+        if home.served.mode.has_mirrors and far.served.mode.has_mirrors:
+            fix = f"run `peerd join --contexts {home.context},{far.context}`"
         return f"{home.cluster} has no link to {far.cluster}, which exports it", fix
     if link is not None and link.state != "live":
         state = f"{link.state} ({link.error})" if link.error else link.state
@@ -264,10 +281,10 @@ def _not_imported(call: Call, home: View, far: View) -> _Cause:
     text = f"{far.cluster} exports it, but {home.cluster} has not imported it"
     for problem in () if link is None else home.served.problems_of(f"Gateway/{link.key}"):
         return f"{text}: {problem.message}", problem.fix
-    return text, "if that lasts, let an operator run `peerd multicluster check`"
+    return text, "if that lasts, let an operator run `peerd check`"
 
 
-def _not_chosen(call: Call, home: View, far: View) -> _Cause | None:
+def _not_chosen(call: Call, home: View, far: View) -> Cause | None:
     """Only *far*'s peerd knows which of the listed clusters it can verify. Without it, the list must do."""
     namespace, name = service_of(call.host, call.namespace)
     service = far.objects.get("Service", namespace, name) or far.objects.get("ServiceEntry", namespace, name)
@@ -282,23 +299,27 @@ def _not_chosen(call: Call, home: View, far: View) -> _Cause | None:
             is_mistake = problem.code == KeyProblem.UnreadableRestriction.code
             if is_mistake or (is_left_out and home.cluster in problem.clusters):
                 return f"{far.cluster} withholds it ({problem.field}: {problem.message})", problem.fix
-    if is_listed and not is_left_out:
-        return None
+    if is_listed:
+        return (f"{far.cluster} withholds it from {home.cluster}", f"{CHECK} there") if is_left_out else None
     fix = f"add {home.cluster} to the annotation {EXPORT_TO} there, on the Service or its Namespace"
     return f"{far.cluster} exports it only to {listed(listed_there) or NOBODY}", fix
 
 
-def _not_global(call: Call, service: Tree, view: View) -> _Cause:
+def _lacks_name(call: Call, view: View) -> Cause | None:
+    """Say why the Service in *view* does not have the global name that is called."""
     namespace, name = service_of(call.host, call.namespace)
-    what, label = f"Service {namespace}/{name} in {view.cluster}", f"give it the label {SCOPE}=global"
-    if dig(service, "metadata", "annotations", SCOPE.name):
-        return f"{what} has {SCOPE} as an annotation, which has no effect", label
-    for problem in view.served.problems_of(f"Service/{namespace}/{name}", f"Namespace/{namespace}"):
-        if problem.field.startswith(("metadata.labels", "spec.type", "spec.ports")):
-            return f"{what} is not global ({problem.field}: {problem.message})", problem.fix
-    if call.host.endswith(GLOBAL_DOMAINS[1]):
-        return f"{what} has no ServiceExport", "create one with the same name"
-    return f"{what} is not global", label
+    what, whole = (
+        f"Service {namespace}/{name} in {view.cluster}",
+        f"{name}.{namespace}.{view.served.global_domain}",
+    )
+    if call.host == clusterset_host(name, namespace):
+        for problem in view.served.problems_of(f"ServiceExport/{namespace}/{name}"):
+            return f"{what} is not exported ({problem.message})", problem.fix
+        if view.objects.get("ServiceExport", namespace, name) is None:
+            return f"{what} has no ServiceExport", "create one with the same name"
+    if cause := not_shared(namespace, name, view):
+        return cause
+    return None if call.host == whole else (f"{what} has no such name", f"perhaps you mean {whole}")
 
 
 def direct(call: Call, workloads: list[Workload], home: View) -> Hop:

@@ -8,8 +8,9 @@ from peerd.explain.clusters import unseen
 from peerd.explain.facts import Share, Tree, dig
 from peerd.explain.hops import Hop, Result, Step, failure
 from peerd.explain.hostnames import object_of
-from peerd.explain.name import closed, not_offered
+from peerd.explain.name import CALL_ORDINARY_NAME, closed, not_offered
 from peerd.explain.records import own_port
+from peerd.explain.sharing import Cause, not_shared, spans_clusters, stays_here
 from peerd.explain.unready import why_unready
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service
@@ -18,16 +19,17 @@ from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.paths import EXPOSE
 from peerd.model.record import Record
 from peerd.model.routing import REFUSALS, Reason
 
 # How much a cause tells, from most to least.
-_CLEAR, _UNSEEN, _VAGUE, _VAGUE_HERE = range(4)
+_CLEAR, _UNSEEN, _UNLABELLED, _VAGUE, _VAGUE_HERE = range(5)
 _Ranked = tuple[int, Hop]
 _FIXES: dict[str, str] = {
     Reason.CLOSED: "the status of the Service there has the fix",
-    Reason.NO_GLOBAL_NAMES: "label the Service istio.io/global=true, and call its cluster-local name",
-    Reason.NO_GATEWAY: "run `peerd multicluster expose` there",
+    Reason.NO_GLOBAL_NAMES: CALL_ORDINARY_NAME,
+    Reason.NO_GATEWAY: f"{CHECK} there; if it has no gateway, run {EXPOSE}",
 }
 _ONLY_FROM_AFAR = {"OutsideMesh", "Sidecars", "Waypoint"}  # the reasons of problems that spare local callers
 
@@ -59,15 +61,24 @@ def causes(
         or _inside(cluster, others.get(cluster), service, port, home)
         for cluster in (*peers, *exporters)
     ]
+    if cause := stays_here(service, home, others.values()):
+        ranked.append((_UNLABELLED, _no_path(home.cluster, cause)))
     for cluster, far in others.items():
-        if cluster not in {*peers, *exporters} and (cause := not_offered(service, home, far)):
-            problem = CallProblem.NoPathToCluster.of(*cause)
-            ranked.append((_CLEAR, failure(problem).at(Step.CLUSTERS, cluster, Fraction())))
+        if cluster in {*peers, *exporters} or not spans_clusters(service, home):
+            continue
+        if cause := not_offered(service, home, far):
+            ranked.append((_CLEAR, _no_path(cluster, cause)))
+        elif cause := not_shared(*object_of(service), far):
+            ranked.append((_UNLABELLED, _no_path(cluster, cause)))
     is_ours = any(not each.link for each in home.served.shares) or home.service_object(service) is not None
     if is_ours or not ranked:
         missing = why_missing(service, port, home, from_afar=False)
         ranked.append((_VAGUE_HERE if missing.vague else _CLEAR, missing.hop(home, Fraction())))
     return [hop for _, hop in sorted(ranked, key=lambda each: each[0])]
+
+
+def _no_path(cluster: str, cause: Cause) -> Hop:
+    return failure(CallProblem.NoPathToCluster.of(*cause)).at(Step.CLUSTERS, cluster, Fraction())
 
 
 def _closed_in(far: View | None, called: Service) -> _Ranked | None:
@@ -94,7 +105,7 @@ def _inside(cluster: str, far: View | None, called: Service, port: int, home: Vi
     service = None if far is None else far.same(called)
     if far is None or service is None:
         text = f"{cluster} offers no ready endpoint for port {port}"
-        problem = CallProblem.NoUsableEndpoint.of(text, unseen(cluster, home))
+        problem = CallProblem.NoUsableEndpoint.of(text, unseen(cluster, home, far))
         return _UNSEEN, failure(problem).at(Step.PODS, cluster, Fraction())
     for address in far.records.waypoints(service):
         if not waypoint.pods(far, None, address):

@@ -221,7 +221,7 @@ class _Trace:
             yield from (self._onward if service == called else self._to_own)(view, proxy, service, share)
 
     def _onward(self, view: View, proxy: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
-        """Istiod gives a cluster-local name the endpoints of other clusters only while it has none here."""
+        """Istiod gives an ordinary name the endpoints of other clusters only while it has none here."""
         is_istiods = view.served.mode.istiod_serves_only_envoys and name.is_ordinary(service.hostname, view)
         if view is not self._home or (is_istiods and any(map(view.owns, view.records.ready(service)))):
             return self._to_own(view, proxy, service, share)
@@ -333,7 +333,8 @@ class _Trace:
 
     def _unseen(self, cluster: str, share: Fraction) -> Hop:
         text = f"the Pods and policies of {cluster} were not looked at"
-        return Hop(Step.PODS, Result.UNKNOWN, text, unseen(cluster, self._home), cluster, share)
+        fix = unseen(cluster, self._home, self._others.get(cluster))
+        return Hop(Step.PODS, Result.UNKNOWN, text, fix, cluster, share)
 
     def _enter(self, caller: Caller, cluster: str, called: Service, share: Fraction) -> Iterator[Hop]:
         """Follow the call from the gateway of *cluster*."""

@@ -50,6 +50,11 @@ class RunMode(StrEnum):
         return self is RunMode.ADDON
 
     @property
+    def shares_ordinary_names(self) -> bool:
+        """Whether the ordinary name of a Service can lead all ztunnels to other clusters."""
+        return self.has_mirrors or self.serves_all_ztunnels
+
+    @property
     def istiods_callers(self) -> str:
         """The callers that istiod serves, for messages."""
         return "waypoints, ingress gateways and sidecars" if self.istiod_serves_only_envoys else "callers"

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Sequence
 import msgspec
 
 from peerd.derive.names.clusterset import DOMAIN
-from peerd.derive.names.scope import sharing_label
+from peerd.derive.names.sharing_advice import how_to_share
 from peerd.limits import STATUS_NAMES, hit
 from peerd.model import keys
 from peerd.model.bridge import Bridge
@@ -75,7 +75,10 @@ def service_conditions(
     """
     conditions: list[Condition] = []
     if names:
-        conditions += [_federated(cluster, names, stale, external=external), _details(cluster, names)]
+        conditions += [
+            _federated(cluster, names, diagnostics, stale, external=external),
+            _details(cluster, names),
+        ]
     routed = _routed(names)
     if any(name.own for name in names):
         conditions += [_conflict(diagnostics), _closed(diagnostics) or _reachable(names, routed)]
@@ -179,7 +182,12 @@ def _worst(names: Iterable[FederatedName]) -> FederatedName | None:
 
 
 def _federated(
-    cluster: str, names: Sequence[FederatedName], stale: Collection[str], *, external: bool
+    cluster: str,
+    names: Sequence[FederatedName],
+    diagnostics: Iterable[Diagnostic],
+    stale: Collection[str],
+    *,
+    external: bool,
 ) -> Condition:
     """A closed name is left out while another one is open. A problem of its own reports it."""
     shown = [name for name in names if _routed_reason(name) != CLOSED] or names
@@ -190,7 +198,7 @@ def _federated(
         fix = (
             "an ExternalName Service has no endpoints to share"
             if external
-            else f"label it {sharing_label(most.mode)} to serve it from here too"
+            else f"to share it here too, {how_to_share(most.mode, diagnostics)}"
         )
         return false(FEDERATED, "NotExported", f"{served}; {fix}")
     return true(FEDERATED, "Exported" if most.others else "OnlyHere", served)

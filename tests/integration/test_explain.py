@@ -7,7 +7,7 @@ import pytest
 import pytest_asyncio
 
 from tests.support.apiserver import kubeconfig
-from tests.support.builders.kube_objects import SYSTEM, kube_object, pod
+from tests.support.builders.kube_objects import SYSTEM, kube_object, pod, service
 from tests.support.rigs.checked_pair import CheckedPair
 from tests.support.rigs.documented import ROOT, commands
 from tests.support.rigs.operated import peerd
@@ -88,8 +88,12 @@ async def test_an_operator_follows_the_call_as_far_as_the_contexts_reach(pair):
 async def test_the_example_of_the_manual(pair):
     """The addresses differ, and this Pod declares no port."""
     (command,) = commands("docs/apps/explain.md", "Follow a call")
-    await explain(pair, WEST_ONLY, "--contexts", "east,west", says="denies", code=1)
-    output = (await peerd(*command.split()[1:], config=pair.kubeconfig, code=1)).output
+    pair.east.api.admin.create(ours := service("west-only", {"istio.io/global": "true"}, clusterIP=""))
+    try:
+        await explain(pair, "west-only.shop", "--contexts", "east,west", says="denies", code=1)
+        output = (await peerd(*command.split()[1:], config=pair.kubeconfig, code=1)).output
+    finally:
+        pair.east.api.admin.delete(ours)
     page = (ROOT / "docs/apps/explain.md").read_text()
     assert [line.split()[1] for line in output.splitlines() if line not in page] == [
         "name",

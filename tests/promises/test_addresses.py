@@ -19,7 +19,7 @@ PRINTED = [
     ("aws.md#credentials", "IRSA"),
     ("beside-istiod.md", "`split`"),
     ("checks.md", "--only"),
-    ("explain.md", "hop by hop"),
+    ("explain.md", "step by step"),
     ("gateway.md", "15443"),
     ("identity.md", "--add-trust-domains"),
     ("identity.md", "caAddress"),

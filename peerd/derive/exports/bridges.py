@@ -14,6 +14,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.names.sharing_advice import how_to_share
 from peerd.derive.problems import keyed, some_of
 from peerd.model.bridge import Bridge, Callers
 from peerd.model.diagnostic import Diagnostic
@@ -29,6 +30,8 @@ class Bridges:
     def __init__(self, engine: Engine, given: GivenWorkloads, audiences: Audiences) -> None:
         self._policies = BridgePolicies(engine, given)
         self._mesh = given.mesh
+        self._mode = given.settings.mode
+        self._narrow = given.global_services.narrow.table
         self._scoped = given.global_services.scoped
         self._gateways = given.info.gateways
         self._sidecar_port = given.info.sidecar_port
@@ -42,13 +45,15 @@ class Bridges:
             "bridges, open or closed", asked, self._answer
         )
         self.table = engine.derive("bridges", answers, _open)
-        self.diagnostics = engine.derive_many("closed bridges", answers, _closed)
+        self.diagnostics = engine.derive_many("problems of bridges", answers, self._check)
 
     def _answer(self, ctx: Context, key: str, callers: tuple[Callers, ...]) -> Bridge | Diagnostic:
         place = f"{SERVICE}/{key}", BRIDGE.field
         scoped = ctx.get(self._scoped, key)
         if scoped is None or scoped.definition is None or scoped.info.source != SERVICE:
-            return ExportProblem.BridgeNotGlobal(*place)
+            return ExportProblem.BridgeNotGlobal(
+                *place, how_to_share(self._mode, scoped.diagnostics if scoped else ())
+            )
         if obstacle := self._obstacle(ctx, scoped):
             return obstacle(*place)
         gateways = [
@@ -60,6 +65,14 @@ class Bridges:
         domain = self._mesh.of(ctx).identity_domain
         identities = {str(SpiffeId(domain, each.namespace, each.account)) for each in gateways}
         return Bridge(callers, tuple(sorted(identities)))
+
+    def _check(self, ctx: Context, key: str, answer: Bridge | Diagnostic) -> dict[str, Diagnostic]:
+        if not isinstance(answer, Bridge):
+            return keyed([answer])
+        narrowed = ctx.get(self._narrow, key)
+        if narrowed is None or not narrowed.services:
+            return {}
+        return keyed([ExportProblem.BridgeSkipsNames(f"{SERVICE}/{key}", BRIDGE.field)])
 
     def _obstacle(self, ctx: Context, scoped: ScopedService) -> Problem[()] | None:
         if self._audiences.of(ctx, scoped) is not None:
@@ -75,7 +88,3 @@ class Bridges:
 
 def _open(_ctx: Context, _key: str, answer: Bridge | Diagnostic) -> Bridge | None:
     return answer if isinstance(answer, Bridge) else None
-
-
-def _closed(_ctx: Context, _key: str, answer: Bridge | Diagnostic) -> dict[str, Diagnostic]:
-    return {} if isinstance(answer, Bridge) else keyed([answer])

@@ -58,7 +58,8 @@ class Obstacles:
         self._bridge_refusals = bridge_refusals
         self._sidecar_port = given.info.sidecar_port
         self._is_imported = is_imported
-        self._waypoints_know_names = given.settings.mode.waypoints_know_names
+        self._mode = given.settings.mode
+        self._services = given.inputs.services
         # Only the rules in `_all` read numbers of endpoints, and so run whenever a Pod changes.
         self._lasting = engine.derive(
             "lasting obstacles", scoped, self._of_kinds, joined=(refusals.table, bridge_refusals)
@@ -136,7 +137,7 @@ class Obstacles:
 
     def _waypoint(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
         field = f"metadata.labels[{keys.USE_WAYPOINT}]"
-        if waypoints_of(scoped.info) and not self._waypoints_know_names:
+        if waypoints_of(scoped.info) and not self._mode.waypoints_know_names:
             yield ReachProblem.WaypointByAddress(scoped.info.where, field, scoped.waypoint)
         elif self._summaries.ownership.has_foreign_waypoint(ctx, scoped.info):
             yield ReachProblem.ForeignWaypoint(scoped.info.where, field, scoped.waypoint)
@@ -158,17 +159,24 @@ class Obstacles:
                 ReachProblem.ForeignAddress if why is Outsider.FOREIGN else ReachProblem.AddressNotAllowed
             )
             return problem(*_at_selector(scoped.info), names, scoped.info.object.namespace)
-        waypoint = f"put a waypoint in front of the {scoped.info.source} ({keys.USE_WAYPOINT})"
-        if not self._waypoints_know_names:
-            waypoint = f"run peerd with --mode=split and {waypoint}"
+        fix = f"put a waypoint in front of the {scoped.info.source} ({keys.USE_WAYPOINT})"
+        if not self._mode.waypoints_know_names:
+            fix = f"run peerd with --mode=addon or --mode=split and {fix}"
+        if why is Outsider.MACHINE and self._mode.serves_ztunnels:
+            fix = f"connect them with `peerd machine`, or {fix}"
         if why is not Outsider.SIDECAR:
-            return _WITHOUT_ZTUNNEL[why](*_at_selector(scoped.info), names, waypoint)
+            return _WITHOUT_ZTUNNEL[why](*_at_selector(scoped.info), names, fix)
         lost = "callers in other networks do not reach them"
-        if self._summaries.has_sidecar_port(ctx, scoped):
+        has_port = self._summaries.has_sidecar_port(ctx, scoped)
+        is_restricted = not has_port and ctx.get(self._sidecar_port, ONLY)
+        if has_port:
             lost = "only sidecars and ingress gateways reach them from other networks"
-        elif ctx.get(self._sidecar_port, ONLY):
+        elif is_restricted:
             lost += ", because the gateway's port for sidecars cannot enforce export-to or importers"
-        return ReachProblem.Sidecars(*_at_selector(scoped.info), names, lost, waypoint)
+        service = ctx.get(self._services, str(scoped.info.object))
+        if service is not None and not keys.BRIDGE.text(service.metadata) and not is_restricted:
+            fix += f", or list the callers in the annotation {keys.BRIDGE}"
+        return ReachProblem.Sidecars(*_at_selector(scoped.info), names, lost, fix)
 
     def _outside_ambient(self, ctx: Context, info: ServiceInfo, names: str) -> Diagnostic:
         modes = {each.dataplane_mode for each in ctx.find(self._endpoints.templates, info.key)}

@@ -244,7 +244,8 @@ _MUST_AGREE: tuple[tuple[str, Callable[[Definition], object], Callable[[Definiti
     (
         "spec.trafficDistribution",
         attrgetter("distribution"),
-        lambda definition: definition.distribution or "no distribution",
+        # One sharing label spells out the default and the other does not, which is no conflict.
+        lambda definition: definition.distribution or "PreferNetwork",
     ),
     (
         "metadata.labels[solo.io/service-scope]",

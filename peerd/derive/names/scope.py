@@ -11,12 +11,12 @@ from peerd.model.record import Record
 
 
 class Reach(Record, frozen=True):
-    """Which clusters may call a service, and whether its local name reaches other clusters."""
+    """Which clusters may call a service, and whether its ordinary name reaches other clusters."""
 
     scope: FederationScope | None = None  # None: not exported
-    takeover: bool = False  # in this cluster, the local name also reaches other clusters
-    # True if the reach comes from a mesh rule (`istio.io/global=true`), not from a `solo.io/` label. In that
-    # case, a name that is taken over keeps istiod's traffic distribution (decision D26).
+    takeover: bool = False  # in this cluster, the ordinary name also reaches other clusters
+    # True if the reach comes only from a mesh rule (`istio.io/global=true`). In that case,
+    # a name that is taken over keeps istiod's traffic distribution (decision D26).
     by_rule: bool = False
     opted_out: bool = False  # no takeover, even if a peer's Gateway allows it
 
@@ -26,7 +26,7 @@ LOCAL_ONLY = Reach(opted_out=True)
 
 def sharing_label(mode: RunMode) -> str:
     """Return the label that advice names for sharing a Service."""
-    return f"{ISTIO_GLOBAL}=true" if mode is RunMode.ADDON else f"{SCOPE}=global"
+    return f"{ISTIO_GLOBAL}=true" if mode.shares_ordinary_names else f"{SCOPE}=global"
 
 
 def read_reach(
@@ -38,22 +38,22 @@ def read_reach(
 ) -> Reach:
     """Return how far a Service is visible, based on its labels, its Namespace's labels and mesh *rules*.
 
-    The Service's labels win over the Namespace's, and both win over *rules*. A ServiceExport counts as the
-    scope `global` on the Service.
+    The Service's scope wins over the Namespace's, and a ServiceExport makes it global. A rule adds the
+    ordinary name to a scope. It never widens one, and yields to a takeover label beside one.
     """
-    takeover = TAKEOVER.read(service if TAKEOVER.name in service.labels else namespace)
-    match SCOPE.read(service) or ("global" if has_export else SCOPE.read(namespace)):
-        case "cluster":
-            return LOCAL_ONLY
-        case "global":
-            return Reach(FederationScope.GLOBAL, takeover)
-        case "global-only":
-            return Reach(FederationScope.GLOBAL, takeover=True)
-        case "segment":
-            return Reach(FederationScope.SEGMENT, takeover)
-    if is_global_by_rule(service.labels, {} if namespace is None else namespace.labels, rules):
-        return Reach(FederationScope.GLOBAL, takeover=True, by_rule=True)
-    return Reach(takeover=takeover)
+    scope = SCOPE.read(service, namespace)
+    if has_export and not SCOPE.read(service) and scope != "global-only":
+        scope = "global"
+    if scope == "cluster":
+        return LOCAL_ONLY
+    by_rule = is_global_by_rule(service.labels, {} if namespace is None else namespace.labels, rules)
+    labelled = next((meta for meta in (service, namespace) if meta and TAKEOVER.name in meta.labels), None)
+    takeover = by_rule if labelled is None else TAKEOVER.read(labelled)
+    if scope == "segment":
+        return Reach(FederationScope.SEGMENT, takeover)
+    if scope:
+        return Reach(FederationScope.GLOBAL, takeover or scope == "global-only")
+    return Reach(FederationScope.GLOBAL, takeover=True, by_rule=True) if by_rule else Reach(takeover=takeover)
 
 
 def is_global_by_rule(

@@ -19,6 +19,7 @@ from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition, is_distribution
 from peerd.derive.names.scope import Reach, read_reach
 from peerd.derive.names.segments import Segments
+from peerd.derive.names.sharing_advice import how_to_share, idle_namespace_labels, idle_service_labels
 from peerd.derive.problems import keyed, name_of
 from peerd.model.address import NamespacedHostname, ip_text
 from peerd.model.diagnostic import Diagnostic
@@ -85,8 +86,12 @@ class ScopedServices:
             engine.derive_many("scope diagnostics", scoped, problems),
             engine.derive_many("external name diagnostics", given.inputs.services, self._check_external_name),
             engine.derive_many("entry scope diagnostics", scoped_entries, problems),
+            engine.derive_many("namespace scope diagnostics", self._namespaces, self._check_namespace),
         )
         self.table = engine.union("scoped", scoped, scoped_entries)
+
+    def _check_namespace(self, ctx: Context, _key: str, namespace: NamespaceFacts) -> dict[str, Diagnostic]:
+        return keyed(idle_namespace_labels(namespace, self._mesh.of(ctx).config.service_scope_configs))
 
     def _check_external_name(self, ctx: Context, _key: str, service: Service) -> dict[str, Diagnostic]:
         if service.spec.type != "ExternalName":
@@ -108,7 +113,7 @@ class ScopedServices:
         exported = ctx.same(self._exports) is not None
         reach = read_reach(meta, namespace, rules, has_export=exported)
         requests_takeover = reach.takeover and read_reach(meta, None, rules).takeover
-        diagnostics: list[Diagnostic] = []
+        diagnostics = list(idle_service_labels(where, meta, namespace, rules, reach))
         if reach.takeover and service.spec.cluster_ip == "None" and not self._settings.mode.has_mirrors:
             host = info.service.hostname
             diagnostics.append(NameProblem.TakeoverHeadless(where, TAKEOVER.field, host, "cluster"))
@@ -125,10 +130,11 @@ class ScopedServices:
             reach = msgspec.structs.replace(reach, scope=None)
         export_to = read_list(where, meta)
         if export_to is not None and reach.scope is None and not reach.opted_out:
-            diagnostics.append(ExportProblem.ExportToNotGlobal(where, EXPORT_TO.field))
+            fix = how_to_share(self._settings.mode, diagnostics)
+            diagnostics.append(ExportProblem.ExportToNotGlobal(where, EXPORT_TO.field, fix))
         if reach.scope is None and not reach.takeover and not reach.opted_out and not diagnostics:
             return None
-        diagnostics += self._check_names(where, meta, namespace, reach)
+        diagnostics += self._check_names(where, meta, namespace, reach, tuple(diagnostics))
         definition = None
         aliases: tuple[str, ...] = ()
         if reach.scope is not None:
@@ -140,7 +146,7 @@ class ScopedServices:
                     )
                 )
                 distribution = ""
-            # With a solo.io label, the default is PreferNetwork, even for a local name. With a mesh rule,
+            # With a solo.io label, the default is PreferNetwork, even for an ordinary name. With a mesh rule,
             # there is no such default (D26).
             distribution = distribution or ("" if reach.by_rule else "PreferNetwork")
             definition = self._definition(
@@ -169,13 +175,18 @@ class ScopedServices:
         )
 
     def _check_names(
-        self, where: str, meta: ObjectMeta, namespace: NamespaceFacts | None, reach: Reach
+        self,
+        where: str,
+        meta: ObjectMeta,
+        namespace: NamespaceFacts | None,
+        reach: Reach,
+        found: Iterable[Diagnostic],
     ) -> Iterable[Diagnostic]:
-        """Report the names that a Service asks for in vain. Peers may still call its cluster-local name."""
+        """Report the names that a Service asks for in vain. Peers may still call its ordinary name."""
         if self._settings.global_names or reach.scope is None:
             return
         if not reach.takeover:
-            instead = "share it only by the label istio.io/global=true and call its cluster-local name"
+            instead = f"{how_to_share(self._settings.mode, found)}, and call its ordinary name"
             yield NameProblem.GlobalNamesOff(where, SCOPE.field, instead)
         if CLUSTER_NAMES.read(meta, namespace):
             yield NameProblem.GlobalNamesOff(where, CLUSTER_NAMES.field, "remove the annotation")
@@ -203,7 +214,8 @@ class ScopedServices:
         scope = read_reach(meta, None).scope
         diagnostics: list[Diagnostic] = []
         if SCOPE.name not in meta.labels:
-            diagnostics.append(ExportProblem.ExportToNotGlobal(where, EXPORT_TO.field))
+            fix = how_to_share(self._settings.mode, (), SERVICE_ENTRY)
+            diagnostics.append(ExportProblem.ExportToNotGlobal(where, EXPORT_TO.field, fix))
         namespace = ctx.get(self._namespaces, meta.namespace)
         tcp_ports = ((port.number, port.name) for port in entry.spec.ports if port.protocol.upper() != "UDP")
         ports = _federated_ports(info, tcp_ports)
@@ -225,7 +237,7 @@ class ScopedServices:
             )
         if definition is None:
             return ScopedService(info, Reach(), None, diagnostics=tuple(diagnostics)) if diagnostics else None
-        # A ServiceEntry is never taken over: only Services have local names.
+        # A ServiceEntry is never taken over: only Services have ordinary names.
         return ScopedService(
             info,
             Reach(scope),

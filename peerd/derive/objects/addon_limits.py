@@ -15,15 +15,17 @@ from peerd.derive.names.global_names import PREFER_REGION, GlobalName, global_lo
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.names.sharing_advice import how_to_share
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.calls import Calls
 from peerd.model.address import LoadBalancing, Mode
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, asks_alone_for_waypoint, dotted
 from peerd.model.key import Metadata
-from peerd.model.keys import DISTRIBUTION, INGRESS_USE_WAYPOINT, SCOPE, TAKEOVER
+from peerd.model.keys import DISTRIBUTION, INGRESS_USE_WAYPOINT, TAKEOVER
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
+from peerd.model.mode import RunMode
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.base import Problem
 from peerd.model.problems.names import NameProblem
@@ -115,21 +117,24 @@ class AddonLimits:
                 return problems
         if name is None or not self._has_global_names:
             return problems
+        return problems | keyed(self._of_global_name(ctx, scoped, name))
+
+    def _of_global_name(self, ctx: Context, scoped: ScopedService, name: GlobalName) -> Iterator[Diagnostic]:
         is_spread = name.distribution.lower() == "any" or any(self._are_near(ctx, scoped.info, name.key))
         field = self._takes_our_calls(ctx, name.key) or (DISTRIBUTION.field if is_spread else "")
-        return problems | keyed(
-            [AddonProblem.GlobalNameStaysHere(scoped.info.where, field, name.host)] if field else []
-        )
+        if not field:
+            return
+        fix = f"{how_to_share(RunMode.ADDON, scoped.diagnostics)}, and call its ordinary name"
+        if scoped.info.source != SERVICE:
+            fix = "share a Service instead, and call its ordinary name"
+        yield AddonProblem.GlobalNameStaysHere(scoped.info.where, field, name.host, fix)
 
     def _of_labels(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
-        """Report if only one of peerd and istiod would let the cluster-local name reach peers."""
-        info, is_global = scoped.info, self._scope.is_global(ctx, scoped.info)
-        if scoped.reach.takeover and not is_global:
-            yield AddonProblem.NotGlobalToIstiod(info.where, TAKEOVER.field, info.service.hostname)
-        elif is_global and scoped.definition and not scoped.reach.takeover:
-            metas = self._metadata(ctx, info)
-            if SCOPE.read(*metas) and not any(map(TAKEOVER.text, metas)) and not self._has_peers(ctx, info):
-                yield AddonProblem.ScopeOverridesGlobalLabel(info.where, SCOPE.field, info.service.hostname)
+        """Report a takeover that only peerd knows of."""
+        info = scoped.info
+        if scoped.reach.takeover and not self._scope.is_global(ctx, info):
+            fix = how_to_share(RunMode.ADDON, scoped.diagnostics)
+            yield AddonProblem.NotGlobalToIstiod(info.where, TAKEOVER.field, info.service.hostname, fix)
 
     def _of_local_name(self, ctx: Context, info: ServiceInfo) -> Iterator[Diagnostic]:
         host, mode = info.service.hostname, (info.service.load_balancing or LoadBalancing()).mode

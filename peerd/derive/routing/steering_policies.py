@@ -7,6 +7,7 @@ from operator import attrgetter
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.sharing_advice import how_to_share
 from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
@@ -41,6 +42,7 @@ class SteeringPolicies:
 
     def __init__(self, engine: Engine, given: GivenNames) -> None:
         self._cluster = given.settings.cluster_id
+        self._mode = given.settings.mode
         self._global_services = given.global_services
         # Few objects have the annotations. The filters keep the changes of all others away from the names.
         of_services = engine.derive(
@@ -162,7 +164,9 @@ class SteeringPolicies:
     def _check_service(self, ctx: Context, where: str, key: str, steering: Steering) -> Iterator[Diagnostic]:
         policies = ctx.find(self._by_service, key)
         if not policies:
-            yield SteeringProblem.SteeringNotGlobal(where, steering.field)
+            scoped = ctx.get(self._global_services.scoped, key)
+            fix = how_to_share(self._mode, scoped.diagnostics if scoped else (), where.partition("/")[0])
+            yield SteeringProblem.SteeringNotGlobal(where, steering.field, fix)
             return
         definitions = self._global_services.definitions
         serving = {each.cluster for policy in policies for each in ctx.find(definitions, policy.key)}

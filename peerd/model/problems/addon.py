@@ -8,9 +8,9 @@ class AddonProblem(Area):
 
     guide = "reference/modes.md"
 
-    NotGlobalToIstiod = Error[str](
+    NotGlobalToIstiod = Error[str, str](
         "{host} does not reach other clusters: istiod does not count this Service as global",
-        "label it istio.io/global=true, or let serviceScopeConfigs select it",
+        "{how_to_share}",
     )
     IstiodIgnoresPeers = Error[str](
         "calls do not reach other clusters, because of istiod's flags: {cause}",
@@ -58,27 +58,20 @@ class AddonProblem(Area):
     IstiosGatewayRuns = Warn[str](
         "Pods do not reach the global names of namespace {namespace} in other networks: what peerd needs for"
         " that would end all open connections through Istio's own east-west gateway",
-        "call the cluster-local names, or delete that gateway once no remote secret is left",
+        "call the ordinary names, or delete that gateway once no remote secret is left",
     )
     NoGlobalScope = Error[str](
         "Pods do not reach the global names of namespace {namespace} in other networks: no rule of istiod"
         " can make a Service there global",
         "add a rule with the scope GLOBAL for Services with the label istio.io/global=true",
     )
-    GlobalNameStaysHere = Warn[str](
+    GlobalNameStaysHere = Warn[str, str](
         "calls to {host} stay in this cluster while it has ready Pods, whatever this field says",
-        "label the Service istio.io/global=true in place of solo.io/service-scope, and call its"
-        " cluster-local name",
+        "{fix}",
     )
     PortNotInAllPeers = Warn[str, str](
         "calls to {host} may fail on port {ports}, which only some peers have",
         "give the Service the same ports in all clusters",
-    )
-    ScopeOverridesGlobalLabel = Warn[str](
-        "{host} does not reach other clusters: solo.io/service-scope wins over istio.io/global, and gives"
-        " only a global name",
-        "remove solo.io/service-scope from the Service and its Namespace, or label the Service"
-        " solo.io/service-takeover=true",
     )
     DistributionIgnored = Warn[str, str](
         "calls to {host} spread over all clusters: istiod does not know {distribution}",
@@ -95,7 +88,8 @@ class AddonProblem(Area):
     )
     WaypointsInSeries = Warn[str](
         "requests from {clusters} pass a waypoint there and ours, so routes run twice",
-        "give both waypoints the same name and policies, keep all Pods in ambient, and link with --pin",
+        "check that both waypoints have the same name and policies, that all Pods are in ambient, and that"
+        " the links are pinned, as `peerd join` does",
     )
     WaypointTakenForCaller = Error[str](
         "requests from {clusters} pass a waypoint there, which our policies take for the caller",
@@ -107,7 +101,7 @@ class AddonProblem(Area):
     )
     BackendStaysHere = Warn[str, str](
         "{route} leads to {backend}, which cannot fail over to another cluster",
-        "label that Service istio.io/global=true, here and in the other clusters",
+        "that Service needs istio.io/global=true here and in another cluster; add it where it is missing",
     )
     RouteHasNoEndpoint = Error[str, str](
         "{route} leads to {backend}, which has no ready Pod here and gets none of other clusters",

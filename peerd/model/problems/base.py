@@ -52,7 +52,7 @@ class Problem(Generic[*Arguments]):
 
 
 class Error(Problem[*Arguments]):
-    """Calls fail, or peerd ignores the object or a part of it. `peerd multicluster check` fails."""
+    """Calls fail, or peerd ignores the object or a part of it. `peerd check` fails."""
 
     severity = Level.ERROR
 

@@ -3,7 +3,7 @@
 from peerd.model.keys import BRIDGE, EXPORT_TO, IMPORTERS, USE_WAYPOINT
 from peerd.model.problems.base import Area, Error, Warn
 
-CHECK = "run `peerd multicluster check`"
+CHECK = "run `peerd check`"
 
 
 class CallProblem(Area):
@@ -89,7 +89,7 @@ class CallProblem(Area):
 
     TestCallFailed = Error[object, str, str, str](
         "{call}: {what_happened}",
-        "Run `peerd multicluster check`, and read the logs of the ztunnels in {source} and of the gateway and"
+        "Run `peerd check`, and read the logs of the ztunnels in {source} and of the gateway and"
         " the ztunnels in {target}.",
     )
     LargeTransferFailed = Error[object, str](

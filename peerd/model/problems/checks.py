@@ -1,4 +1,4 @@
-"""Problems that only `peerd multicluster check` finds. Where it can, it makes the fix a whole command."""
+"""Problems that only `peerd check` finds. Where it can, it makes the fix a whole command."""
 
 from peerd.model.problems.base import Area, Error, Warn
 
@@ -6,7 +6,7 @@ CHECKS_PAGE = "docs/reference/checks.md"
 
 
 class CheckProblem(Area):
-    """Found by `peerd multicluster check`."""
+    """Found by `peerd check`."""
 
     guide = "reference/checks.md"
 
@@ -45,7 +45,7 @@ class CheckProblem(Area):
     )
     PeerHasBrokenLinks = Warn[str, int, str, str](
         "{peer}: {count} broken links, such as the link to {cluster} ({state})",
-        "run `peerd multicluster check` for cluster {peer}",
+        "run `peerd check` for cluster {peer}",
     )
     NoAddressToDial = Error[str, str]("no address of {peer}'s gateway is known", "{command}")
     AllDialsFail = Error[str, str, str, str]("{peer}'s {program} does not answer at {addresses}", "{fix}")

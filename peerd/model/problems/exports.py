@@ -16,7 +16,7 @@ class ReachProblem(Area):
     # From the worst to the mildest. No text has a count or names a Pod, so none changes in a rollout.
     WaypointByAddress = Error[str](
         "other clusters cannot reach it: waypoint {waypoint} accepts calls by address only",
-        "run peerd with --mode=split, or remove the label",
+        "run peerd with --mode=addon or --mode=split, or remove the label",
         "Waypoint",
     )
     WaypointDown = Error[str](
@@ -80,7 +80,7 @@ class ReachProblem(Area):
     )
     MachineWithoutZtunnel = Error[str, str](
         "the machines behind WorkloadEntry {names} run no ztunnel: other clusters do not reach them",
-        "connect them with `peerd machine`, or {add_a_waypoint}",
+        "{fix}",
         "OutsideMesh",
     )
     AddressWithoutZtunnel = Error[str, str](
@@ -90,7 +90,7 @@ class ReachProblem(Area):
     )
     Sidecars = Error[str, str, str](
         "Pods of {owners} have a sidecar: {effect}",
-        "use ambient, or {add_a_waypoint}, or list the callers in the annotation peering.peerd.io/bridge",
+        "use ambient, or {add_a_waypoint_or_a_bridge}",
     )
     OtherNetwork = Error[str](
         "its endpoints in network {networks} are not offered to other clusters",
@@ -136,8 +136,7 @@ class ExportProblem(Area):
     )
     ClusterNotLinked = Error[str](
         "left out, because no link has this cluster id: {clusters}",
-        "correct it, or run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the"
-        " annotation peering.peerd.io/importers of the system Namespace",
+        f"correct it, or add that cluster with `peerd join`; without `join`, {_PIN}",
     )
     ClusterNotPinned = Error[str]("left out, because you have not pinned their CA: {clusters}", _PIN)
     ClusterSharesCa = Error[str](
@@ -160,9 +159,7 @@ class ExportProblem(Area):
         "the gateway's port for sidecars sees no certificate, so every cluster can call through it",
         "remove the gateway's TLS listener, or protect the sidecars with AuthorizationPolicies",
     )
-    BridgeNotGlobal = Error[()](
-        "the bridge is closed: the Service is not global", "add the label solo.io/service-scope=global"
-    )
+    BridgeNotGlobal = Error[str]("the bridge is closed: the Service is not global", "{how_to_share}")
     BridgeWithExportTo = Error[()](
         "the bridge is closed: it cannot enforce peering.peerd.io/export-to",
         "remove one of the two annotations",
@@ -184,12 +181,17 @@ class ExportProblem(Area):
         "the bridge is closed: istiod configures an east-west gateway",
         "use only gateways of class istio-eastwest",
     )
+    BridgeSkipsNames = Warn[()](
+        "the names of one cluster or Pod have no bridge, so sidecars and ambient Pods do not call each other"
+        " by them",
+        "let such callers use the name of the whole Service, or move the sidecars to ambient",
+    )
     ExportToBypassed = Warn[str, str](
         "is not enforced: more clusters get {services}, and can call this service through the {part} that"
         " they share with it",
         "export them to the same clusters, or give this service its own {part}",
     )
-    ExportToNotGlobal = Warn[()](
+    ExportToNotGlobal = Warn[str](
         "only restricts a global service, and this one is not global",
-        "add the label solo.io/service-scope=global",
+        "{how_to_share}",
     )

@@ -18,7 +18,7 @@ class IstiodProblem(Area):
     )
     UnreadyPodsSkipped = Warn[str, str](
         "{callers} in this cluster reach only its ready Pods by {host}",
-        "let them call the cluster-local name; other clusters reach all Pods",
+        "let them call the ordinary name; other clusters reach all Pods",
     )
     WaypointSkipsUnreadyPods = Warn[str](
         "its waypoint passes calls to {host} only to ready Pods",
@@ -30,11 +30,12 @@ class IstiodProblem(Area):
     )
     SidecarsStayInNetwork = Warn[()](
         "its Pods with a sidecar reach global names in this network only",
-        "move Pods that call other clusters to ambient, or run peerd with --mode=split",
+        "move Pods that call other clusters to ambient, or run peerd with --mode=addon",
     )
     SidecarsNeedBridge = Warn[()](
         "its Pods with a sidecar do not reach all global services of other clusters",
-        "move the callers to ambient, or annotate the called Services with peering.peerd.io/bridge",
+        "move the callers to ambient, or annotate the called Services with peering.peerd.io/bridge, which"
+        " works within one trust domain",
     )
     SidecarsNeedGatewayIp = Warn[str](
         "sidecars cannot call sidecars in cluster {cluster}: istiod needs an IP address for its gateway",
@@ -54,14 +55,14 @@ class IstiodProblem(Area):
     )
     IngressCannotUseWaypoint = Warn[str](
         "ingress gateways cannot call {host}: istiod gives them no address to ask for",
-        'route them to the Service itself, or write "false" if they may skip the waypoint',
+        'a route to the Service itself works; for this name, write "false" if they may skip the waypoint',
     )
     DistributionUnknownToIstiod = Warn[str](
         "for the global name, istiod takes {distribution} as PreferClose", "write PreferClose"
     )
     NodeLocalOnlyPreferred = Warn[()](
         "a ServiceEntry has no such field: the global name only prefers endpoints on the same node",
-        "use the local name to stay on the node",
+        "use the ordinary name to stay on the node",
     )
     GlobalNameHidden = Warn[str, str, str, str](
         "{callers} can call {host}: istiod's mesh configuration sets visibility {visibility}",
@@ -73,12 +74,12 @@ class IstiodProblem(Area):
     )
     NameOnlyForPeers = Warn[str](
         "{names}: only other clusters reach it, because istiod cannot tell its endpoints from those of peers",
-        "call the cluster-local name in this cluster, or run peerd with --mode=split",
+        "call the ordinary name in this cluster, or run peerd with --mode=split",
     )
     NameNotForEnvoys = Warn[str](
         "{names}: this cluster's waypoints, ingress gateways and sidecars do not reach it, because istiod"
         " serves them",
-        "let them call the cluster-local name; all other callers reach it",
+        "let them call the ordinary name; all other callers reach it",
     )
     WaypointsNeedSplit = Warn[str](
         "calls do not reach the services of cluster {cluster} that have a waypoint: they need its"

@@ -1,6 +1,7 @@
 """Problems of the Gateways that connect clusters."""
 
 from peerd.model.problems.base import Area, Error, Warn
+from peerd.model.problems.paths import EXPOSE
 
 
 class LinkProblem(Area):
@@ -66,7 +67,7 @@ class LinkProblem(Area):
     WaypointsNeedGateway = Warn[str](
         "calls do not reach the services of cluster {cluster} that have a waypoint: they need its"
         " east-west gateway, even within one network",
-        "run an east-west gateway in {cluster} (peerd multicluster expose), or remove the waypoints",
+        f"run an east-west gateway in {{cluster}} ({EXPOSE}), or remove the waypoints",
     )
     NetworksUnnamed = Warn[str](
         "neither this cluster nor {cluster} has a network name, so peerd does not know whether the Pods"
@@ -89,12 +90,10 @@ class PeerProblem(Area):
 
     guide = "reference/status.md#states-of-a-peer"
 
-    PeerUnreachable = Error[str](
-        "{error}", "`peerd multicluster check` says which step of a connection fails"
-    )
+    PeerUnreachable = Error[str]("{error}", "`peerd check` says which step of a connection fails")
     PeerStale = Error[str](
         "three heartbeats are missing; imported services stay{last_error}",
-        "`peerd multicluster check` says which step of a connection fails",
+        "`peerd check` says which step of a connection fails",
     )
     PeerExpired = Error[str](
         "silent for longer than the Gateway's expiry time{last_error}",

@@ -35,7 +35,7 @@ class NameProblem(Area):
         "use a host name that no template of the Segment makes",
     )
     TakeoverOtherDomain = Error[str, str, str](
-        "in cluster {cluster} its local name is {local_host}, in another cluster domain",
+        "in cluster {cluster} its ordinary name is {local_host}, in another cluster domain",
         "use {global_host} to reach that cluster; both clusters need global names on",
     )
     ExternalNameNotGlobal = Error[()](
@@ -49,7 +49,7 @@ class NameProblem(Area):
     )
     NoTcpPort = Error[()](
         "has no TCP port, but other clusters can only be reached by TCP",
-        "add one, or write solo.io/service-scope=cluster",
+        "add a TCP port, or keep it local with solo.io/service-scope=cluster",
     )
     DistributionUnknown = Warn[str, str](
         "unknown {value!r}; the global name uses PreferNetwork", "write one of {values}"
@@ -162,8 +162,8 @@ class ServiceExportProblem(Area):
     NotCopiedToImports = Warn[()]("is not copied to ServiceImports", "remove it")
     ExportWithoutGlobalNames = Error[()](
         "this cluster has global names off, so it has no ServiceImports and no names in clusterset.local",
-        "label the Service istio.io/global=true and call its cluster-local name, or let an operator set"
-        " global-names=on",
+        "call the ordinary name, which spans clusters with istio.io/global=true and needs no"
+        " ServiceExport, or let an operator set global-names=on",
         "Failed",
     )
     ExportOverruled = Error[()](

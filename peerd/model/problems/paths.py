@@ -3,6 +3,9 @@
 from peerd.model.problems.base import Area, Error, Warn
 from peerd.model.routing import WORKLOADS_FIX
 
+EXPOSE = "`peerd join` or `peerd multicluster expose`"
+"""The commands that create a gateway. Which of them set up a peer is not known here."""
+
 
 class PathProblem(Area):
     """Paths to the endpoints of peers."""
@@ -11,7 +14,7 @@ class PathProblem(Area):
 
     PeerGatewayUnknown = Warn[str](
         "no address of its east-west gateway is known{details}",
-        "`peerd multicluster check --only data` prints the command that links it again",
+        "`peerd check --only data` prints the command that links it again",
     )
     PeerRecovering = Warn[str](
         "it answers again{details}", "wait: it gets its calls back when it has been stable"
@@ -27,10 +30,10 @@ class PathProblem(Area):
     )
     PeerGatewayNeeded = Error[str](
         "some of its services need an east-west gateway that works{details}",
-        "run `peerd multicluster expose` there, or look at its gateway, load balancer and firewalls",
+        f"look at its gateway, load balancer and firewalls; if it has no gateway, run {EXPOSE} there",
     )
     PeerDistrustsUs = Error[str](
-        "it would refuse our certificates{details}", "see `peerd multicluster check --only trust`"
+        "it would refuse our certificates{details}", "see `peerd check --only trust`"
     )
     PeerAwaitsRenewal = Warn[str](
         "not all proxies have the new trust domain or root yet{details}", PeerDistrustsUs.fix

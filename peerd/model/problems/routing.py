@@ -33,13 +33,13 @@ class SteeringProblem(Area):
         "{cluster} gets all calls, not {weight}%, because no other cluster has a weight",
         "give the other clusters their weights, or write {cluster}=100",
     )
-    SteeringNotGlobal = Warn[()](
+    SteeringNotGlobal = Warn[str](
         "has no effect, because no cluster has made this service global",
-        "label it solo.io/service-scope=global",
+        "{how_to_share}",
     )
     WeightWithoutService = Warn[str](
         "the service is not global in {clusters}, so other clusters get more",
-        "make the Service global there, and let its export-to name us; or remove the weight",
+        "check that the Service is global there, and that its export-to names us; or remove the weight",
     )
     SteeringStaysOnNode = Warn[()](
         "has no effect: internalTrafficPolicy keeps calls on the node", "remove one of the two"

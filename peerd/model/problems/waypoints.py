@@ -15,7 +15,7 @@ class ClosedProblem(Area):
         "add to the list spec.targetRefs of each: {references}" + _RESTORE,
     )
     RuleMissesName = Error[str, str, str, str](
-        "{hosts} is closed, because {policy} refuses requests only by the cluster-local name",
+        "{hosts} is closed, because {policy} refuses requests only by the ordinary name",
         "add to its {path}: {values}" + _RESTORE,
     )
     NameSkipsPodWaypoint = Error[str, str](
@@ -32,7 +32,7 @@ class ClosedProblem(Area):
         "let peerd's ClusterRole list and watch it" + _RESTORE,
     )
     AddedNameClosed = Warn[str, str](
-        "the cluster-local name spans clusters, but {problem}",
+        "the ordinary name spans clusters, but {problem}",
         "if you need that name too, {fix}",
     )
     PolicyMissesCallers = Error[str, str, str](
@@ -48,12 +48,12 @@ class WaypointProblem(Area):
     guide = "apps/waypoints.md"
 
     AllowMissesName = Warn[str, str, str, str](
-        "{hosts} refuses requests that {policy} allows by the cluster-local name",
+        "{hosts} refuses requests that {policy} allows by the ordinary name",
         "add to its {path}: {values}",
     )
     RouteMissesName = Warn[str, str, str](
         "calls to {host} do not get {objects}",
-        "{change}; or call the cluster-local name, with the scope global-only",
+        "{change}; or call the ordinary name, which spans clusters with istio.io/global=true",
     )
     WaypointsCouldLoop = Warn[str, str](
         "while its Pods here are ready, {host} does not lead to other clusters' waypoints: because"
@@ -84,7 +84,8 @@ class WaypointProblem(Area):
     )
     WaypointDoesNotSpread = Warn[str](
         "no request goes to {clusters} while a Pod is ready here, because our waypoint may not pass theirs",
-        "give both waypoints the same name and policies, and pin the links (docs/apps/waypoints.md)",
+        "check that both waypoints have the same name and policies, and that the links are pinned"
+        " (docs/apps/waypoints.md)",
     )
     IngressKeepsCallsHere = Warn[()](
         "requests stay with ready Pods here, because an ingress gateway skips our waypoint but would"

@@ -11,7 +11,7 @@ from peerd.model.changes import IstiodChange, UptakeChange
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode
 from peerd.model.routing import Affected, Probed, ProbedAddress
-from peerd.publish.service_conditions import FEDERATED, ROUTED, service_conditions
+from peerd.publish.service_conditions import ROUTED, service_conditions
 from peerd.publish.steady_names import SteadyNames
 from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import UNSAFE
@@ -99,17 +99,6 @@ def test_a_short_gap_between_two_pods_is_not_shown():
         steady.update("name", mesh.east.federation[f"shop/{ORDINARY}"], now=0)
         assert steady.shown["name"].here
     assert [name.here for name in steady.release(now=60)] == [False]
-
-
-@pytest.mark.provokes("ScopeOverridesGlobalLabel")
-def test_the_advice_about_labels_leads_to_a_name_that_works():
-    mesh = mesh_of(ours({}))
-    assert "istio.io/global=true" in status(mesh, FEDERATED).message
-    mesh.east.apply([ours(BY_RULE | GLOBAL)])
-    assert "ScopeOverridesGlobalLabel" in mesh.east.codes(SERVICE)
-    mesh.east.apply([ours(BY_RULE | GLOBAL | {"solo.io/service-takeover": "true"})])
-    assert "ScopeOverridesGlobalLabel" not in mesh.east.codes(SERVICE)
-    assert "west" in mesh.percent()
 
 
 @pytest.mark.provokes("DistributionIgnored")

@@ -14,7 +14,7 @@ from tests.unit.derive.sidecars import AMBIENT, GATEWAY, SIDECAR, USES_WAYPOINT,
 pytestmark = pytest.mark.parametrize(
     "mode", [RunMode.ADDON, RunMode.STANDALONE, RunMode.SPLIT, RunMode.BESIDE]
 )
-HOST = "old.shop.mesh.internal"
+HOST, OLD = "old.shop.mesh.internal", "Service/shop/old"
 
 
 def exporter(mode, notes, *objects, labels=GLOBAL, **settings):
@@ -34,6 +34,8 @@ def test_a_restricted_export_has_no_bridge_and_no_port_for_sidecars(mode):
     west = exporter(mode, {BRIDGE.name: "*", EXPORT_TO.name: "east"}, SIDECAR)
     assert not west.gateway_bridges
     assert not west.exports["shop/old"].sidecars
+    assert {"BridgeWithExportTo", "Sidecars"} <= set(west.codes(OLD))
+    assert not any(BRIDGE.name in problem.fix for problem in west.problems(OLD))
 
 
 def test_the_gateway_admits_only_the_chosen_cluster(mode):
@@ -45,10 +47,13 @@ def test_a_waypoint_takes_away_the_name_of_a_cluster(mode):
     for labels, exists in ((GLOBAL, True), (GLOBAL | USES_WAYPOINT, False)):
         west = exporter(mode, {CLUSTER_NAMES.name: "true"}, AMBIENT, waypoint(), labels=labels)
         assert (f"west.{HOST}:80" in west.gateway_clusters) == exists
+        assert ("NameBypassesWaypoint" in west.codes(OLD)) != exists
 
 
+@pytest.mark.provokes("BridgeSkipsNames")
 def test_only_the_whole_service_has_a_bridge(mode):
     west = exporter(mode, {CLUSTER_NAMES.name: "true", BRIDGE.name: "*"}, SIDECAR)
+    assert "BridgeSkipsNames" in west.codes(OLD)
     for host, is_bridged in ((HOST, True), (f"west.{HOST}", False)):
         assert (
             bool(west.gateway_endpoints[west.gateway_clusters[f"{host}:80"].endpoints].bridge) == is_bridged

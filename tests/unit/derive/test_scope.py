@@ -38,11 +38,12 @@ def reach(own, inherited, rules):
         ({TAKEOVER: "no"}, {SCOPE: "global", TAKEOVER: "true"}, Reach(GLOBAL)),
         ({"istio.io/global": "true"}, {}, Reach(GLOBAL, takeover=True, by_rule=True)),
         ({"istio.io/global": "true", SCOPE: "cluster"}, {}, LOCAL_ONLY),
-        ({"istio.io/global": "true", SCOPE: "global"}, {}, Reach(GLOBAL)),
+        ({"istio.io/global": "true", SCOPE: "global"}, {}, Reach(GLOBAL, takeover=True)),
+        ({"istio.io/global": "true"}, {SCOPE: "segment"}, Reach(FederationScope.SEGMENT, takeover=True)),
         ({"istio.io/global": "false"}, {}, Reach()),
     ],
 )
-def test_the_service_wins_over_the_namespace_and_both_over_rules(own, inherited, expected):
+def test_the_service_wins_over_the_namespace_and_a_rule_widens_no_scope(own, inherited, expected):
     assert reach(own, inherited, MeshConfig().service_scope_configs) == expected
 
 

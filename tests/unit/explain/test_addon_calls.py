@@ -54,16 +54,9 @@ def test_it_names_the_clusters_that_answer(east, host, clusters, networks):
     assert answering(mesh_of(east, networks=networks).explain(host)) == clusters
 
 
-@pytest.mark.parametrize(
-    ("code", "east"),
-    [
-        ("NotGlobalToIstiod", [service("reviews", {"solo.io/service-scope": "global-only"})]),
-        ("ScopeOverridesGlobalLabel", [service("reviews", BY_RULE | {"solo.io/service-scope": "global"})]),
-    ],
-)
-def test_it_names_what_keeps_a_peer_out_of_a_service(code, east):
-    mesh = mesh_of(east)
-    assert mesh.explain(ORDINARY).decisive.code == code
+def test_it_names_what_keeps_a_peer_out_of_a_service():
+    mesh = mesh_of([service("reviews", {"solo.io/service-scope": "global-only"})])
+    assert mesh.explain(ORDINARY).decisive.code == "NotGlobalToIstiod"
     assert answering(mesh.explain(HOST)) == {"west"}
 
 

@@ -60,7 +60,7 @@ IN_WEST = {
     "no label": (
         [service("reviews"), server()],
         "failed name east",
-        "reviews in west is not global; give it the label",
+        "reviews in west is not global; label it istio.io/global=true",
     ),
     "annotation": (
         [service("reviews", annotations=GLOBAL), server()],

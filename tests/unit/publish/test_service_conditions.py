@@ -62,7 +62,7 @@ def test_a_service_that_only_others_export_says_how_to_join():
     assert set(by_type) == {FEDERATED, DETAILS, ROUTED}
     state, message = by_type[FEDERATED]
     assert state == "False, NotExported"
-    assert "solo.io/service-scope=global" in message
+    assert "istio.io/global=true" in message
     state, message = conditions(name("west", own=False), external=True)[FEDERATED]
     assert state == "False, NotExported"
     assert message.endswith("is served by clusters west; an ExternalName Service has no endpoints to share")

@@ -44,4 +44,4 @@ start:
         ports: '80'
     told:
       Service/shop/reviews:
-      - in cluster west its local name is reviews.shop.svc.west.local, in another cluster domain
+      - in cluster west its ordinary name is reviews.shop.svc.west.local, in another cluster domain

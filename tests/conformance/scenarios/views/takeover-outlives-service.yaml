@@ -127,10 +127,6 @@ it asks once more, and is deleted:
         capacity: 1 in east
         identities:
         - spiffe://cluster.local/ns/shop/sa/reviews
-    told:
-      Service/shop/reviews:
-      - 'Conflict: reviews.shop.mesh.internal has no distribution in cluster east (the oldest definition), but PreferNetwork
-        in cluster west'
 deleted:
   east:
     services:

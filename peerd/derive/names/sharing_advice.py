@@ -1,0 +1,81 @@
+"""Sharing labels that do nothing, and the next step towards sharing a service."""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from peerd.derive.local.mesh import NamespaceFacts
+from peerd.derive.local.services import SERVICE
+from peerd.derive.names.istiod_scope import matching_labels
+from peerd.derive.names.scope import Reach, is_global_by_rule, sharing_label
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.key import KEYS, Metadata
+from peerd.model.keys import ISTIO_GLOBAL, SCOPE, TAKEOVER
+from peerd.model.mesh import ScopeRule
+from peerd.model.mode import RunMode
+from peerd.model.problems.keys import LabelProblem
+from peerd.model.problems.names import NameProblem
+
+_FIELD = KEYS[ISTIO_GLOBAL].field
+_OBSTACLES = {
+    LabelProblem.ScopeOverridesGlobalLabel.code,
+    LabelProblem.TakeoverOverridesGlobalLabel.code,
+    LabelProblem.GlobalLabelNotSelected.code,
+    NameProblem.ExternalNameNotGlobal.code,
+    NameProblem.NoTcpPort.code,
+    NameProblem.ResolutionNone.code,
+    NameProblem.SystemNamespaceNotShared.code,
+}
+
+
+def label_obstacle(problems: Iterable[Diagnostic]) -> Diagnostic | None:
+    """Return the one of a service's *problems* that keeps its sharing label from working."""
+    return min((problem for problem in problems if problem.code in _OBSTACLES), default=None)
+
+
+def how_to_share(mode: RunMode, problems: Iterable[Diagnostic], kind: str = SERVICE) -> str:
+    """Return the next step towards sharing a service. Its *problems* tell if it has the label already."""
+    if obstacle := label_obstacle(problems):
+        return obstacle.fix
+    return f"label it {sharing_label(mode)}" if kind == SERVICE else f"label it {SCOPE}=global"
+
+
+def idle_service_labels(
+    where: str, service: Metadata, namespace: Metadata | None, rules: Sequence[ScopeRule], reach: Reach
+) -> Iterator[Diagnostic]:
+    """Report the Service's own labels that do not show in its *reach*."""
+    label, takeover = service.labels.get(ISTIO_GLOBAL), TAKEOVER.text(service)
+    inherited = {} if namespace is None else namespace.labels
+    if reach.opted_out:
+        if "true" in {label, takeover}:
+            mistake = SCOPE.closing_mistake(service)
+            yield LabelProblem.ScopeOverridesGlobalLabel(
+                where,
+                _FIELD if label == "true" else TAKEOVER.field,
+                "Service" if SCOPE.read(service) else "Namespace",
+                f"correct {mistake.field}" if mistake else f"label the Service {SCOPE}=global",
+            )
+    elif label == "true" and not is_global_by_rule(service.labels, inherited, rules):
+        wanted = matching_labels(
+            rule.services_selector
+            for rule in rules
+            if rule.scope == "GLOBAL" and rule.namespace_selector.matches(inherited)
+        )
+        missing = " ".join(f"{key}={text}" for key, text in wanted or () if service.labels.get(key) != text)
+        fix = f"label it {missing}" if missing else "let an operator add a rule that selects it"
+        yield LabelProblem.GlobalLabelNotSelected(where, _FIELD, fix)
+    elif label == "true" and not reach.takeover:
+        owner = "Service" if TAKEOVER.name in service.labels else "Namespace"
+        yield LabelProblem.TakeoverOverridesGlobalLabel(where, _FIELD, owner)
+    elif label == "false" and reach.scope is not None and not SCOPE.read(service):
+        yield LabelProblem.SharedDespiteLabel(where, _FIELD)
+    elif takeover == "false" and reach.takeover:
+        # With the label's own field, the condition Takeover would say "Refused".
+        yield LabelProblem.TakeoverDespiteLabel(where, "metadata.labels")
+
+
+def idle_namespace_labels(namespace: NamespaceFacts, rules: Sequence[ScopeRule]) -> Iterator[Diagnostic]:
+    """Report Istio's label on a Namespace, unless a rule of the mesh looks for it there."""
+    without = {key: text for key, text in namespace.labels.items() if key != ISTIO_GLOBAL}
+    selectors = (rule.namespace_selector for rule in rules)
+    is_read = any(selector.matches(namespace.labels) != selector.matches(without) for selector in selectors)
+    if ISTIO_GLOBAL in namespace.labels and not is_read:
+        yield LabelProblem.GlobalLabelOnNamespace(f"Namespace/{namespace.name}", _FIELD)
