@@ -57,11 +57,19 @@ def passes_waypoint(caller: Caller, service: Service, home: View, far: View) -> 
     """Whether the gateway of *far* lets the *caller* go past the waypoint of its *service*."""
     in_series = (each for each in _problems(service, far) if each.code in _IN_SERIES)
     pods = (pod for address in far.records.waypoints(service) for pod in waypoint.pods(far, None, address))
-    return (
+    return passes_dead_waypoint(home, far) or (
         far.served.mode.has_mirrors
         and any(share.cluster == home.cluster for share in far.served.shares)
         and all(home.cluster not in each.clusters for each in in_series)
         and any(caller.identity == identity_of(pod) for pod in pods)
+    )
+
+
+def passes_dead_waypoint(view: View, far: View) -> bool:
+    """Whether the waypoint of *view* calls the Pods of *far*, whose own waypoint is down."""
+    return any(
+        share.cluster == far.cluster and share.called and share.reason == Reason.PAST_WAYPOINT
+        for share in view.served.shares
     )
 
 

@@ -17,6 +17,7 @@ class Protection(Record, frozen=True):
     spreads: bool = False  # while it has ready Pods, its waypoint calls other waypoints only by their grants
     grants: tuple[int, ...] = ()  # the waypoints of peers that go straight to its Pods, sorted
     restricted: bool = False  # only chosen clusters may call; set only together with `spreads`
+    only_by_grant: bool = False  # its waypoint is down, but the `grants` still lead to ready Pods
 
 
 UNPROTECTED = Protection()

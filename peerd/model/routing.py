@@ -20,7 +20,7 @@ class Health(IntEnum):
 
     GOOD = 0  # it answers, or nothing is known against it
     RECOVERING = 1  # it answers again, but not for long enough
-    STALE = 2  # --probe-failover is off, and the peer's control plane is silent
+    STALE = 2  # no probe judges it, and the peer's control plane is silent or its waypoint is down
     FAILING = 3
     NO_ADDRESS = 4
 
@@ -79,6 +79,7 @@ class Reason(StrEnum):
     WORKLOADS_UNREACHABLE = "workloads-unreachable"
     NO_GATEWAY = "no-gateway"
     WAYPOINT_DOWN = "waypoint-down"
+    PAST_WAYPOINT = "past-waypoint"
     NO_WAYPOINT = "no-waypoint"
     UNTRUSTED = "untrusted"
     RENEWING = "renewing"
@@ -119,6 +120,7 @@ _TEXTS = {
     Reason.WORKLOADS_UNREACHABLE: "has no Pod behind its gateway that answers for this service",
     Reason.NO_GATEWAY: "has no known east-west gateway",
     Reason.WAYPOINT_DOWN: "has a waypoint without a ready Pod",
+    Reason.PAST_WAYPOINT: "has a waypoint without a ready Pod, so only our waypoint reaches its Pods",
     Reason.NO_WAYPOINT: "has no waypoint that could replace ours",
     Reason.UNTRUSTED: "has a trust domain or root that is not listed on both sides",
     Reason.RENEWING: "has a new trust domain or root, which not all proxies have yet",
@@ -149,7 +151,7 @@ _BROKEN = REFUSALS | {
     Reason.WAYPOINT_DOWN,
 }
 _IDLE = (Reason.NO_ENDPOINTS, Reason.FARTHER)
-_AVOIDED = _BROKEN | {Reason.RECOVERING, Reason.STALE, Reason.PARTLY_TAKEN}
+_AVOIDED = _BROKEN | {Reason.RECOVERING, Reason.STALE, Reason.PARTLY_TAKEN, Reason.PAST_WAYPOINT}
 
 
 class Effect(StrEnum):

@@ -11,6 +11,8 @@ the gateway refuses those steps alone. That rule holds before and after a grant,
 
 A waypoint that comes through a local hop is judged in the same way: that cluster's gateway names it. Our own
 waypoint comes back through our hop when a peer fails, and passes too.
+
+Grants last while our waypoint is down. A peer's waypoint that stands in for it may have no other Pods.
 """
 
 from collections.abc import Iterable, Iterator
@@ -44,13 +46,15 @@ class _Passage(Record, frozen=True):
     problems: dict[str, Diagnostic]
     grants: dict[str, tuple[int, ...]]  # by `<namespace>/<name>`
     returns: dict[str, bool]  # likewise
+    last_callers: dict[str, frozenset[str]]  # likewise
 
 
 class PastWaypoints:
     """Envoy clusters and endpoints, by name, for the services that have a waypoint here and in a peer.
 
     *hop* has a record while we have a local hop. Then a waypoint here is enough, and `returns` has the
-    services whose own waypoint may pass.
+    services whose own waypoint may pass. `last_callers` has the services whose waypoint is down, each with
+    the links whose waypoints still reach its Pods.
     """
 
     def __init__(
@@ -59,6 +63,7 @@ class PastWaypoints:
         self._mesh = given.mesh
         self._cluster = given.settings.cluster_id
         self._names = names = given.global_services
+        self._announces = given.settings.sends_digests
         self._exports = exports
         self._info = given.info.table
         self._imports = engine.index("imports behind a waypoint", names.imports, _if_behind_waypoint)
@@ -76,19 +81,30 @@ class PastWaypoints:
         self.diagnostics = engine.derive_many("waypoints in series", table, lambda _c, _k, way: way.problems)
         self._grants = engine.derive_many("grants to waypoints", table, lambda _c, _k, way: way.grants)
         self.returns = engine.derive_many("ways back from the hop", table, lambda _c, _k, way: way.returns)
+        self.last_callers = engine.derive_many(
+            "ways past dead waypoints", table, lambda _c, _k, way: way.last_callers
+        )
 
     def add_to(
         self, engine: Engine, offers: Collection[str, FederatedService]
     ) -> Collection[str, FederatedService]:
         """Return *offers* with their grants."""
-        return engine.derive("offers with grants", offers, self._offer, joined=(self._grants,))
+        return engine.derive(
+            "offers with grants", offers, self._offer, joined=(self._grants, self.last_callers)
+        )
 
     def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
         if not offer.waypoint:
             return offer
         audience = offer.audience or ctx.get(self._exports.audiences.importers, ONLY)
         grants = ctx.same(self._grants) or ()
-        told = replace(offer.protection, spreads=True, grants=grants, restricted=audience is not None)
+        told = replace(
+            offer.protection,
+            spreads=True,
+            grants=grants,
+            restricted=audience is not None,
+            only_by_grant=ctx.same(self.last_callers) is not None,
+        )
         return replace(offer, protection=told)
 
     def _own_gateway(self, ctx: Context, _key: str, _links: object) -> str | None:
@@ -108,7 +124,7 @@ class PastWaypoints:
             for each in ctx.find(self._imports, export.resource_name)
             if export.audience is None or each.origin.cluster in export.audience.names
         ]
-        waypoints = self._exports.waypoint_identities(ctx, scoped.info)
+        waypoints = self._exports.announced_waypoints(ctx, scoped)
         own = ctx.get(self._names.protections.table, key)
         digest = 0 if own is None else own.digest
         alike = {
@@ -133,7 +149,13 @@ class PastWaypoints:
         else:
             audience = Audience(audience.clusters)
         grants = sorted(grant_for(cluster, identity) for cluster in audience.names for identity in waypoints)
-        way = _Passage({}, {}, {}, {export.resource_name: tuple(grants)}, {})
+        way = _Passage({}, {}, {}, {export.resource_name: tuple(grants)}, {}, {})
+        if self._announces and grants and reached and self._exports.is_waypoint_down(ctx, scoped.info):
+            way.last_callers[export.resource_name] = frozenset(
+                peer.origin.peer
+                for peer in imports
+                if peer.origin.cluster in audience.names and peer.service.protection.spreads
+            )
         if audience.own_issuer:
             way.returns[export.resource_name] = True
         ungranted = [imported for imported in imports if imported.origin.cluster not in audience.names]

@@ -7,10 +7,12 @@ other Pod is read again (decision D3).
 from collections import Counter
 from collections.abc import Iterable
 
+from peerd.derive.attachments.targets import WAYPOINT_CLASS
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
+from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
@@ -79,6 +81,8 @@ class Summaries:
         self.bridges = bridges.table
         self._mesh = given.mesh
         self._waypoints_know_names = given.settings.mode.waypoints_know_names
+        self._has_grants = given.settings.mode.has_mirrors
+        self._gateways = given.inputs.gateways
         self._has_global_names = given.settings.global_names
         self._global_services = given.global_services
         capacity = engine.derive(
@@ -213,10 +217,20 @@ class Summaries:
 
     def _identities(self, ctx: Context, scoped: ScopedService, *, with_sidecars: bool) -> tuple[str, ...]:
         """Return the identities that may answer: those of reachable endpoints and of the waypoints."""
-        identities = self.waypoint_identities(ctx, scoped.info)
+        identities = self.announced_waypoints(ctx, scoped)
         for sidecar in {False, with_sidecars}:
             identities |= self._identities_of(ctx, scoped.info.key, sidecar=sidecar)
         return tuple(sorted(identities))
+
+    def announced_waypoints(self, ctx: Context, scoped: ScopedService) -> set[str]:
+        """Return the identities of the waypoints. Grants outlast the last Pod, by the Gateway's account."""
+        identities = self.waypoint_identities(ctx, scoped.info)
+        is_missing = self._has_grants and scoped.waypoint and not identities
+        gateway = ctx.get(self._gateways, scoped.waypoint) if is_missing else None
+        if gateway is None or gateway.spec.gateway_class_name != WAYPOINT_CLASS:
+            return identities
+        domain = self._mesh.of(ctx).identity_domain
+        return {str(SpiffeId(domain, gateway.metadata.namespace, gateway_service_account(gateway)))}
 
     def waypoint_identities(self, ctx: Context, info: ServiceInfo) -> set[str]:
         services = (each for waypoint in waypoints_of(info) for each in self.waypoint_services(ctx, waypoint))

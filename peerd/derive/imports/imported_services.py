@@ -26,6 +26,7 @@ from peerd.model.address import IPFamilies, Locality, ServicePorts, Workload, Wo
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import (
+    Capacity,
     FederatedPort,
     FederatedService,
     FederationScope,
@@ -38,6 +39,7 @@ from peerd.model.keys import ALLOW_STEERING, ALLOW_TAKEOVER, IMPORT_NAMESPACES, 
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.links import LinkProblem
+from peerd.model.protection import grant_for
 from peerd.model.record import Record, shared
 from peerd.model.routing import Health, Reason
 from peerd.model.trust_domains import Admission
@@ -287,10 +289,27 @@ class Imports:
             imported = self._in_other_networks(ctx, imported)
         if service.waypoint:
             imported = msgspec.structs.replace(imported, pairing=shared(self._pairing(ctx, service)))
+        if service.protection.only_by_grant:
+            return self._by_grant(imported, source.network)
         if not service.bridge or not source.bridges:
             return imported
         direct = ctx.get(self.endpoints, key)
         return _with_bridge(imported, has_direct_pods=direct is not None and direct.amount > 0)
+
+    def _by_grant(self, imported: Import, network: str) -> Import:
+        """Give an import whose waypoint is down one endpoint, if our waypoint may go past that.
+
+        Ingress gateways get the same endpoints and have no grant. So each healthy cluster ranks higher.
+        """
+        origin, service = imported.origin, imported.service
+        ours = {grant_for(self._settings.cluster_id, identity) for identity in service.identities}
+        if not self._settings.mode.has_mirrors or origin.flat or ours.isdisjoint(service.protection.grants):
+            return imported
+        return msgspec.structs.replace(
+            imported,
+            origin=shared(msgspec.structs.replace(origin, service_health=Health.STALE)),
+            service=msgspec.structs.replace(service, capacity=(Capacity(network, Locality(), 1),)),
+        )
 
     def _in_other_networks(self, ctx: Context, imported: Import) -> Import:
         """Judge an import by the gateways into the networks of its endpoints, which a peer may have left."""

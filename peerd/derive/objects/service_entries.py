@@ -10,6 +10,7 @@ from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
+from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.generated_names import (
     LOCAL,
     alias_label,
@@ -206,12 +207,15 @@ class GeneratedServices:
         if name.is_alias or is_narrow(name.name):
             private_label = alias_label(name.host)
         waypoint_labels, annotations = self._waypoint(ctx, own, place)
+        # A sidecar without DNS capture listens on 0.0.0.0 for each port of an entry. On its own HBONE port,
+        # which a waypoint's Service has, it refuses that update, and a new sidecar never gets ready.
+        ports = tuple(port for port in entry_ports(name, own) if port.number != HBONE_PORT)
         return GeneratedServiceEntry(
             namespace=place.namespace,
             name=object_name,
             service=host.service,
             hosts=tuple(each.name.host for each in served),
-            ports=() if host.closed else entry_ports(name, own),
+            ports=() if host.closed else ports,
             selector=place.selector or ((private_label, label_value(object_name)),),
             subject_alt_names=name.identities,
             labels=waypoint_labels,

@@ -333,6 +333,8 @@ def _fault_of(imported: Import) -> Reason | None:
     origin = imported.origin
     if not imported.is_direct and origin.gateway_health < origin.service_health == Health.FAILING:
         return Reason.WORKLOADS_UNREACHABLE
+    if imported.service.protection.only_by_grant and imported.health is Health.STALE:
+        return Reason.PAST_WAYPOINT
     return _REASON_OF_HEALTH.get(imported.health)
 
 

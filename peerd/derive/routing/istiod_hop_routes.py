@@ -37,6 +37,7 @@ class IstiodHopRoutes:
         self._steering = calls.steering.table
         self._farther = calls.nearness.farther
         self._shares = shares
+        self._last_callers = past.last_callers
         self._returns = past.returns
         joined = (self._steering, self._farther, self._hop, shares)
         self.table = engine.derive_many("routes of the hop", calls.hop.names, self._routes, joined=joined)
@@ -81,9 +82,17 @@ class IstiodHopRoutes:
         self, ctx: Context, name: GlobalName, imports: Sequence[Import]
     ) -> Iterator[tuple[Import, Route]]:
         """Yield the peers that may replace our waypoint. ztunnels ask for a name behind it only for that."""
-        routes = self._routing.stand_ins(ctx, f"{name.namespace}/{name.name}", name.key)
+        service = f"{name.namespace}/{name.name}"
+        routes = self._routing.stand_ins(ctx, service, name.key)
+        call_back = ctx.get(self._last_callers, service) or ()
         for to in imports:
-            if to.refusal or to.is_closed(name.key) or not count_healthy(to.service.capacity):
+            reaches_pods = count_healthy(to.service.capacity) or to.origin.peer in call_back
+            if (
+                to.refusal
+                or to.is_closed(name.key)
+                or to.service.protection.only_by_grant
+                or not reaches_pods
+            ):
                 continue
             route = routes.get(to.origin.peer, Route(share=0))
             if route.share or to.replaces_waypoint:

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.exports.past_waypoints import PastWaypoints
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.global_names import Definition
@@ -25,7 +26,9 @@ _USUAL = Route()
 class IstiodRoutes:
     """Its tables replace those of `UnusualRoutes`. Only a steered name has numbers that follow its Pods."""
 
-    def __init__(self, engine: Engine, given: GivenNames, calls: Calls, shares: Shares) -> None:
+    def __init__(
+        self, engine: Engine, given: GivenNames, calls: Calls, shares: Shares, past: PastWaypoints
+    ) -> None:
         self._cluster = given.settings.cluster_id
         self._names = given.global_services
         self._hostnames = given.hostnames.table
@@ -34,6 +37,7 @@ class IstiodRoutes:
         self._meant = calls.unusual.by_name
         self._farther = calls.nearness.farther
         self._uptake = calls.uptake
+        self._last_callers = past.last_callers
         self.shares = shares
         joined = (self._meant, self._routing.plans, self._hostnames, self._farther, shares)
         self.by_name = engine.derive("routes in istiod", self._names.definitions, self._routes, joined=joined)
@@ -47,6 +51,7 @@ class IstiodRoutes:
         clusters = {"": self._cluster} | {found.peer: found.cluster for found in definitions}
         routes = dict.fromkeys(clusters, _USUAL) | {to.peer: to.route for to in ctx.same(self._meant) or ()}
         if own is Reason.WAYPOINT_DOWN:  # the calls follow the waypoint's own Service
+            routes |= self._round_trips(ctx, service, key, routes)
             routes |= self._gaps(ctx, clusters, routes, by_waypoint=False)
             return tuple(replace(to, route=routes[to.peer]) for to in ctx.same(self._meant) or ()) or None
         called = [link for link in clusters if link and routes[link].is_called]
@@ -77,6 +82,18 @@ class IstiodRoutes:
             }
             routes |= _with_parts(routes, parts)
         return _unusual(clusters, routes)
+
+    def _round_trips(
+        self, ctx: Context, service: str, key: str, routes: Mapping[str, Route]
+    ) -> dict[str, Route]:
+        """Return new routes if a peer without Pods stands in for our waypoint, and calls our Pods."""
+        links = ctx.get(self._last_callers, service) or ()
+        trips = {
+            link: route
+            for link, route in self._routing.stand_ins(ctx, service, key).items()
+            if link in links and route.is_called and routes.get(link, _USUAL).reason is Reason.NO_ENDPOINTS
+        }
+        return trips | {"": replace(routes[""], last=False)} if trips else {}
 
     def _way(
         self, ctx: Context, key: str, called: list[str], near: set[str], *, serves: bool

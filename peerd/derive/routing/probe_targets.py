@@ -77,6 +77,7 @@ class ProbeTargets:
         if (
             not ports
             or not hosts
+            or service.protection.only_by_grant  # probes have no grant
             or not count_healthy(service.capacity)
             or imported.origin.gateway_health >= Health.FAILING
         ):

@@ -20,7 +20,7 @@ class ReachProblem(Area):
         "Waypoint",
     )
     WaypointDown = Error[str](
-        "its waypoint {waypoint} has no healthy Pod: other clusters cannot reach it",
+        "its waypoint {waypoint} has no healthy Pod: other clusters cannot reach it through that waypoint",
         "repair the waypoint, or remove the label",
         "Waypoint",
     )

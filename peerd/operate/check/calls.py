@@ -19,7 +19,7 @@ _FIXES = {
     Reason.STALE: "the check `control` says which step of a connection fails",
     **dict.fromkeys((Reason.NOT_TAKEN, Reason.PARTLY_TAKEN), "the checks `mirrors` and `env` say why"),
     Reason.RECOVERING: "wait a minute",
-    Reason.WAYPOINT_DOWN: "repair the waypoint of the Service",
+    **dict.fromkeys((Reason.WAYPOINT_DOWN, Reason.PAST_WAYPOINT), "repair the waypoint of the Service"),
     **dict.fromkeys(sorted(REFUSALS), "the check `trust` says what the link to {cluster} needs"),
 }
 _FAULTS = {reason.value: reason for reason in _FIXES}

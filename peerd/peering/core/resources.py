@@ -153,6 +153,7 @@ def _decode_protection(told: pb.Protection) -> Protection:
         spreads=told.spreads,
         grants=tuple(told.grants),
         restricted=told.restricted,
+        only_by_grant=told.only_by_grant,
     )
 
 

@@ -26,7 +26,7 @@ from tests.support.builders.attached import (
 )
 from tests.support.builders.kube_objects import namespace, pod, service
 from tests.support.rigs.addon import for_envoys
-from tests.support.rigs.clusters import Cluster, put, system
+from tests.support.rigs.clusters import Cluster, gone, put, system
 from tests.support.rigs.hop import ISSUER, choices, hop_of_addon
 
 GLOBAL, BOUND = {"istio.io/global": "true"}, {"istio.io/use-waypoint": "wp"}
@@ -237,6 +237,53 @@ def test_a_waypoint_that_lacks_a_policy_of_any_service_never_stands_in(ours, the
     assert east.federation[NAME].effect is Effect.FAILING
 
 
+def test_the_entry_of_a_shared_waypoint_leaves_the_hbone_port_to_sidecars():
+    ports = [{"name": "status-port", "port": 15021}, {"name": "mesh", "port": 15008}]
+    shared = service("wp", SHARED_WAYPOINT["metadata"]["labels"], ports=ports)
+    for cluster in linked([shared]):
+        assert [port.number for port in cluster.generated["ServiceEntry/shop/autogen.shop.wp"].ports] == [
+            15021
+        ]
+
+
+@pytest.mark.parametrize(
+    "loss", [put("Pod", DEAD_WAYPOINT), gone("Pod", "shop", "wp-1")], ids=["unready", "gone"]
+)
+def test_a_waypoint_without_pods_behind_it_stands_in_and_calls_ours(loss):
+    east, west = linked([SHARED_WAYPOINT, DENY], [SHARED_WAYPOINT, DENY, UNREADY])
+    east.apply([loss])
+    settle(east, west)
+    assert (calls_peer(east, WAYPOINT), calls_peer(west), gateway(east)) == (True, True, "passes")
+    assert (routes(east)["west"].is_called, routes(west)["east"].reason) == (True, Reason.PAST_WAYPOINT)
+    assert Effect.FAILING not in {east.federation[NAME].effect, west.federation[NAME].effect}
+    assert not west.probed_services
+    write(east, UNREADY)
+    settle(east, west)
+    assert (calls_peer(west), east.federation[NAME].effect) == (False, Effect.FAILING)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"west": [DENY]},
+        {"west": [UNREADY]},
+        {"west": [DENY, UNREADY, service("reviews", GLOBAL, ports=[HTTP])]},
+        {"west": [DENY, UNREADY], "mode": RunMode.SPLIT},
+    ],
+    ids=["Pods of its own", "other policies", "no waypoint", "another mode"],
+)
+def test_otherwise_nobody_calls_the_pods_behind_a_dead_waypoint(options):
+    _, west = linked([DEAD_WAYPOINT, DENY], **options)
+    assert not calls_peer(west)
+
+
+def test_the_way_past_a_dead_waypoint_is_only_for_the_granted_cluster():
+    east, west = linked([DEAD_WAYPOINT], [UNREADY])
+    north = new_cluster("north", "east", [UNREADY])
+    learn(north, east)
+    assert (calls_peer(west), calls_peer(north)) == (True, False)
+
+
 def with_hop(*trees, **options):
     east, west = linked(*trees, **options)
     east.apply(hop_of_addon())
@@ -267,6 +314,11 @@ def test_the_hop_leads_no_ztunnel_past_our_policies():
     assert choices(east, ORDINARY) == {"west west": 1}
     (address,) = for_envoys(east, WAYPOINT.partition("/")[2], 15008)
     assert address.endswith(":15008"), "an ingress gateway reaches that waypoint directly"
+
+
+def test_the_hop_leads_to_a_stand_in_that_has_only_our_pods():
+    east, west = with_hop([SHARED_WAYPOINT, DEAD_WAYPOINT], [SHARED_WAYPOINT, UNREADY])
+    assert (choices(east, ORDINARY), calls_peer(west)) == ({"west west": 1}, True)
 
 
 def test_our_waypoint_takes_no_hop_to_a_gateway_that_would_not_recognise_it():

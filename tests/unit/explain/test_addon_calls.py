@@ -7,8 +7,18 @@ from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.changes import TrustChange, UptakeChange
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.mode import RunMode
-from tests.support.builders.attached import CLIENT, HOST, HTTP, ORDINARY, SERVER, TO_SERVICE, policy, waypoint
-from tests.support.builders.audiences import key_of
+from tests.support.builders.attached import (
+    CLIENT,
+    HOST,
+    HTTP,
+    ORDINARY,
+    SERVER,
+    TO_SERVICE,
+    labelled,
+    policy,
+    waypoint,
+)
+from tests.support.builders.audiences import key_of, link
 from tests.support.builders.kube_objects import kube_object, pod, service
 from tests.support.rigs.addon import BY_RULE
 from tests.support.rigs.clusters import gone, put
@@ -75,6 +85,22 @@ def test_of_two_equal_waypoints_only_the_callers_judges():
     mesh.link_back("west")
     assert passing(mesh) == (key_of("east"),)
     assert answering(mesh.explain(ORDINARY)) == {"west"}
+
+
+def test_our_waypoint_goes_past_a_dead_one():
+    mesh = mesh_of(GUARDED, [*GUARDED, waypoint(ready=False)[2]])
+    mesh.link_back("west")
+    mesh.clusters["east"].pull("west", mesh.clusters["west"])
+    assert answering(mesh.explain(ORDINARY)) == {"west"}
+
+
+def test_a_stand_in_without_pods_leads_back_to_ours():
+    both = [*GUARDED, labelled(waypoint()[1], BY_RULE)]
+    mesh = Mesh(mode=RunMode.ADDON, east=[CLIENT, OURS, *both, waypoint(ready=False)[2]], west=both)
+    mesh.clusters["east"].apply([link("west", network="west")])
+    mesh.link_back("west")
+    hops = mesh.explain(ORDINARY).hops
+    assert [(hop.cluster, hop.result) for hop in hops if hop.step == "pods"] == [("east", "ok")]
 
 
 @pytest.mark.provokes("WaypointTakenForCaller")

@@ -73,7 +73,7 @@ the waypoint has no endpoint:
         - spiffe://cluster.local/ns/shop/sa/reviews
     told:
       Service/shop/reviews:
-      - 'its waypoint shop/wp has no healthy Pod: other clusters cannot reach it'
+      - 'its waypoint shop/wp has no healthy Pod: other clusters cannot reach it through that waypoint'
   east:
     services:
       shop/reviews.shop.mesh.internal:
