@@ -90,11 +90,13 @@ class Mirrors:
 
     async def run(self) -> None:
         self._tell_derivation()
+        write: asyncio.Task[None] | None = None
         async with asyncio.TaskGroup() as tasks:
-            if self._config.mirror_addr:
-                tasks.create_task(self._keep_secret())
             while not self._is_leaving:
-                self._look()
+                if self._config.mirror_addr and self.secret.is_listed and (write is None or write.done()):
+                    write = tasks.create_task(self._keep_secret())  # it looks first, and may then wait long
+                else:
+                    self._look()
                 await asyncio.sleep(_TICK)
 
     async def drain(self, seconds: float) -> None:
@@ -231,9 +233,8 @@ class Mirrors:
         }
 
     async def _keep_secret(self) -> None:
-        while not self._is_leaving:
-            is_written = not self.secret.is_listed or await self._write()
-            await asyncio.sleep(_TICK if is_written else _AFTER_ERROR)
+        if not await self._write():
+            await asyncio.sleep(_AFTER_ERROR)
 
     async def _write(self) -> bool:
         self._look()
