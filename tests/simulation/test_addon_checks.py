@@ -9,7 +9,7 @@ import pytest
 from msgspec import structs
 
 from peerd.app.federation import Federation
-from peerd.derive.mirrors.portions import Portions
+from peerd.derive.mirrors import portions
 from peerd.derive.mirrors.services import Targets
 from peerd.derive.routing.decision import Routing
 from peerd.kube.base import ApiUnreachableError
@@ -50,7 +50,7 @@ def fills_the_twin(patch):
 
 
 def gives_each_peer_one_pod(patch):
-    wrap(patch, Portions, "_weights", lambda real, *args: dict.fromkeys(real(*args), 1))
+    wrap(patch, portions, "_weights", lambda real, *args: dict.fromkeys(real(*args), 1))
 
 
 def never_wakes_istiod(patch):
