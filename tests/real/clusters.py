@@ -79,9 +79,7 @@ class Cluster:
     def apply(self, *objects):
         """Apply objects. Each names its namespace, if it has one."""
         text = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        command = ["kubectl", "--context", self.context, "apply", "--server-side", "--filename=-"]
-        done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=60, check=False)
-        assert done.returncode == 0, f"{self}: {done.stderr}"
+        self.kubectl("apply", "--server-side", "--filename=-", text=text, namespace="")
 
     @contextmanager
     def applied(self, *objects):
