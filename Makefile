@@ -12,7 +12,7 @@ WORKERS ?= 4
 # Tests start peerd hundreds of times: with its byte code on disk, that takes half as long.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install demo test quick test-newest test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real game-day lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
+.PHONY: help install demo test quick test-newest test-browser test-guides test-ztunnel test-istiod test-envoy-gateway test-upgrade test-real game-day lint types layers collect test-clusters test-alone unit simulation simulate simulate-many shrink mutate proto proto-check apiserver helm h2spec fuzz manifests fields docs pictures bench lock release clean
 
 help:  ## list the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/'
@@ -58,6 +58,9 @@ layers: $(STAMP)
 
 test-newest: $(STAMP)  ## start what users install, on each Python here, with the newest versions that pip picks
 	PEERD_TEST_NEWEST=1 $(BIN)/pytest tests/e2e/test_packages.py
+
+test-browser: $(STAMP)  ## open every view of the dashboard in Chromium, in every state of a peer and a path
+	PEERD_TEST_BROWSER=1 $(BIN)/pytest tests/integration/test_dashboard_states.py
 
 GUIDES := tests/e2e/test_guides.py
 test-guides: $(STAMP) apiserver helm  ## run the guides' commands on two installed clusters; too slow for `make test`

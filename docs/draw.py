@@ -1,19 +1,18 @@
 """Make the pictures in docs/images: `make pictures`. It needs Graphviz and Chromium."""
 
-import os
-import re
+import asyncio
 import shutil
 import subprocess
 import sys
 from pathlib import Path
-from tempfile import TemporaryDirectory
-from urllib.request import urlopen
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+
+from peerd.publish import gateway_conditions
+from tests.support.rigs.browser import chromium
+from tests.support.rigs.dashboard import Dashboard
 
 _IMAGES = Path(__file__).resolve().parent / "images"
-_BROWSER_FLAGS = (
-    "--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-    "--disable-component-update", "--disable-sync", "--hide-scrollbars", "--window-size=1100,900",
-)  # fmt: skip
 
 
 def _program(name: str) -> str:
@@ -25,30 +24,14 @@ def _draw_diagrams() -> None:
         subprocess.run([_program("dot"), "-Tsvg", source, "-o", source.with_suffix(".svg")], check=True)
 
 
-def _dashboard() -> bytes:
-    """Return the page of the demo's first cluster. It needs no other files."""
-    command = [Path(sys.executable).with_name("peerd"), "demo", "--keep", "--patience=120"]
-    output = subprocess.check_output(command, text=True)
-    (stop,) = re.findall(r"kill [\d ]+&& rm -r \S+", output)  # the clusters outlive the command
-    try:
-        port = re.findall(r"http://127\.0\.0\.1:(\d+)/\s", output)[0]
-        with urlopen(f"http://127.0.0.1:{port}/") as answer:
-            return answer.read()
-    finally:
-        subprocess.run(["/bin/sh", "-c", stop], check=False)
-
-
-def _photograph_dashboard() -> None:
-    browser = [_program("chromium"), *_BROWSER_FLAGS]
-    if os.geteuid() == 0:
-        browser.append("--no-sandbox")  # Chromium does not start as root otherwise
-    with TemporaryDirectory() as home:
-        page, picture = Path(home, "page.html"), Path(home, "dashboard.png")
-        page.write_bytes(_dashboard())
-        subprocess.run([*browser, f"--user-data-dir={home}", f"--screenshot={picture}", page], check=True)
-        shutil.copy(picture, _IMAGES)
+async def _photograph_dashboard() -> None:
+    """Show the tests' cluster in mode addon, while the Pods of one peer do not answer."""
+    async with Dashboard() as dashboard, chromium() as browser:
+        dashboard.put_west(path=gateway_conditions.Path.WORKLOADS_UNREACHABLE)
+        await browser.open(f"{dashboard.url}/")
+        (_IMAGES / "dashboard.png").write_bytes(await browser.screenshot())
 
 
 if __name__ == "__main__":
     _draw_diagrams()
-    _photograph_dashboard()
+    asyncio.run(_photograph_dashboard())

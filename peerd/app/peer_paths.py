@@ -10,7 +10,7 @@ from peerd.model.changes import Change, ProbeChange
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Affected, Probed, Reason
 from peerd.model.trust_domains import Refusal
-from peerd.observe.page.findings import Paths
+from peerd.observe.page.verdicts import Paths
 from peerd.peering.targets import resolve_host, resolver_of_announced
 from peerd.probes.failed_tunnels import FailedTunnels, read_failures
 from peerd.probes.prober import Prober

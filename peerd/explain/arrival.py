@@ -11,7 +11,7 @@ from peerd.derive.policy.admission import Admission, Connection, admission
 from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STRICT
 from peerd.explain.caller import Caller
 from peerd.explain.facts import PodPort, Tree, condition, dig
-from peerd.explain.hops import ASK_OPERATOR, Finding, Hop, Result, Step, failure, listed, warning
+from peerd.explain.hops import ASK_OPERATOR, Hop, Judgement, Result, Step, failure, listed, warning
 from peerd.explain.records import Chosen, behind_ztunnel
 from peerd.explain.view import View
 from peerd.model.address import TunnelProtocol, Workload
@@ -20,7 +20,7 @@ from peerd.model.kube.meta import LabelSelector
 from peerd.model.problems.calls import CallProblem
 
 _Ports = Callable[[Workload], int]
-_PODS = "{pods}"  # in the text of a finding, this stands for the names of all endpoints that have it
+_PODS = "{pods}"  # in the text of a judgement, this stands for the names of all endpoints that have it
 
 
 def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> list[Hop]:
@@ -34,7 +34,7 @@ def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int
             target = PodPort(view.context, each.namespace, each.name, port(each))
             to_test.setdefault((each.workload_name, port(each)), target)
 
-    def port_of(each: Workload) -> Finding:
+    def port_of(each: Workload) -> Judgement:
         return _port(view, caller, each, port(each), to_test.get((each.workload_name, port(each))))
 
     hops = list(_grouped(view, Step.PODS, chosen, port_of))
@@ -47,9 +47,9 @@ def policy_hops(view: View, caller: Caller, chosen: Chosen, port: _Ports, called
     return _grouped(view, Step.POLICY, chosen, lambda each: _policy(view, caller, each, port(each), called))
 
 
-def _grouped(view: View, step: Step, chosen: Chosen, judge: Callable[[Workload], Finding]) -> Iterator[Hop]:
-    """Yield one hop for all endpoints with the same finding."""
-    groups: dict[Finding, list[Workload]] = defaultdict(list)
+def _grouped(view: View, step: Step, chosen: Chosen, judge: Callable[[Workload], Judgement]) -> Iterator[Hop]:
+    """Yield one hop for all endpoints with the same judgement."""
+    groups: dict[Judgement, list[Workload]] = defaultdict(list)
     for workload in chosen:
         groups[judge(workload)].append(workload)
     for (result, text, fix, code), workloads in groups.items():
@@ -63,15 +63,15 @@ def _grouped(view: View, step: Step, chosen: Chosen, judge: Callable[[Workload],
 # -- the port --------------------------------------------------------------------------------------------
 
 
-def _port(view: View, caller: Caller, workload: Workload, port: int, target: PodPort | None) -> Finding:
+def _port(view: View, caller: Caller, workload: Workload, port: int, target: PodPort | None) -> Judgement:
     pod, place = view.pod(workload), f"port {port} of {_PODS}"
     has_ztunnel = behind_ztunnel(workload)
     if has_ztunnel and view.lacks_ztunnel(workload.node):
         return failure(CallProblem.NoZtunnelOnNode.of(workload.node, _PODS))
     if "//Pod/" not in workload.uid:
-        return Finding(Result.UNKNOWN, f"only a call can show whether {place} answers, which is not a Pod")
+        return Judgement(Result.UNKNOWN, f"only a call can show whether {place} answers, which is not a Pod")
     if pod is None:
-        return Finding(Result.OK, f"the call goes to {place}")
+        return Judgement(Result.OK, f"the call goes to {place}")
     on_wire = HBONE_PORT if has_ztunnel and caller.identity is not None else port
     if closed := _closed_by(view, pod, on_wire):
         fix = "open that port" + (", on which calls in the mesh arrive" if on_wire != port else "")
@@ -79,10 +79,10 @@ def _port(view: View, caller: Caller, workload: Workload, port: int, target: Pod
     return _program(pod, port, listens=True if target is None else view.objects.listening.get(target))
 
 
-def _program(pod: Tree, port: int, *, listens: bool | None) -> Finding:
+def _program(pod: Tree, port: int, *, listens: bool | None) -> Judgement:
     place, declared = f"port {port} of {_PODS}", sorted(_declared(pod).values())
     if listens or (listens is None and port in declared):
-        return Finding(
+        return Judgement(
             Result.OK, f"the call goes to {place}" + (", where a program listens" if listens else "")
         )
     fix = "set the Service's targetPort to the port of the program"
@@ -93,7 +93,7 @@ def _program(pod: Tree, port: int, *, listens: bool | None) -> Finding:
         return failure(CallProblem.NothingListens.of(place, fix), is_sure=port not in declared)
     if declared:
         return failure(CallProblem.PortNotDeclared.of(place, fix), is_sure=False)
-    return Finding(
+    return Judgement(
         Result.UNKNOWN, f"it is not known whether a program listens on {place}", "declare that port"
     )
 
@@ -145,15 +145,15 @@ def _closed_by(view: View, pod: Tree, port: int) -> list[str]:
 # -- policies --------------------------------------------------------------------------------------------
 
 
-def _policy(view: View, caller: Caller, workload: Workload, port: int, called: int) -> Finding:
+def _policy(view: View, caller: Caller, workload: Workload, port: int, called: int) -> Judgement:
     if workload.native_tunnel or view.has_sidecar(workload):
-        return Finding(
+        return Judgement(
             Result.UNKNOWN, f"the sidecar of {_PODS} judges the call", "see `istioctl x authz check`"
         )
     if workload.tunnel_protocol is TunnelProtocol.NONE:
         return warning(CallProblem.CalledPodOutsideMesh.of(_PODS))
     if not caller.workload.name:
-        return Finding(Result.OK, "policies are judged for a named caller only")
+        return Judgement(Result.OK, "policies are judged for a named caller only")
     connection = Connection(caller.identity, caller.address, next(iter(workload.addresses), None), port)
     answer = admission(workload, view.records.policies, connection)
     who, names, unread = _who(connection), _names(answer), _unread(view, workload)
@@ -161,11 +161,11 @@ def _policy(view: View, caller: Caller, workload: Workload, port: int, called: i
         return _undecided(view, workload, answer, connection)
     if answer.admitted:
         text = f"{names} allows {who}" if answer.policies else f"no policy restricts {who}"
-        return Finding(Result.UNKNOWN, unread, ASK_OPERATOR) if unread else Finding(Result.OK, text)
+        return Judgement(Result.UNKNOWN, unread, ASK_OPERATOR) if unread else Judgement(Result.OK, text)
     return _refusal(view, workload, answer, connection, called)
 
 
-def _undecided(view: View, workload: Workload, answer: Admission, connection: Connection) -> Finding:
+def _undecided(view: View, workload: Workload, answer: Admission, connection: Connection) -> Judgement:
     """The trust domain or the source address is not known."""
     who = connection.identity
     if who is not None and not who.trust_domain:
@@ -179,9 +179,9 @@ def _undecided(view: View, workload: Workload, answer: Admission, connection: Co
             return failure(problem, is_sure=False)
         if guess.admitted is not None:
             text = f"{_names(answer)} allows {_who(connection)} only in some trust domains"
-            return Finding(Result.UNKNOWN, text, ASK_OPERATOR)
+            return Judgement(Result.UNKNOWN, text, ASK_OPERATOR)
     text = f"{_names(answer)} depends on the source address, which is that of {view.cluster}'s gateway"
-    return Finding(Result.UNKNOWN, text, "name the caller by its principal")
+    return Judgement(Result.UNKNOWN, text, "name the caller by its principal")
 
 
 def _who(connection: Connection) -> str:
@@ -193,7 +193,7 @@ def _who(connection: Connection) -> str:
 
 def _refusal(
     view: View, workload: Workload, answer: Admission, connection: Connection, called: int
-) -> Finding:
+) -> Judgement:
     first, who, names, port = answer.policies[0], _who(connection), _names(answer), connection.port
     if first.name == STATIC_STRICT or first.name.startswith(CONVERTED_PREFIX):
         return failure(CallProblem.StrictModeRefuses.of())

@@ -12,7 +12,7 @@ from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.policy.normal_forms import Place
 from peerd.explain.facts import dig
-from peerd.explain.hops import Finding, Result, failure, listed, percent
+from peerd.explain.hops import Judgement, Result, failure, listed, percent
 from peerd.explain.name import is_ordinary
 from peerd.explain.request import Answer, Request, policy_matches, route_matches
 from peerd.explain.view import View
@@ -58,8 +58,8 @@ def _attached(view: View, namespaces: set[str]) -> Iterator[tuple[str, Attached]
             yield from ((kind, msgspec.convert(each, Attached)) for each in view.objects.of(kind, namespace))
 
 
-def judge_policies(service: Service | None, pod: Workload, request: Request, view: View) -> Finding | None:
-    """Judge *request* at the waypoint with this *pod*. Without policies, there is no finding."""
+def judge_policies(service: Service | None, pod: Workload, request: Request, view: View) -> Judgement | None:
+    """Judge *request* at the waypoint with this *pod*. Without policies, there is no judgement."""
     name = dig(view.pod(pod), "metadata", "labels", keys.GATEWAY_NAME) or pod.canonical_name
     targets = {Place(GATEWAY, pod.namespace, name), *(() if service is None else (target_of(service, view),))}
     unread = sorted(
@@ -86,15 +86,17 @@ def judge_policies(service: Service | None, pod: Workload, request: Request, vie
     ]
     if doubts:
         fix = "if requests get status 401 or 403, look there" if request.is_described else _DESCRIBE
-        return Finding(Result.UNKNOWN, f"only the waypoint can judge {listed(doubts)}", fix)
+        return Judgement(Result.UNKNOWN, f"only the waypoint can judge {listed(doubts)}", fix)
     if unread:
         text = f"the waypoint may have policies in namespace {unread[0]}, which were not read"
-        return Finding(Result.UNKNOWN, text)
+        return Judgement(Result.UNKNOWN, text)
     namespace = pod.namespace if service is None else service.namespace
     if hidden := [kind for kind in _DECIDING_KINDS if not view.objects.has(kind, namespace)]:
-        return Finding(Result.UNKNOWN, f"you may not list the kind {listed(hidden)} in namespace {namespace}")
+        return Judgement(
+            Result.UNKNOWN, f"you may not list the kind {listed(hidden)} in namespace {namespace}"
+        )
     text = f"{allowed[0]} allows {what}" if allowed else f"no policy refuses {what}"
-    return Finding(Result.OK, f"at the waypoint, {text}") if answers else None
+    return Judgement(Result.OK, f"at the waypoint, {text}") if answers else None
 
 
 def _other_policies(view: View, targets: set[Place], request: Request) -> Iterator[str]:
@@ -115,7 +117,7 @@ def routes_of(service: Service, view: View) -> list[TrafficObject]:
     return [each for each in objects if each.rules and not targets.isdisjoint(each.targets)]
 
 
-def choose_rule(routes: list[TrafficObject], request: Request) -> tuple[Finding, RouteRule | None]:
+def choose_rule(routes: list[TrafficObject], request: Request) -> tuple[Judgement, RouteRule | None]:
     """Return what *routes* do with the request, and the rule that sends it on, if that is known."""
     rules = in_order(routes)
     # A port without any rule has the default route.
@@ -128,8 +130,8 @@ def choose_rule(routes: list[TrafficObject], request: Request) -> tuple[Finding,
         if is_unclear or answer is Answer.PERHAPS or (answer and not total):
             fix = "explain the names of its backends" if request.is_described else _DESCRIBE
             text = f"only the waypoint knows what {route} does with {request}"
-            return Finding(Result.UNKNOWN, text, fix), None
+            return Judgement(Result.UNKNOWN, text, fix), None
         if answer is Answer.YES:
             parts = (f"{each} ({percent(Fraction(each.weight, total))})" for each in rule.backends)
-            return Finding(Result.OK, f"{route} sends {request} to {listed(parts)}"), rule
+            return Judgement(Result.OK, f"{route} sends {request} to {listed(parts)}"), rule
     return failure(CallProblem.NoRouteMatches.of(listed(routes), request)), None

@@ -38,8 +38,8 @@ def find_caller(call: Call, home: View) -> tuple[Caller | None, Hop]:
     if workload is None and pod is not None and phase != "Running":
         return None, home.fails(Step.CALLER, CallProblem.CallerNotRunning.of(name, phase))
     if workload is None:
-        finding = failure(CallProblem.CallerUnknown.of(name, call.namespace), is_sure=False)
-        return None, finding.at(Step.CALLER, home.cluster)
+        judgement = failure(CallProblem.CallerUnknown.of(name, call.namespace), is_sure=False)
+        return None, judgement.at(Step.CALLER, home.cluster)
     return _known(name, workload, home)
 
 

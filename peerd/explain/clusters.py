@@ -3,7 +3,17 @@
 from collections.abc import Mapping
 from fractions import Fraction
 
-from peerd.explain.hops import ASK_OPERATOR, Destination, Finding, Hop, Result, Step, failure, listed, percent
+from peerd.explain.hops import (
+    ASK_OPERATOR,
+    Destination,
+    Hop,
+    Judgement,
+    Result,
+    Step,
+    failure,
+    listed,
+    percent,
+)
 from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, target_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
@@ -57,10 +67,10 @@ def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home
 
 def gateway_hop(service: Service | None, port: int, chosen: Chosen, home: View, caller: Workload) -> Hop:
     """Return the path to the *chosen* endpoints, which are in one other cluster or network."""
-    first, finding = next(iter(chosen)), _path(service, port, list(chosen), home)
-    if finding.result is Result.OK:
-        finding = Finding(Result.OK, finding.text + _local_hop(first, caller, home))
-    return finding.at(Step.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction()))
+    first, judgement = next(iter(chosen)), _path(service, port, list(chosen), home)
+    if judgement.result is Result.OK:
+        judgement = Judgement(Result.OK, judgement.text + _local_hop(first, caller, home))
+    return judgement.at(Step.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction()))
 
 
 def _failed_probes(cluster: str, silent: str, home: View) -> Diagnostic | None:
@@ -89,7 +99,7 @@ def _local_hop(endpoint: Workload, caller: Workload, home: View) -> str:
     return f"; it takes the local hop at {listed(replicas)}, which retries if that fails"
 
 
-def _path(service: Service | None, port: int, endpoints: list[Workload], home: View) -> Finding:
+def _path(service: Service | None, port: int, endpoints: list[Workload], home: View) -> Judgement:
     first = endpoints[0]
     cluster, link = first.cluster_id, home.served.link(first.cluster_id)
     gateways = [each.network_gateway for each in endpoints if each.network_gateway is not None]
@@ -102,9 +112,11 @@ def _path(service: Service | None, port: int, endpoints: list[Workload], home: V
         cause = f"no gateway into network {first.network} is known"
         return failure(CallProblem.NoPathToCluster.of(cause, CHECK))
     elif cluster in {"", home.cluster}:
-        return Finding(Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known")
+        return Judgement(Result.UNKNOWN, f"what lies behind {places} in network {first.network} is not known")
     if link is not None and bars_importer(link.error) and first.network != home.served.network:
-        return Finding(Result.FAILED, link.error, code=PeerProblem.PeerRefused.code)  # the peer says the fix
+        return Judgement(
+            Result.FAILED, link.error, code=PeerProblem.PeerRefused.code
+        )  # the peer says the fix
     if (fault := _failed_probes(cluster, silent, home)) is not None:
         return failure(fault)
     is_member = service is not None and any(to.service == service.resource_name for to in first.services)
@@ -112,4 +124,4 @@ def _path(service: Service | None, port: int, endpoints: list[Workload], home: V
         return failure(CallProblem.ClusterLacksPort.of(cluster, port))
     if link is not None and link.state != "live":
         path += f"; the link is {link.state}, so what is known of {cluster} may be out of date"
-    return Finding(Result.OK, path)
+    return Judgement(Result.OK, path)

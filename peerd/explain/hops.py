@@ -35,7 +35,7 @@ class Result(StrEnum):
     FAILED = "failed"
 
 
-class Finding(NamedTuple):
+class Judgement(NamedTuple):
     """What happens to a call. Where it happens, and to how many calls, makes it a `Hop`."""
 
     result: Result
@@ -47,12 +47,12 @@ class Finding(NamedTuple):
         return Hop(step, self.result, self.text, self.fix, cluster, share, code=self.code)
 
 
-def failure(problem: Diagnostic, *, is_sure: bool = True) -> Finding:
-    return Finding(Result.FAILED if is_sure else Result.SUSPECT, problem.message, problem.fix, problem.code)
+def failure(problem: Diagnostic, *, is_sure: bool = True) -> Judgement:
+    return Judgement(Result.FAILED if is_sure else Result.SUSPECT, problem.message, problem.fix, problem.code)
 
 
-def warning(problem: Diagnostic) -> Finding:
-    return Finding(Result.WARNING, problem.message, problem.fix, problem.code)
+def warning(problem: Diagnostic) -> Judgement:
+    return Judgement(Result.WARNING, problem.message, problem.fix, problem.code)
 
 
 class Destination(Record, frozen=True):
@@ -65,7 +65,7 @@ class Destination(Record, frozen=True):
 
 
 class Hop(Record, frozen=True):
-    """One finding about `share` of all calls. `text` and `fix` are parts of a sentence."""
+    """One judgement about `share` of all calls. `text` and `fix` are parts of a sentence."""
 
     step: Step
     result: Result
@@ -75,7 +75,7 @@ class Hop(Record, frozen=True):
     share: Fraction = Fraction(1)
     endpoints: tuple[str, ...] = ()  # the Pods that it is about
     destinations: tuple[Destination, ...] = ()
-    to_test: tuple[PodPort, ...] = ()  # test connections to these ports would make the finding surer
+    to_test: tuple[PodPort, ...] = ()  # test connections to these ports would make the judgement surer
     code: str = ""  # if the cause is a problem of the catalogue
 
 

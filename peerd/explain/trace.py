@@ -172,8 +172,8 @@ class _Trace:
         if not routes:
             yield from self._onward(view, proxy, service, share)
             return
-        finding, rule = attached.choose_rule(routes, self._request(view, caller, service))
-        yield finding.at(Step.WAYPOINT, view.cluster, share)
+        judgement, rule = attached.choose_rule(routes, self._request(view, caller, service))
+        yield judgement.at(Step.WAYPOINT, view.cluster, share)
         if rule is None:
             return
         headers = self._headers | {each.name: each.value for each in rule.sets}
@@ -203,9 +203,9 @@ class _Trace:
         self, view: View, caller: Caller, service: Service | None, pod: Workload, share: Fraction
     ) -> Generator[Hop, None, bool]:
         """Yield what the policies of a waypoint say, and return whether the request may go on."""
-        if finding := attached.judge_policies(service, pod, self._request(view, caller, service), view):
-            yield finding.at(Step.POLICY, view.cluster, share)
-        return finding is None or finding.result is not Result.FAILED
+        if judgement := attached.judge_policies(service, pod, self._request(view, caller, service), view):
+            yield judgement.at(Step.POLICY, view.cluster, share)
+        return judgement is None or judgement.result is not Result.FAILED
 
     def to_backend(
         self, view: View, proxy: Caller, called: Service, backend: Backend, share: Fraction

@@ -141,6 +141,18 @@ _TEXTS = {
 WORKLOADS_FIX = "check the Pods and ztunnels of {cluster}, and that its gateway may reach their port 15008"
 REFUSALS = frozenset({Reason.UNTRUSTED, Reason.RENEWING, Reason.OTHER_CA})
 """The reasons why a cluster would refuse our certificates (trust_domains.py)."""
+FAULT_FIXES = {
+    Reason.UNREACHABLE: "`peerd check --only data` says which step of a connection fails. On a shared"
+    " network, peerd must reach port 15008 of the Pods in {cluster}",
+    Reason.WORKLOADS_UNREACHABLE: WORKLOADS_FIX,
+    Reason.NO_GATEWAY: "run an east-west gateway in {cluster} (`peerd multicluster expose`), and link again",
+    Reason.STALE: "`peerd check --only control` says which step of a connection fails",
+    **dict.fromkeys((Reason.NOT_TAKEN, Reason.PARTLY_TAKEN), "`peerd check --only mirrors,env` says why"),
+    Reason.RECOVERING: "wait a minute",
+    **dict.fromkeys((Reason.WAYPOINT_DOWN, Reason.PAST_WAYPOINT), "repair the waypoint of the Service"),
+    **dict.fromkeys(sorted(REFUSALS), "`peerd check --only trust` says what the link to {cluster} needs"),
+}
+"""What the page and `check` advise for a fault of a cluster. A mistake in an object has its own problem."""
 _BROKEN = REFUSALS | {
     Reason.OTHER_POLICIES,
     Reason.WHOLE_PRINCIPAL,

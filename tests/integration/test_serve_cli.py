@@ -214,7 +214,7 @@ async def test_debug_needs_no_token_over_loopback(cluster):
                 assert response.status == status
         async with session.get(url.removesuffix("debug/peers")) as response:
             page = read_page(await response.text())
-    assert page.find(class_="summary ok").text == "All is well: 0 peers, 0 global names and 0 clients."
+    assert page.find(class_="summary ok").text == "All is well: 0 peers, 0 names and 0 clients."
 
 
 async def test_debug_is_refused_without_a_token(cluster, monkeypatch):

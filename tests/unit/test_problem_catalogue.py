@@ -7,7 +7,7 @@ from typing import get_args
 import pytest
 
 from peerd.model.problems.catalogue import AREAS, PROBLEMS
-from peerd.observe.page import findings
+from peerd.observe.page import verdicts
 from peerd.operate.check.dials import dial_findings
 from peerd.operate.check.links import peers
 from peerd.peering.core.session import PeerState
@@ -45,17 +45,24 @@ def test_status_dashboard_and_check_judge_a_lost_peer_alike(state):
     rows = [peer_row("istio-system/west", "west", state, reason="why")]
     east = cluster("east", "west", replicas=(replica("east", peers=rows),))
     _, checked = one(peers(east, mesh(east)))
-    (shown,) = findings.peer(page_facts.peer("west", PeerState(state), "why"), page_facts.HEALTHY)
+    (shown,) = verdicts.peer(page_facts.peer("west", PeerState(state), "why"), page_facts.HEALTHY)
     status = _connected(PeerFacts(PeerState(state), error="why")).message
     assert status.endswith(f"[{checked.level.value} {checked.code}]")
-    assert (shown.level, shown.reason) == (checked.level, status)
+    assert shown.level is checked.level
+    assert checked.code in shown.reason
+    assert f"; {shown.advice} [" in status
 
 
-@pytest.mark.parametrize("way", [Way.WORKLOADS_UNREACHABLE, Way.GATEWAY_NEEDED])
-def test_dashboard_and_check_judge_a_fault_behind_an_answering_gateway_alike(way):
+@pytest.mark.parametrize(
+    "way", [Way.WORKLOADS_UNREACHABLE, Way.GATEWAY_NEEDED, Way.RECOVERING, Way.UNREACHABLE]
+)
+def test_dashboard_and_check_judge_a_fault_that_no_dial_sees_alike(way):
     east, west = cluster("east", "west"), page_facts.peer("west")
+    if way is Way.UNREACHABLE:  # on a flat network
+        east.replicas[0].probes["istio-system/west"]["dataPlane"] = None
     status = east.links[0].tree["status"]["conditions"]
     status[-1] = condition(status[-1]["type"], "False", reason=way.value[0])
     _, checked = one(dial_findings(east, mesh(east), "dataPlane"))
-    shown = findings.peer(west, page_facts.snapshot(paths={west.key: way}))[0]
-    assert shown.reason.endswith(f"[{checked.level.value} {checked.code}]")
+    shown = verdicts.peer(west, page_facts.snapshot(paths={west.key: way}))[0]
+    assert (shown.level, shown.advice) == (checked.level, checked.fix)
+    assert checked.code in shown.reason

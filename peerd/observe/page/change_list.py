@@ -34,14 +34,14 @@ def _item(change: Change, now: float, choice: Choice) -> Markup:
     cluster: Content = name(change.cluster)
     if change.link:
         cluster = element("a", cluster, href=choice.view(peer=change.link))
-    text = "; ".join(finding.reason for finding in change.findings if finding.reason)
+    text = "; ".join(verdict.reason for verdict in change.verdicts if verdict.reason)
     hosts = [each if "." not in each else each.partition("/")[2] for each in change.names]
     names = element("small", "for ", name(some(hosts, change.count))) if hosts else ""
     return element(
         "li",
         element("time", time, datetime=f"{moment:%Y-%m-%dT%H:%M:%SZ}"),
         " ",
-        element("span", element("b", cluster), " ", badges(*change.findings)),
+        element("span", element("b", cluster), " ", badges(*change.verdicts)),
         " ",
         element("span", element("bdi", prose(text)), " ", names),
     )

@@ -10,11 +10,11 @@ from urllib.parse import quote
 from peerd.derive.routing.served_names import ServedNames
 from peerd.model.diagnostic import Level
 from peerd.observe.debug import Snapshot
-from peerd.observe.page.findings import Finding
 from peerd.observe.page.history import Change
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose, style_sheet
 from peerd.observe.page.style import CSS
 from peerd.observe.page.table import Choice, Table
+from peerd.observe.page.verdicts import Verdict
 from peerd.observe.ztunnels import MissingZtunnel
 
 _HASH = b64encode(sha256(CSS.encode()).digest()).decode()
@@ -29,7 +29,7 @@ _ICON = (
 )
 _COLOURS = {Level.ERROR: "#d1242f", Level.WARNING: "#d4a017", Level.UNKNOWN: "#7a6fc0", Level.OK: "#2da44e"}
 _TITLES = {Level.ERROR: "✕ Wrong", Level.WARNING: "! Check", Level.UNKNOWN: "? Unknown", Level.OK: "✓ Well"}
-_DATA = ("overview", "peers", "mesh", "traffic", "names", "syncz", "diagnostics", "config_dump")
+_DATA = ("overview", "peers", "mirrors", "mesh", "traffic", "names", "syncz", "diagnostics", "config_dump")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +76,7 @@ def document(
     return f"<!doctype html>\n{element('html', head, body, lang='en')}\n".encode()
 
 
-def sentence(state: Finding, problems: Table) -> Markup:
+def sentence(state: Verdict, problems: Table) -> Markup:
     """Return the summary of a view about one thing."""
     text = f"{state.word[0].upper()}{state.word[1:]}{': ' if state.reason else ''}{state.reason}."
     link = element("a", "problems in objects", href=f"#{problems.id}")

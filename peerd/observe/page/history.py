@@ -12,15 +12,15 @@ from peerd.model.federation import ServedName
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record, shared
 from peerd.model.routing import Effect, Route
-from peerd.observe.page import findings
-from peerd.observe.page.findings import Finding, Paths
+from peerd.observe.page import verdicts
+from peerd.observe.page.verdicts import Paths, Verdict
 from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerSnapshot
 
 _LEVELS = {Effect.FAILING: Level.ERROR, Effect.MOVED: Level.WARNING, Effect.NONE: Level.INFO}
-_BACK = Finding(Level.OK, "back", "it gets its usual calls again")
-_MENDED = Finding(Level.OK, "mended", "other clusters reach its Pods again")
-_UNLINKED = Finding(Level.INFO, "unlinked", "its Gateway is gone, or no longer usable")
+_BACK = Verdict(Level.OK, "back", "it gets its usual calls again")
+_MENDED = Verdict(Level.OK, "mended", "other clusters reach its Pods again")
+_UNLINKED = Verdict(Level.INFO, "unlinked", "its Gateway is gone, or no longer usable")
 
 
 class Change(Record, frozen=True):
@@ -29,7 +29,7 @@ class Change(Record, frozen=True):
     time: float
     cluster: str
     link: str  # the key of its istio-remote Gateway; empty for this cluster
-    findings: tuple[Finding, ...]
+    verdicts: tuple[Verdict, ...]
     names: tuple[str, ...] = ()  # the first of them, as `<namespace>/<host>` or `<namespace>/<Service>`
     count: int = 0
 
@@ -52,7 +52,7 @@ class History:
         self._of_names: deque[Change] = deque(maxlen=CHANGES.value)
         # The present state of each peer and of each unusual route, with the name of the cluster.
         self._peers: dict[ObjectKey, tuple[str, list[str]]] = {}
-        self._routes: dict[tuple[str, str], tuple[str, Finding]] = {}
+        self._routes: dict[tuple[str, str], tuple[str, Verdict]] = {}
 
     def changes(self) -> tuple[Change, ...]:
         """Return the changes, the newest first."""
@@ -66,8 +66,8 @@ class History:
                 del self._peers[key]
                 _add(self._of_peers, Change(self._clock.time(), before[0], str(key), (_UNLINKED,)))
             return
-        cluster, state = peer.cluster or key.name, findings.peer(peer, paths)
-        words = [finding.word for finding in state]
+        cluster, state = peer.cluster or key.name, verdicts.peer(peer, paths)
+        words = [verdict.word for verdict in state]
         # The steps of a new connection are no news, but the loss of the old connection is.
         is_lost = before is not None and peer.status.state is PeerState.CONNECTING
         if (state[0].level is not Level.UNKNOWN or is_lost) and (before is None or words != before[1]):
@@ -77,7 +77,7 @@ class History:
 
     def committed(self, commit: Commit, *, is_starting: bool) -> None:
         """While peerd *is_starting*, it has only a part of its objects, so changes mean nothing."""
-        groups: dict[tuple[str, str, Finding], list[str]] = defaultdict(list)
+        groups: dict[tuple[str, str, Verdict], list[str]] = defaultdict(list)
         for (name, link), each in commit.routes:
             before = self._routes.pop((name, link), None)
             if each is not None:
@@ -91,11 +91,11 @@ class History:
                 groups[self._cluster, "", _of_obstacles(obstacles)].append(service)
             elif self._names.is_exported(service):
                 groups[self._cluster, "", _MENDED].append(service)
-        for (cluster, link, finding), names in () if is_starting else groups.items():
+        for (cluster, link, verdict), names in () if is_starting else groups.items():
             if len(names) > CHANGE_NAMES.value:
                 hit(CHANGE_NAMES)
             first = tuple(sorted(names)[: CHANGE_NAMES.value])
-            _add(self._of_names, Change(self._clock.time(), cluster, link, (finding,), first, len(names)))
+            _add(self._of_names, Change(self._clock.time(), cluster, link, (verdict,), first, len(names)))
 
 
 def _add(changes: deque[Change], change: Change) -> None:
@@ -104,13 +104,13 @@ def _add(changes: deque[Change], change: Change) -> None:
     changes.append(change)
 
 
-def _of_route(route: Route) -> Finding:
+def _of_route(route: Route) -> Verdict:
     is_dropped = route.effect is Effect.MOVED and not route.is_called
     word = "dropped" if is_dropped else route.reason.replace("-", " ")
-    return Finding(_LEVELS[route.effect], word, f"it {route.text}")
+    return Verdict(_LEVELS[route.effect], word, f"it {route.text}")
 
 
-def _of_obstacles(obstacles: tuple[Diagnostic, ...]) -> Finding:
+def _of_obstacles(obstacles: tuple[Diagnostic, ...]) -> Verdict:
     first = obstacles[0]
     word = "no endpoints" if first.severity is Level.INFO else "not reachable"
-    return Finding(first.severity, word, first.message)
+    return Verdict(first.severity, word, first.message)

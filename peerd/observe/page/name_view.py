@@ -1,7 +1,9 @@
-"""The view of one global name: a call as `peerd explain` follows it, the clusters, problems and changes."""
+"""The view of one name: a call as `peerd explain` follows it, the clusters, problems and changes."""
 
 import shlex
 from functools import partial
+
+from msgspec.structs import replace
 
 from peerd.explain.facts import Call, Objects, Served
 from peerd.explain.hops import Destination, Explanation, Hop, Result, percent
@@ -12,12 +14,12 @@ from peerd.model.authorization import PolicyScope
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import ServedName, ServingCluster
 from peerd.model.printable import some
-from peerd.observe.page import findings, tables
+from peerd.observe.page import tables, verdicts
 from peerd.observe.page.change_list import draw_changes
-from peerd.observe.page.findings import Finding
 from peerd.observe.page.frame import Facts, document, sentence
 from peerd.observe.page.markup import Content, Markup, element, name, prose
 from peerd.observe.page.table import Choice, Row, Shown, Table, badges, draw, fact_list, reasons, section
+from peerd.observe.page.verdicts import Verdict
 
 _RESULTS = {
     Result.OK: Level.OK,
@@ -41,15 +43,19 @@ def name_view(facts: Facts, served: ServedName, known: Served, choice: Choice) -
     nodes = {each.node for each in view.records.workloads.values()}
     lacking = {each.node for each in facts.missing if not each.is_ready}
     view.objects = Objects(ztunnel_nodes=frozenset(nodes - lacking))
-    explanation = explain(call, view)
-    state = findings.served_name(served)[0]
+    explanation = _for_readers(explain(call, view))
+    state = verdicts.served_name(served)[0]
     problems = tables.problems(snapshot, _problems(view, call, served))
     # One cluster never sees the Pods of another, so what is unknown says nothing against a name.
-    level = Level.ERROR if explanation.fails else max([state.level, *(row.level for row in problems.rows)])
+    level = (
+        Level.ERROR
+        if explanation.fails
+        else max([Level.OK, state.level, *(row.level for row in problems.rows)])
+    )
     return document(
         snapshot,
         choice,
-        ("Global name", served.host),
+        (tables.kind_of_name(served.host, snapshot), served.host),
         (level, prose(explanation.verdict) if explanation.fails else sentence(state, problems)),
         draw(problems, choice) if problems.rows else "",
         draw(_clusters(served, explanation, choice), choice),
@@ -57,6 +63,15 @@ def name_view(facts: Facts, served: ServedName, known: Served, choice: Choice) -
         _call(call, explanation, choice, snapshot.cluster),
         draw_changes([each for each in facts.changes if each.concerns(served)], snapshot.taken_at, choice),
     )
+
+
+def _for_readers(explanation: Explanation) -> Explanation:
+    """Replace the fix of each unknown step. It names options of the command, which a page does not have."""
+    hops = (
+        replace(hop, fix="run the command below") if hop.result is Result.UNKNOWN and hop.fix else hop
+        for hop in explanation.hops
+    )
+    return replace(explanation, hops=tuple(hops))
 
 
 def _problems(view: View, call: Call, served: ServedName) -> list[Diagnostic]:
@@ -92,7 +107,7 @@ def _call(call: Call, explanation: Explanation, choice: Choice, cluster: str) ->
     bad_port = choice.port and not call.port
     return section(
         "call",
-        "One call, hop by hop",
+        "One call, step by step",
         _form(choice),
         element("p", "A port is a number from 1 to 65535; the first is shown.", class_="error")
         if bad_port
@@ -123,20 +138,20 @@ def _form(choice: Choice) -> Markup:
 
 
 def _hop(hop: Hop) -> Markup:
-    finding = Finding(_RESULTS[hop.result], hop.result.value, hop.text)
+    verdict = Verdict(_RESULTS[hop.result], hop.result.value, hop.text, hop.fix)
     share = f", {percent(hop.share)} of calls" if 0 < hop.share < 1 else ""
     place = element("small", "in ", name(hop.cluster), share)
     return element(
         "li",
-        element("span", badges(finding)),
+        element("span", badges(verdict)),
         element("span", element("b", hop.step.value), " ", place),
-        element("div", reasons((finding,), hop.step.value, hop.fix)),
+        element("div", reasons((verdict,))),
     )
 
 
 def _clusters(served: ServedName, explanation: Explanation, choice: Choice) -> Table:
     destinations = {each.cluster: each for hop in explanation.hops for each in hop.destinations}
-    rows = [Row(findings.serving(each).level, each.cluster, each) for each in served.clusters]
+    rows = [Row(verdicts.serving(each).level, each.cluster, each) for each in served.clusters]
     return Table(
         "clusters",
         "Clusters",
@@ -149,14 +164,14 @@ def _clusters(served: ServedName, explanation: Explanation, choice: Choice) -> T
 
 
 def _cluster(destinations: dict[str, Destination], choice: Choice, cluster: ServingCluster) -> Shown:
-    destination, finding = destinations.get(cluster.cluster), findings.serving(cluster)
-    if destination is not None and destination.reason != cluster.reason and finding.level is Level.OK:
-        finding = Finding(Level.INFO, destination.reason.replace("-", " "), f"it {destination.text}")
+    destination, verdict = destinations.get(cluster.cluster), verdicts.serving(cluster)
+    if destination is not None and destination.reason != cluster.reason and verdict.level is Level.OK:
+        verdict = Verdict(Level.INFO, destination.reason.replace("-", " "), f"it {destination.text}")
     cells = (
         "?" if cluster.healthy is None else f"{cluster.healthy:,}",
         "?" if destination is None else percent(destination.share),
     )
     if not cluster.gateway:
-        return Shown(cluster.cluster, "this cluster", (finding,), cells)
+        return Shown(cluster.cluster, "this cluster", (verdict,), cells)
     href = choice.view(peer=cluster.gateway)
-    return Shown(cluster.cluster, f"Gateway {cluster.gateway}", (finding,), cells, href=href)
+    return Shown(cluster.cluster, f"Gateway {cluster.gateway}", (verdict,), cells, href=href)

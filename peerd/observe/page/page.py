@@ -8,14 +8,15 @@ from peerd.model.diagnostic import Level
 from peerd.observe.debug import Snapshot
 from peerd.observe.flows import Flow, State, mesh_traffic
 from peerd.observe.mesh import MeshCluster, mesh
-from peerd.observe.page import findings, tables
+from peerd.observe.page import tables, verdicts
 from peerd.observe.page.change_list import CHANGES_TITLE, draw_changes
-from peerd.observe.page.findings import Finding
 from peerd.observe.page.frame import Facts, document
 from peerd.observe.page.markup import Content, Markup, element, join, name
 from peerd.observe.page.mesh_picture import DrawnLink, Site, draw_mesh, group
+from peerd.observe.page.own_cluster import cluster_verdicts, readiness
 from peerd.observe.page.table import Choice, Table, age, badges, draw, fact_list, reasons
 from peerd.observe.page.traffic_table import traffic_table
+from peerd.observe.page.verdicts import Verdict
 from peerd.observe.traffic import MINUTES, Traffic
 from peerd.peering.core.session import PeerState
 
@@ -28,7 +29,7 @@ _OPENINGS = {
 
 
 def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
-    """Return the view as UTF-8. Call this function in a thread: 20,000 global names take half a second.
+    """Return the view as UTF-8. Call this function in a thread: 20,000 names take half a second.
 
     *traffic* is None if this cluster does not count.
     """
@@ -40,13 +41,13 @@ def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
     is_counted = any(each.state is not State.MISSING for each in counted.reports)
     shown = (
         tables.peers(snapshot, choice),
-        tables.global_names(snapshot, facts.names, choice),
+        tables.shared_names(snapshot, facts.names, choice),
         tables.clients(snapshot, facts.missing),
         *([traffic_table(counted, traffic, snapshot.taken_at)] if is_counted else []),
         *mesh_table,
         tables.problems(snapshot, snapshot.diagnostics),
     )
-    own = tuple(findings.cluster_findings(snapshot, clusters))
+    own = tuple(cluster_verdicts(snapshot, clusters))
     return document(
         snapshot,
         choice,
@@ -54,14 +55,14 @@ def page(facts: Facts, choice: Choice, traffic: Traffic | None = None) -> bytes:
         _summary(own, shown),
         _tools(choice, shown),
         _cluster(snapshot, own, _picture(snapshot, clusters, counted.flows)),
-        draw_changes(facts.changes, snapshot.taken_at, choice),
         *(draw(table, choice) for table in shown),
+        draw_changes(facts.changes, snapshot.taken_at, choice),
     )
 
 
-def _summary(own: Iterable[tuple[str, Finding]], shown: Sequence[Table]) -> tuple[Level, Markup]:
+def _summary(own: Iterable[tuple[str, Verdict]], shown: Sequence[Table]) -> tuple[Level, Markup]:
     """Return the worst level, and one sentence with links to everything of that level."""
-    cluster = max(finding.level for _, finding in own)
+    cluster = max(verdict.level for _, verdict in own)
     levels = [table.levels for table in shown]
     level = max((cluster, Level.OK, *chain.from_iterable(levels)))
     if level is Level.OK:
@@ -85,8 +86,11 @@ def _amount(table: Table, count: int) -> str:
 
 
 def _tools(choice: Choice, shown: Iterable[Table]) -> Markup:
-    links = [("cluster", "This cluster"), ("changes", CHANGES_TITLE)]
-    links += [(table.id, table.title) for table in shown]
+    links = [
+        ("cluster", "This cluster"),
+        *((table.id, table.title) for table in shown),
+        ("changes", CHANGES_TITLE),
+    ]
     hidden = element("input", type="hidden", name_="refresh", value="10") if choice.refresh else ""
     return element(
         "div",
@@ -111,9 +115,9 @@ def _tools(choice: Choice, shown: Iterable[Table]) -> Markup:
     )
 
 
-def _cluster(snapshot: Snapshot, own: Iterable[tuple[str, Finding]], picture: Markup) -> Markup:
+def _cluster(snapshot: Snapshot, own: Iterable[tuple[str, Verdict]], picture: Markup) -> Markup:
     facts: list[tuple[str, Content]] = [
-        (title, join(badges(finding), reasons((finding,), title))) for title, finding in own
+        (title, join(badges(verdict), reasons((verdict,)))) for title, verdict in own
     ]
     facts += [
         ("Network", name(snapshot.network or "not named")),
@@ -132,21 +136,21 @@ def _cluster(snapshot: Snapshot, own: Iterable[tuple[str, Finding]], picture: Ma
 
 
 def _picture(snapshot: Snapshot, clusters: Sequence[MeshCluster], flows: Iterable[Flow]) -> Markup:
-    own = Site("", snapshot.cluster, findings.readiness(snapshot))
+    own = Site("", snapshot.cluster, readiness(snapshot))
     sites = [
         Site(
             str(peer.key),
             peer.cluster or peer.key.name,
-            findings.peer(peer, snapshot)[0],
+            verdicts.peer(peer, snapshot)[0],
         )
         for peer in snapshot.peers
         if not peer.remote.self_peer
     ]
     sites += [
-        Site(f"/{each.cluster}", each.cluster, findings.member(each)) for each in clusters if each.known_by
+        Site(f"/{each.cluster}", each.cluster, verdicts.member(each)) for each in clusters if each.known_by
     ]
     around = group(sites)
-    links = [DrawnLink(own.id, site.id, site.finding.level) for site in around if not site.id.startswith("/")]
+    links = [DrawnLink(own.id, site.id, site.verdict.level) for site in around if not site.id.startswith("/")]
     others = list(_links_of_others(around, clusters))
     if len(around) <= _FEW:
         links = _with_connections([*links, *others], (own, *around), flows)
@@ -182,7 +186,7 @@ def _with_connections(
         ]
         if not counts:
             return link
-        return link._replace(connections=sum(counts), traffic=max(findings.flow(each).level for each in both))
+        return link._replace(connections=sum(counts), traffic=max(verdicts.flow(each).level for each in both))
 
     return list(map(numbered, links))
 

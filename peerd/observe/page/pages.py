@@ -40,7 +40,7 @@ class Pages:
         if choice.name:
             served = self.names.get(choice.name)
             if served is None:
-                return _html(not_found(snapshot, choice, "Global name", choice.name), HTTPStatus.NOT_FOUND)
+                return _html(not_found(snapshot, choice, "Name", choice.name), HTTPStatus.NOT_FOUND)
             known = await served_for(call_of(served, choice), snapshot, self.store, self.names)
             return _html(await asyncio.to_thread(name_view, facts, served, known, choice))
         if choice.peer:

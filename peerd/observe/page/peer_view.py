@@ -2,7 +2,7 @@
 
 from peerd.model.diagnostic import Level
 from peerd.model.gateway_history import host_port_text
-from peerd.observe.page import findings, tables
+from peerd.observe.page import tables, verdicts
 from peerd.observe.page.change_list import draw_changes
 from peerd.observe.page.frame import Facts, document, sentence
 from peerd.observe.page.markup import Content, element, join, name, prose
@@ -13,13 +13,16 @@ from peerd.publish.gateway_conditions import PathFacts
 
 def peer_view(facts: Facts, peer: PeerSnapshot, path: PathFacts, choice: Choice) -> bytes:
     snapshot, link = facts.snapshot, str(peer.key)
-    cluster, state = peer.cluster or peer.key.name, findings.peer(peer, snapshot)
+    cluster, state = peer.cluster or peer.key.name, verdicts.peer(peer, snapshot)
     own = [each for each in snapshot.diagnostics if each.object == f"Gateway/{link}"]
     problems = tables.problems(snapshot, own)
     control: list[tuple[str, Content]] = [
-        ("State", join(badges(*state), reasons(state, cluster))),
+        ("State", join(badges(*state), reasons(state))),
         *_control_plane(peer, snapshot.taken_at),
     ]
+    if (istiod := verdicts.istiod(snapshot, link)) is not None:
+        control.insert(1, ("istiod", join(badges(istiod), reasons((istiod,)))))
+        state = verdicts.worst_first(*state, istiod)
     return document(
         snapshot,
         choice,
@@ -31,10 +34,10 @@ def peer_view(facts: Facts, peer: PeerSnapshot, path: PathFacts, choice: Choice)
         section(
             "link", "Link", element("div", fact_list(control), fact_list(_way(peer, path)), class_="cluster")
         ),
-        draw_changes([each for each in facts.changes if each.link == link], snapshot.taken_at, choice),
-        draw(tables.global_names(snapshot, facts.names, choice, link), choice),
+        draw(tables.shared_names(snapshot, facts.names, choice, link), choice),
         draw(tables.refused(peer), choice) if peer.counts.refused else "",
         draw(problems, choice) if own else "",
+        draw_changes([each for each in facts.changes if each.link == link], snapshot.taken_at, choice),
     )
 
 
@@ -56,7 +59,7 @@ def _way(peer: PeerSnapshot, path: PathFacts) -> list[tuple[str, Content]]:
         ("Gateway", name(str(peer.key))),
         ("Network", name((info.network if info else peer.remote.network) or "not named")),
         ("Trust domain", name(peer.remote.trust_domain)),
-        ("Version", name((info.version if info else "") or "unknown")),
+        ("Version", name(tables.version_of(peer))),
         ("It announces", name(told or "no gateway")),
         ("Probes", element("bdi", prose(path.message or "no result"))),
     ]

@@ -48,7 +48,8 @@ button{cursor:pointer;font-weight:600}
 section{background:var(--card);border:1px solid var(--line);border-radius:12px;padding:1rem;margin:0 0 1rem}
 .cluster{display:grid;grid-template-columns:repeat(auto-fit,minmax(min(100%,24rem),1fr));gap:1rem 2rem}
 dl{margin:0;display:grid;grid-template-columns:max-content 1fr;gap:.45rem 1rem;align-content:start}
-dt{color:var(--soft)}dd{margin:0;min-width:0}dd p{color:var(--soft);font-size:.9rem;margin:.1rem 0}
+dt{color:var(--soft)}dd{margin:0;min-width:0}dd p b{color:var(--text)}
+dd p{color:var(--soft);font-size:.9rem;margin:.1rem 0}
 .steps{list-style:none;margin:0 0 .6rem;padding:0}
 .steps li{display:grid;grid-template-columns:7.5rem 11rem minmax(0,1fr);gap:.1rem .8rem;padding:.45rem 0;
 border-top:1px solid var(--line);font-size:.94rem}
@@ -73,7 +74,7 @@ th,td{text-align:left;vertical-align:top;padding:.55rem .6rem;border-top:1px sol
 thead th{border-top:0;padding-top:0}
 tbody th,td{overflow:clip}
 tbody th{font-weight:600;width:25%}
-td{min-width:5.2rem}td[data-label=Address]{min-width:9.7rem}
+td{min-width:5.2rem}
 td:last-child{width:32%}
 time,.badge,td[data-label^=Bytes]{white-space:nowrap}
 details{margin-top:.15rem}summary{color:var(--accent);cursor:pointer}

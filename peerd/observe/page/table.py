@@ -11,8 +11,8 @@ from urllib.parse import urlencode
 
 from peerd.limits import PAGE_ROWS
 from peerd.model.diagnostic import Level
-from peerd.observe.page.findings import Finding
 from peerd.observe.page.markup import Content, Markup, element, join, name, prose
+from peerd.observe.page.verdicts import Verdict
 
 _SIGNS = {Level.ERROR: "✕", Level.WARNING: "!", Level.UNKNOWN: "?", Level.OK: "✓", Level.INFO: "–"}
 _LONG = 400  # longer texts are collapsed; a reason can have up to 4,096 characters
@@ -30,13 +30,12 @@ class Row(NamedTuple):
 
 
 class Shown(NamedTuple):
-    """The content of a row. `findings` are shown as its state, worst first. `cells` follow the state."""
+    """The content of a row. `verdicts` are shown as its state, worst first. `cells` follow the state."""
 
     title: str
     detail: str
-    findings: Sequence[Finding]
+    verdicts: Sequence[Verdict]
     cells: Sequence[Content]
-    fix: str = ""
     href: str = ""
     """The URL of the row's own view."""
 
@@ -104,28 +103,25 @@ def fact_list(facts: Iterable[tuple[str, Content]]) -> Markup:
     return element("dl", (join(element("dt", title), element("dd", value)) for title, value in facts))
 
 
-def badges(*findings: Finding) -> Markup:
+def badges(*verdicts: Verdict) -> Markup:
     return join(
         element(
             "span",
-            element("span", _SIGNS[finding.level], aria_hidden="true"),
-            f" {finding.word}",
-            class_=f"badge {finding.level.name.lower()}",
+            element("span", _SIGNS[verdict.level], aria_hidden="true"),
+            f" {verdict.word}",
+            class_=f"badge {verdict.level.name.lower()}",
         )
-        for finding in findings
+        for verdict in verdicts
     )
 
 
-def reasons(findings: Iterable[Finding], about: str, fix: str = "") -> Markup:
+def reasons(verdicts: Iterable[Verdict]) -> Markup:
     parts: list[Markup] = []
-    for finding in findings:
-        if finding.reason:
-            parts.append(_long(finding.reason))
-        if finding.advice:
-            title = element("summary", "What to do", element("span", " about ", about, class_="hidden"))
-            parts.append(element("details", title, element("p", prose(finding.advice))))
-    if fix:
-        parts.append(element("p", element("b", "To do: "), element("bdi", prose(fix))))
+    for verdict in verdicts:
+        if verdict.reason:
+            parts.append(_long(verdict.reason))
+        if verdict.advice:
+            parts.append(element("p", element("b", "To do: "), element("bdi", prose(verdict.advice))))
     return join(*parts)
 
 
@@ -165,11 +161,11 @@ def draw(table: Table, choice: Choice) -> Markup:
     pages = max(1, -(-len(rows) // size))
     page = choice.page(table.id, pages)
     shown = rows[(page - 1) * size : page * size]
-    content: list[Content] = [element("p", table.note, class_="note")] if table.note else []
+    content: list[Content] = [element("p", prose(table.note), class_="note")] if table.note else []
     if shown:
         content.append(_table(table, shown))
     else:
-        text = f"Nothing here matches “{choice.search}”." if table.rows else table.empty
+        text = f"Nothing here matches “{choice.search}”." if table.rows else prose(table.empty)
         content.append(element("p", text, class_="note"))
     if pages > 1:
         content.append(_pager(table, choice, page, pages, len(rows)))
@@ -201,7 +197,7 @@ def _table(table: Table, rows: Iterable[Row]) -> Markup:
     # A narrow screen shows each row as a block. The ARIA roles tell browsers that this is still a table.
     titles = [table.columns[0], "State", *table.columns[1:]]
     shown = [table.show(row.item) for row in rows]
-    why = [reasons(row.findings, row.title, row.fix) for row in shown]
+    why = [reasons(row.verdicts) for row in shown]
     if any(why):
         titles.append("Why, and what to do")
     head = (element("th", title, scope="col", role="columnheader") for title in titles)
@@ -222,7 +218,7 @@ def _row(titles: Sequence[str], row: Shown, why: Markup) -> Markup:
         element("th", title, " ", detail, scope="row", role="rowheader"),
         *(
             element("td", cell, role="cell", data_label=column)
-            for column, cell in zip(titles[1:], (badges(*row.findings), *row.cells, why), strict=False)
+            for column, cell in zip(titles[1:], (badges(*row.verdicts), *row.cells, why), strict=False)
         ),
         role="row",
     )

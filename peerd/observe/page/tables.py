@@ -1,4 +1,4 @@
-"""The tables: peers, global names, clients, the mesh, problems in objects."""
+"""The tables: peers, shared names, clients, the mesh, problems in objects."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -13,23 +13,26 @@ from peerd.model.identity import CallerKind
 from peerd.model.routing import Reason
 from peerd.observe.debug import Snapshot, StreamView
 from peerd.observe.mesh import MeshCluster
-from peerd.observe.page import findings
-from peerd.observe.page.findings import Finding
+from peerd.observe.page import verdicts
 from peerd.observe.page.markup import Content, element, join, name
 from peerd.observe.page.table import Choice, Row, Shown, Table, age
+from peerd.observe.page.verdicts import Verdict
 from peerd.observe.ztunnels import MissingZtunnel
 from peerd.peering.peers import PeerSnapshot
 
+_ORDINARY = "Ordinary name"
+
 
 def peers(snapshot: Snapshot, choice: Choice) -> Table:
+    command = "join" if snapshot.mode.has_mirrors else "multicluster link"
     return Table(
         "peers",
         "Peers",
         "peer",
-        ("Cluster", "Since", "Last heartbeat", "Services", "Address"),
+        ("Cluster", "Since", "Last heartbeat", "Services", "Version"),
         [
             Row(
-                findings.peer(peer, snapshot)[0].level,
+                verdicts.peer(peer, snapshot)[0].level,
                 f"{peer.cluster or peer.key.name} {peer.key.name} {peer.remote.network}",
                 peer,
             )
@@ -38,7 +41,7 @@ def peers(snapshot: Snapshot, choice: Choice) -> Table:
         partial(_peer, snapshot, choice),
         _unless_unknown(
             snapshot,
-            "peerd connects to no other cluster. To add one, create a Gateway of class istio-remote.",
+            f"No other cluster is linked. To add one, run `peerd {command} --contexts THIS,OTHER`.",
         ),
     )
 
@@ -47,18 +50,22 @@ def address_of(peer: PeerSnapshot) -> str:
     return peer.traffic.address or f"{', '.join(peer.remote.addresses)}:{peer.remote.port}"
 
 
+def version_of(peer: PeerSnapshot) -> str:
+    return (peer.counts.info.version if peer.counts.info else "") or "unknown"
+
+
 def _peer(snapshot: Snapshot, choice: Choice, peer: PeerSnapshot) -> Shown:
     now = snapshot.taken_at
     network = peer.counts.info.network if peer.counts.info is not None else peer.remote.network
-    place = f"Gateway {peer.key}" + (f", network {network}" if network else "")
+    place = f"Gateway {peer.key} at {address_of(peer)}" + (f", network {network}" if network else "")
     cells = (
         age(peer.status.since, now),
         age(peer.counts.last_heartbeat, now),
         f"{peer.counts.services:,}",
-        name(address_of(peer)),
+        name(version_of(peer)),
     )
     href = choice.view(peer=str(peer.key))
-    return Shown(peer.cluster or peer.key.name, place, findings.peer(peer, snapshot), cells, href=href)
+    return Shown(peer.cluster or peer.key.name, place, verdicts.peer(peer, snapshot), cells, href=href)
 
 
 def refused(peer: PeerSnapshot) -> Table:
@@ -68,21 +75,29 @@ def refused(peer: PeerSnapshot) -> Table:
         "resource",
         ("Resource",),
         [Row(Level.WARNING, each[0], each) for each in peer.counts.refused],
-        lambda each: Shown(each[0], "", (Finding(Level.WARNING, "refused", each[1]),), ()),
+        lambda each: Shown(
+            each[0],
+            "",
+            (Verdict(Level.WARNING, "refused", each[1], "Correct it in the peer's cluster."),),
+            (),
+        ),
         "All that it exports is imported.",
     )
 
 
-def global_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: str = "") -> Table:
-    """The number of rows is limited, so names that match the search come first.
+def kind_of_name(host: str, snapshot: Snapshot) -> str:
+    return _ORDINARY if host.endswith(f".svc.{snapshot.cluster_domain}") else "Global name"
+
+
+def shared_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: str = "") -> Table:
+    """List the names, ordinary ones first. Rows are limited, so those that match the search go before all.
 
     With *link*, the key of an istio-remote Gateway, only the names that come through it are listed.
     """
     keys, search = names.keys(), choice.search.lower()
     if link:
         keys = [key for key in keys if names.has(key, link)]
-    if search:
-        keys.sort(key=lambda key: search not in key.lower())
+    keys.sort(key=lambda key: (search not in key.lower(), kind_of_name(key, snapshot) != _ORDINARY))
     rows: list[Row] = []
     room = PAGE_NAMES.value
     for key in keys:
@@ -91,26 +106,27 @@ def global_names(snapshot: Snapshot, names: ServedNames, choice: Choice, link: s
             break
         served = names.get(key)
         if served is not None:
-            rows.append(Row(findings.served_name(served)[0].level, key, key))
+            rows.append(Row(verdicts.served_name(served)[0].level, key, key))
             room -= 1 + len(served.clusters)
-    empty = f"No Service is shared between clusters. To share one, label it {sharing_label(snapshot.mode)}."
+    command = f"kubectl label service NAME {sharing_label(snapshot.mode)}"
+    empty = f"No Service is shared yet. To share one, run `{command}` in each cluster."
     return Table(
         "names",
-        "Global names",
-        "global name",
+        "Shared names",
+        "name",
         ("Name", "Healthy endpoints"),
         rows,
-        partial(_global_name, names, choice),
+        partial(_shared_name, snapshot, names, choice),
         _unless_unknown(snapshot, "No name is imported from it." if link else empty),
     )
 
 
-def _global_name(names: ServedNames, choice: Choice, key: str) -> Shown:
+def _shared_name(snapshot: Snapshot, names: ServedNames, choice: Choice, key: str) -> Shown:
     served = names.get(key)
     if served is None:  # this is the row "more names", or the name was removed after the table was made
-        return Shown(key, "", (Finding(Level.UNKNOWN, "unknown", "search for a name to see it"),), ("",))
-    service = f"Service {served.namespace}/{served.name}"
-    state, href = findings.served_name(served), choice.view(name=key)
+        return Shown(key, "", (Verdict(Level.UNKNOWN, "unknown", "search for a name to see it"),), ("",))
+    service = f"{kind_of_name(served.host, snapshot)} of Service {served.namespace}/{served.name}"
+    state, href = verdicts.served_name(served), choice.view(name=key)
     return Shown(served.host, service, state, (_clusters(served),), href=href)
 
 
@@ -130,12 +146,13 @@ def _serving(cluster: ServingCluster) -> Sequence[Content]:
         marks.append(f"gets {cluster.percent:g} %")
     if cluster.reason not in {Reason.SERVING, Reason.NO_ENDPOINTS, Reason.STALE}:
         marks.append(cluster.reason.replace("-", " "))
-    return name(cluster.cluster), " ", element("b", number), f" {', '.join(marks)}" if marks else ""
+    return name(cluster.cluster), " ", element("b", number), f" ({', '.join(marks)})" if marks else ""
 
 
 def clients(snapshot: Snapshot, missing: Sequence[MissingZtunnel]) -> Table:
     now = snapshot.taken_at
-    absent = [Row(findings.ztunnel(each).level, f"{each.pod} {each.node} ztunnel", each) for each in missing]
+    of_istiod = "the other proxies" if snapshot.mode.serves_ztunnels else "the ztunnels and waypoints"
+    absent = [Row(verdicts.ztunnel(each).level, f"{each.pod} {each.node} ztunnel", each) for each in missing]
     return Table(
         "clients",
         "Clients",
@@ -144,14 +161,15 @@ def clients(snapshot: Snapshot, missing: Sequence[MissingZtunnel]) -> Table:
         absent
         + [
             Row(
-                findings.client(stream, now).level,
-                f"{stream.proxy or stream.address} {stream.identity} {findings.client_kind(stream)}",
+                verdicts.client(stream, now).level,
+                f"{stream.proxy or stream.address} {stream.identity} {verdicts.client_kind(stream)}",
                 stream,
             )
             for stream in sorted(snapshot.streams, key=attrgetter("proxy"))
         ],
         partial(_client, now),
         "No client is connected to this replica.",
+        f"istiod serves {of_istiod}: see `istioctl proxy-status`." if snapshot.mode.has_istiod else "",
     )
 
 
@@ -160,12 +178,12 @@ def _client(now: float, stream: StreamView | MissingZtunnel) -> Shown:
         return Shown(
             stream.pod or "no ztunnel",
             f"on node {stream.node}",
-            (findings.ztunnel(stream),),
+            (verdicts.ztunnel(stream),),
             ("ztunnel", "", ""),
         )
     of = join(" ", name(stream.cluster)) if stream.kind == CallerKind.PEER else ""
-    cells = (join(findings.client_kind(stream), of), name(stream.version), age(stream.connected_at, now))
-    return Shown(stream.proxy or stream.address, stream.identity, (findings.client(stream, now),), cells)
+    cells = (join(verdicts.client_kind(stream), of), name(stream.version), age(stream.connected_at, now))
+    return Shown(stream.proxy or stream.address, stream.identity, (verdicts.client(stream, now),), cells)
 
 
 def mesh_table(clusters: Sequence[MeshCluster], now: float) -> Table:
@@ -173,8 +191,8 @@ def mesh_table(clusters: Sequence[MeshCluster], now: float) -> Table:
         "mesh",
         "Whole mesh",
         "cluster",
-        ("Cluster", "Heard", "Peers", "Global names", "Problems"),
-        [Row(findings.member(cluster).level, cluster.cluster, cluster) for cluster in clusters],
+        ("Cluster", "Heard", "Peers", "Names", "Problems"),
+        [Row(verdicts.member(cluster).level, cluster.cluster, cluster) for cluster in clusters],
         partial(_member, now),
         "No other cluster shares its view.",
     )
@@ -184,7 +202,7 @@ def _member(now: float, cluster: MeshCluster) -> Shown:
     last_seen = "now" if cluster.unknown_since is None else age(cluster.unknown_since, now)
     view = cluster.view
     if view is None:
-        return Shown(cluster.cluster, "", (findings.member(cluster),), (last_seen, "?", "?", "?"))
+        return Shown(cluster.cluster, "", (verdicts.member(cluster),), (last_seen, "?", "?", "?"))
     peers = len(view.neighbours) + view.more
     cells = (
         last_seen,
@@ -192,7 +210,7 @@ def _member(now: float, cluster: MeshCluster) -> Shown:
         f"{view.names:,}",
         f"{view.problems:,}",
     )
-    return Shown(cluster.cluster, "", (findings.member(cluster),), cells)
+    return Shown(cluster.cluster, "", (verdicts.member(cluster),), cells)
 
 
 def problems(snapshot: Snapshot, diagnostics: Sequence[Diagnostic]) -> Table:
@@ -209,8 +227,8 @@ def problems(snapshot: Snapshot, diagnostics: Sequence[Diagnostic]) -> Table:
 
 def _problem(diagnostic: Diagnostic) -> Shown:
     field = element("code", name(diagnostic.field))
-    finding = Finding(diagnostic.severity, diagnostic.code, diagnostic.message)
-    return Shown(diagnostic.object, diagnostic.where, (finding,), (field,), diagnostic.fix)
+    verdict = Verdict(diagnostic.severity, diagnostic.code, diagnostic.message, diagnostic.fix)
+    return Shown(diagnostic.object, diagnostic.where, (verdict,), (field,))
 
 
 def _unless_unknown(snapshot: Snapshot, text: str) -> str:

@@ -7,9 +7,9 @@ from peerd.model.diagnostic import Level
 from peerd.model.printable import some
 from peerd.model.traffic import UNKNOWN
 from peerd.observe.flows import Flow, MeshTraffic, Report, State
-from peerd.observe.page import findings
-from peerd.observe.page.findings import Finding
+from peerd.observe.page import verdicts
 from peerd.observe.page.table import Row, Shown, Table, age, size
+from peerd.observe.page.verdicts import Verdict
 from peerd.observe.traffic import COUNT_EVERY, MINUTES, Traffic
 
 _COLUMNS = ("From and to", f"New connections in {MINUTES} min", "Failed", "Bytes there", "Bytes back", "Age")
@@ -18,15 +18,15 @@ _COLUMNS = ("From and to", f"New connections in {MINUTES} min", "Failed", "Bytes
 def traffic_table(traffic: MeshTraffic, own: Traffic | None, now: float) -> Table:
     rows = [
         Row(
-            finding.level,
+            verdict.level,
             " ".join(clusters),
-            Shown(f"From and to {some(clusters)}", "", (finding,), ("?", "?", "?", "?", "")),
+            Shown(f"From and to {some(clusters)}", "", (verdict,), ("?", "?", "?", "?", "")),
         )
-        for clusters, finding in _faults(traffic.reports, own)
+        for clusters, verdict in _faults(traffic.reports, own)
         if clusters
     ]
     rows += (
-        Row(findings.flow(each).level, f"{each.pair.source} to {each.pair.destination}", each)
+        Row(verdicts.flow(each).level, f"{each.pair.source} to {each.pair.destination}", each)
         for each in traffic.flows
     )
     return Table(
@@ -41,22 +41,22 @@ def traffic_table(traffic: MeshTraffic, own: Traffic | None, now: float) -> Tabl
     )
 
 
-def _faults(reports: Sequence[Report], own: Traffic | None) -> Iterator[tuple[list[str], Finding]]:
+def _faults(reports: Sequence[Report], own: Traffic | None) -> Iterator[tuple[list[str], Verdict]]:
     """Yield the clusters that should have current and complete numbers but do not, by the reason."""
     ours, *others = reports
-    if own is not None and (finding := findings.traffic(own)) is not None:
-        yield [ours.cluster], finding
+    if own is not None and (verdict := verdicts.traffic(own)) is not None:
+        yield [ours.cluster], verdict
     yield (
         [each.cluster for each in others if each.state is State.FAILED],
-        Finding(Level.UNKNOWN, "unknown", "counting fails there; the page of that cluster says why"),
+        Verdict(Level.UNKNOWN, "unknown", "counting fails there; the page of that cluster says why"),
     )
     yield (
         [each.cluster for each in reports if each.state is State.STALE],
-        Finding(Level.UNKNOWN, "stale", "no new numbers arrive"),
+        Verdict(Level.UNKNOWN, "stale", "no new numbers arrive"),
     )
     yield (
         [each.cluster for each in others if each.totals.partial],
-        Finding(Level.UNKNOWN, "incomplete", "some ztunnels there were not counted"),
+        Verdict(Level.UNKNOWN, "incomplete", "some ztunnels there were not counted"),
     )
 
 
@@ -84,4 +84,4 @@ def _show(now: float, flow: Flow | Shown) -> Shown:
         *("?" if count is None else least + size(count) for count in (pair.requested, pair.answered)),
         age(report.at, now),
     )
-    return Shown(" to ".join(names), detail, (findings.flow(flow),), cells)
+    return Shown(" to ".join(names), detail, (verdicts.flow(flow),), cells)

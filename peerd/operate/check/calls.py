@@ -4,25 +4,14 @@ from collections.abc import Iterator, Sequence
 
 from peerd.model.printable import some
 from peerd.model.problems.checks import CheckProblem
-from peerd.model.routing import REFUSALS, WORKLOADS_FIX, Effect, Reason
+from peerd.model.routing import FAULT_FIXES, Effect, Reason
 from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of
 from peerd.operate.pages import NameRow
 
 _NAMED = 5  # the maximum number of names in a finding's text; its details have all
 
-_FIXES = {
-    Reason.UNREACHABLE: "the check `data` says which step of a connection fails. On a shared network, peerd"
-    " must reach port 15008 of the Pods in {cluster}",
-    Reason.WORKLOADS_UNREACHABLE: WORKLOADS_FIX,
-    Reason.NO_GATEWAY: "run an east-west gateway in {cluster} (`peerd multicluster expose`), and link again",
-    Reason.STALE: "the check `control` says which step of a connection fails",
-    **dict.fromkeys((Reason.NOT_TAKEN, Reason.PARTLY_TAKEN), "the checks `mirrors` and `env` say why"),
-    Reason.RECOVERING: "wait a minute",
-    **dict.fromkeys((Reason.WAYPOINT_DOWN, Reason.PAST_WAYPOINT), "repair the waypoint of the Service"),
-    **dict.fromkeys(sorted(REFUSALS), "the check `trust` says what the link to {cluster} needs"),
-}
-_FAULTS = {reason.value: reason for reason in _FIXES}
+_FAULTS = {reason.value: reason for reason in FAULT_FIXES}
 
 
 def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -44,7 +33,7 @@ def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 def _finding(effect: str, cluster: str, gateway: str, reason: str, names: Sequence[NameRow]) -> Finding:
     hosts = some([name.host for name in names], most=_NAMED)
     where = f"Gateway/{gateway}" if gateway else f"Service/{names[0].namespace}/{names[0].name}"
-    why, fix = f"{cluster} {_FAULTS[reason].text}", _FIXES[_FAULTS[reason]].format(cluster=cluster)
+    why, fix = f"{cluster} {_FAULTS[reason].text}", FAULT_FIXES[_FAULTS[reason]].format(cluster=cluster)
     details = tuple(f"{each.host}: calls go to {', '.join(_called(each)) or 'no cluster'}" for each in names)
     if effect == Effect.FAILING:
         return found(CheckProblem.CallsHaveNoPath(where, "", hosts, fix), reason=why, details=details)
@@ -54,4 +43,6 @@ def _finding(effect: str, cluster: str, gateway: str, reason: str, names: Sequen
 
 
 def _called(name: NameRow) -> list[str]:
-    return [each.cluster for each in name.clusters if each.share and each.healthy]
+    usable = [row for row in name.clusters if row.share and row.healthy]
+    nearest = [row for row in usable if row.reason != Reason.FARTHER]
+    return [row.cluster for row in nearest or usable]

@@ -31,14 +31,19 @@ def dial_findings(here: ClusterFacts, mesh: Mesh, plane: str) -> Iterator[Line]:
         return
     if plane == "dataPlane":
         answering = {finding.object for finding in findings if finding.level is Level.OK}
-        findings += filter(None, (_past_the_dial(link) for link in here.links if link.object in answering))
+        findings += filter(
+            None, (_past_the_dial(here, link) for link in here.links if link.object in answering)
+        )
     yield line_of(findings, f"every peer's {_NAMES[plane]} answers")
 
 
-def _past_the_dial(link: Link) -> Finding | None:
-    """Return a fault that only peerd's probes see, because a dial ends at the gateway."""
+def _past_the_dial(here: ClusterFacts, link: Link) -> Finding | None:
+    """Return a fault that only peerd's probes see: a dial ends at the gateway, and knows no past."""
     condition = conditions(link.tree).get(DATA_PLANE) or {}
-    for path in (Path.WORKLOADS_UNREACHABLE, Path.GATEWAY_NEEDED):
+    unseen = [Path.WORKLOADS_UNREACHABLE, Path.GATEWAY_NEEDED, Path.RECOVERING]
+    if any((probe := replica.probe(link)) and probe.data_plane is None for replica in here.replicas):
+        unseen.append(Path.UNREACHABLE)  # on a flat network, nothing was dialled
+    for path in unseen:
         if condition.get("reason") == path.value[0] and (fault := path_problem(PathFacts(path), link.object)):
             finding = found(fault, since=condition["lastTransitionTime"], details=(condition["message"],))
             return replace(finding, text=f"{link.peer}: {fault.message}")
@@ -85,7 +90,7 @@ def _describe_steps(dial: Dial) -> str:
 
 def _remembered(here: ClusterFacts, link: Link, plane: str) -> Finding:
     """Use the Gateway's status for a link that was not dialled. A good status may be outdated."""
-    if plane == "dataPlane" and (finding := _past_the_dial(link)):
+    if plane == "dataPlane" and (finding := _past_the_dial(here, link)):
         return finding
     condition = conditions(link.tree).get(_CONDITIONS[plane]) or {}
     if condition.get("status") == "False":

@@ -10,7 +10,7 @@ from peerd.model.generated import GeneratedWorkloadEntry
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.routing import DATA_PLANE, Affected, Effect, Probed, ProbedAddress, Reason
-from peerd.observe.page import findings
+from peerd.observe.page import verdicts
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
 from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import RefusedError
@@ -236,14 +236,14 @@ def test_status_and_page_say_where_calls_go_and_are_not_green_while_they_fail():
         f"calls to {HOST} go to west; north does not answer probes",
     )
     assert "north (unreachable), west" in mesh.conditions()[FEDERATED][1]
-    (finding,) = findings.served_name(mesh.shown())
+    (finding,) = verdicts.served_name(mesh.shown())
     assert (finding.word, finding.reason) == ("moved", "north does not answer probes; calls go to west")
     assert mesh.east.affected == {"istio-system/north": Affected(moved=1)}
     assert mesh.east.world.served_names.affected() == [NAME]
 
     mesh.probed("west", FAILING)
     assert mesh.conditions()[ROUTED][0] == mesh.conditions()[REACHABLE][0] == "False, NoWay"
-    assert findings.served_name(mesh.shown())[0].level is Level.ERROR
+    assert verdicts.served_name(mesh.shown())[0].level is Level.ERROR
     assert set(mesh.east.affected.values()) == {Affected(failing=1)}
 
 

@@ -15,7 +15,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.routing import Affected, Reason
 from peerd.model.steering import Steering
-from peerd.observe.page import findings
+from peerd.observe.page import verdicts
 from peerd.peering.core.resources import decode_federated_service, service_payload
 from peerd.publish.service_conditions import ROUTED
 from tests.support.builders import kube_objects
@@ -447,7 +447,7 @@ def test_status_and_page_show_shares_and_reasons():
         ("north", 0, Reason.NO_WEIGHT),
         ("west", 55, Reason.SERVING),
     ]
-    assert findings.served_name(mesh.shown())[0].level is Level.OK
+    assert verdicts.served_name(mesh.shown())[0].level is Level.OK
     mesh.east.apply([steered(weights="west=1")])
     assert mesh.conditions()[ROUTED][1].startswith(f"calls to {HOST} go to west;")
 

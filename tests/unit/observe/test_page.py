@@ -44,7 +44,7 @@ def rows(document, table):
 def test_a_healthy_cluster_has_a_summary_of_one_sentence():
     document = show()
     summary = document.find(class_="summary ok")
-    assert summary.text == "All is well: 2 peers, 2 global names and 1 client."
+    assert summary.text == "All is well: 2 peers, 2 names and 1 client."
     assert "east" in next(document.all("title")).text
 
 
@@ -78,21 +78,20 @@ def test_a_problem_has_its_reason_and_what_to_do():
     document = show(ILL)
     peers = document.find(id="peers")
     assert "the certificate has expired" in peers.text
-    details = next(show(snapshot(not_ready="starting")).all("details"))
-    assert next(details.all("summary")).text.startswith("What to do about ")
-    assert "docs/reference/checks.md#rights" in [each.text for each in details.all("code")]
+    starting = show(snapshot(not_ready="starting")).find(id="cluster")
+    assert "docs/reference/checks.md#rights" in [code.text for code in starting.all("code")]
     assert "is wrong To do: correct it" in document.find(id="problems").text
 
 
 def test_a_peer_shows_ages_and_services():
     text = show().find(id="peers").text
-    assert "west Gateway istio-eastwest/peer-west, network west-net ✓ live 3 days 4 s 12" in text
+    assert "istio-eastwest/peer-west at 203.0.113.7:15012, network west-net ✓ live 3 days 4 s 12" in text
 
 
 def test_a_name_shows_healthy_endpoints_of_each_cluster():
     names = Names(name("a", ("east", 3, False), ("west", 5, True), ("north", None, False)))
     text = show(names=names).find(class_="clusters").text
-    assert text == "east 3 west 5 stale north ?"
+    assert text == "east 3 west 5 (stale) north ?"
 
 
 def test_traffic_is_a_table_and_numbers_in_the_picture():
@@ -214,7 +213,6 @@ HOSTILE = snapshot(
     cluster=EVIL,
     network=EVIL,
     trust_domain=EVIL,
-    mode=EVIL,
     peers=(peer(EVIL), peer(EVIL + "2", PeerState.REFUSED, EVIL * 20)),
     streams=(stream(EVIL, version=EVIL, cluster=EVIL), stream(EVIL, kind="peer", cluster=EVIL)),
     diagnostics=(Diagnostic(EVIL, EVIL, EVIL, EVIL, where=EVIL),),

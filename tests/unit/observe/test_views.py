@@ -9,11 +9,11 @@ from peerd import limits
 from peerd.derive.commit import Commit
 from peerd.model.mode import RunMode
 from peerd.model.routing import ClusterRoute, Reason, Route
-from peerd.observe.page.findings import Paths
 from peerd.observe.page.history import History
 from peerd.observe.page.pages import Pages
+from peerd.observe.page.verdicts import Paths
 from peerd.peering.core.session import PeerState
-from peerd.publish.gateway_conditions import Path, PathFacts, path_problem
+from peerd.publish.gateway_conditions import Path, PathFacts
 from tests.support.builders import kube_objects
 from tests.support.builders.page_facts import NOW, peer, snapshot, stream
 from tests.support.oracles.html_page import read_page
@@ -90,32 +90,6 @@ def items(document, section, tag="li"):
 
 
 # -- a name and a peer -----------------------------------------------------------------------------------
-
-
-@pytest.mark.provokes("PeerGatewayUnknown", "PeerRecovering", "PeerFailsProbes", "PeerPodsSilent")
-@pytest.mark.provokes("PeerGatewayNeeded", "PeerDistrustsUs", "PeerAwaitsRenewal")
-@pytest.mark.parametrize("state", [*Path, *PeerState, *Reason], ids=repr)
-async def test_every_view_shows_every_state(state, monkeypatch):
-    path = state if isinstance(state, Path) else Path.REACHED
-    connection = state if isinstance(state, PeerState) else PeerState.LIVE
-    route = Route(state, 0, last=True) if isinstance(state, Reason) else Route()
-    rig, west = Rig(REVIEWS), linked_peer(connection, "timed out")
-    served = rig.east.world.served_names.get(NAME)
-    clusters = tuple(msgspec.structs.replace(found, reason=route.reason) for found in served.clusters)
-    served = msgspec.structs.replace(served, clusters=clusters, effect=route.effect)
-    monkeypatch.setattr(rig.east.world.served_names, "get", lambda _key: served)
-    rig.peer(Path.REACHED)
-    rig.peer(path, connection)
-    rig.route([NAME], route)
-    facts = {"peers": (west,), "paths": {west.key: path}}
-    front, of_peer, of_name = [
-        await rig.show(query, **facts) for query in ({}, {"peer": LINK}, {"name": NAME})
-    ]
-    assert route.reason.replace("-", " ") in of_name.text
-    if path.value[1] == "False":
-        code = path_problem(PathFacts(path)).code
-        assert code in front.find(id="peers").text
-        assert code in of_peer.text
 
 
 async def test_the_tables_lead_to_the_views():
@@ -222,7 +196,7 @@ def test_our_own_service_is_listed_when_it_fails_and_is_mended_but_not_when_it_i
     unready = pod("reviews-1", "reviews", "10.1.0.1", node="n1", ready=False)
     for change in (unready, OURS, unready, gone("Service", "shop", "reviews")):
         rig.change(change)
-    words = [each.findings[0].word for each in rig.history.changes()]
+    words = [each.verdicts[0].word for each in rig.history.changes()]
     assert words == ["not reachable", "mended", "not reachable"]
 
 
@@ -235,7 +209,7 @@ def test_the_list_is_limited_and_busy_names_do_not_push_out_a_peer():
     changes = rig.history.changes()
     assert len(changes) == limits.CHANGES.value + 1
     assert (len(changes[0].names), changes[0].count) == (limits.CHANGE_NAMES.value, 500)
-    assert changes[-1].findings[0].word == "gateway silent"
+    assert changes[-1].verdicts[0].word == "gateway silent"
 
 
 # -- ztunnels --------------------------------------------------------------------------------------------

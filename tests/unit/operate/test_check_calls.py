@@ -35,7 +35,8 @@ def test_without_affected_names_nothing_is_reported():
 
 @pytest.mark.provokes("CallsAvoidCluster")
 def test_moved_calls_are_a_warning_even_if_only_one_replica_moves_them():
-    _, finding = one(lines([], [name("a", Effect.MOVED, north(0), WEST)]))
+    standby = ServingCluster("south", "istio-system/south", 2, reason=Reason.FARTHER)
+    _, finding = one(lines([], [name("a", Effect.MOVED, north(0), standby, WEST)]))
     assert (finding.level, finding.text) == (Level.WARNING, "calls to a.shop.mesh.internal avoid north")
     assert (finding.reason, finding.works) == ("north does not answer probes", "the calls, which go to west")
 

@@ -14,7 +14,7 @@ from peerd.model.routing import Reason
 from peerd.model.traffic import Pair
 from peerd.observe.debug import CertificatesView, PublishingView
 from peerd.observe.mesh import mesh
-from peerd.observe.page import findings
+from peerd.observe.page import own_cluster, verdicts
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import Path
 from peerd.xds.connections import TypeView
@@ -24,7 +24,7 @@ ROOT = pathlib.Path(__file__).parents[3]
 
 
 def judge(view, path):
-    return findings.peer(view, snapshot(paths={view.key: path}))
+    return verdicts.peer(view, snapshot(paths={view.key: path}))
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,9 @@ def test_draining_is_shown_and_no_problem():
     assert (live.word, draining.word, draining.level) == ("live", "draining", Level.INFO)
     assert "75 %" in draining.reason
     own = snapshot(info=PeerInfo("east", "east-net", "cluster.local", "lineage", draining=100))
-    assert dict(findings.cluster_findings(own, mesh(own)))["Requests from other clusters"].word == "draining"
+    assert (
+        dict(own_cluster.cluster_verdicts(own, mesh(own)))["Requests from other clusters"].word == "draining"
+    )
 
 
 def test_an_outdated_address_is_reported():
@@ -96,6 +98,7 @@ def test_an_outdated_address_is_reported():
         ([("east", 1, False), ("west", 0, False)], "", Level.OK, "served"),
         ([("east", 0, False), ("west", 0, False)], "", Level.WARNING, "not served"),
         ([("east", 0, False), ("west", None, False)], "", Level.UNKNOWN, "unknown"),
+        ([("east", 1), ("west", 3, False, 0, Reason.LEFT_OUT)], "", Level.WARNING, "partly served"),
         ([], "", Level.WARNING, "not served"),
         ([("east", 0, False), ("west", 3, True, 100, Reason.STALE)], "", Level.ERROR, "stale"),
         ([("east", 0, False), ("west", 3, True)], "", Level.WARNING, "partly stale"),
@@ -104,7 +107,7 @@ def test_an_outdated_address_is_reported():
     ],
 )
 def test_global_name(clusters, conflict, level, word):
-    judged = findings.served_name(name("a", *clusters, conflict=conflict))[0]
+    judged = verdicts.served_name(name("a", *clusters, conflict=conflict))[0]
     assert (judged.level, judged.word) == (level, word)
     assert judged.advice or level < Level.WARNING
 
@@ -120,7 +123,7 @@ def test_global_name(clusters, conflict, level, word):
     ],
 )
 def test_client(view, level, word):
-    judged = findings.client(stream("z", view, TypeView(DEBUG, "a", NOW, "a")), NOW)
+    judged = verdicts.client(stream("z", view, TypeView(DEBUG, "a", NOW, "a")), NOW)
     assert (judged.level, judged.word) == (level, word)
 
 
@@ -129,15 +132,15 @@ def test_client(view, level, word):
     [(300, 400, Level.OK), (29, 400, Level.WARNING), (6, 400, Level.ERROR), (-1, 400, Level.ERROR)],
 )
 def test_certificates_are_renewed_in_time(days, lived, level):
-    assert findings.expiry((certificate(300), certificate(days, lived=lived)), NOW, "certs").level is level
-    assert findings.expiry((certificate(3, lived=4),), NOW, "certs").level is Level.OK
-    assert findings.expiry((), NOW, "certs").level is Level.UNKNOWN
+    assert own_cluster.expiry((certificate(300), certificate(days, lived=lived)), NOW, "certs").level is level
+    assert own_cluster.expiry((certificate(3, lived=4),), NOW, "certs").level is Level.OK
+    assert own_cluster.expiry((), NOW, "certs").level is Level.UNKNOWN
 
 
 def test_an_old_root_is_a_warning_while_another_one_is_used():
     old, new = certificate(-1, key="old"), certificate(3000, key="new")
     for used, level in (("new", Level.WARNING), ("old", Level.ERROR), ("", Level.ERROR)):
-        assert findings.root_expiry(CertificatesView((), (old, new), used), NOW).level is level
+        assert own_cluster.root_expiry(CertificatesView((), (old, new), used), NOW).level is level
 
 
 def test_a_cluster_without_a_writer_or_a_certificate_is_not_well():
@@ -148,7 +151,7 @@ def test_a_cluster_without_a_writer_or_a_certificate_is_not_well():
         withheld_for=("istio-system/west",),
         taken_at=NOW + DAY,
     )
-    judged = {title: finding.level for title, finding in findings.cluster_findings(facts, mesh(facts))}
+    judged = {title: verdict.level for title, verdict in own_cluster.cluster_verdicts(facts, mesh(facts))}
     assert judged == {
         "State": Level.OK,
         "Writes status": Level.ERROR,
@@ -156,13 +159,14 @@ def test_a_cluster_without_a_writer_or_a_certificate_is_not_well():
         "Root certificates": Level.UNKNOWN,
         "Names": Level.WARNING,
     }
-    assert findings.writer(PublishingView(False, "peerd-1", 0)).word == "another replica"
-    assert findings.writer(None).level is Level.INFO
+    assert own_cluster.writer(PublishingView(False, "peerd-1", 0)).word == "another replica"
+    assert own_cluster.writer(None).level is Level.INFO
 
 
 def test_each_advice_leads_to_a_section_of_the_manual():
     sections = re.findall(r"^## (\w+)$", (ROOT / CHECKS_PAGE).read_text(), re.MULTILINE)
-    named = re.findall(r'_see\(\s*"(\w+)"', pathlib.Path(findings.__file__).read_text())
+    source = "".join(pathlib.Path(module.__file__).read_text() for module in (verdicts, own_cluster))
+    named = re.findall(r'see\(\s*"(\w+)"', source)
     assert set() < set(named) <= set(sections)
 
 
@@ -179,5 +183,5 @@ def test_each_advice_leads_to_a_section_of_the_manual():
 )
 def test_failed_connections_between_clusters_are_an_error_if_they_are_many(opened, failed, level, word):
     counted = Pair("east", "west", "source", opened, failed, reasons={"CONNECT_FAILURE": failed or 0})
-    finding = findings.pair(counted)
-    assert (finding.level, finding.word) == (level, word)
+    verdict = verdicts.pair(counted)
+    assert (verdict.level, verdict.word) == (level, word)
