@@ -53,7 +53,7 @@ _HOST = re.compile(r"[^/]+/(app-|s)(\d+)\.[^.]+\.svc\.cluster\.local")
 
 
 class Weights(Ztunnel):
-    """Knows the weight of each peer in each cluster-local name."""
+    """Knows the weight of each peer in each ordinary name."""
 
     def __init__(self, port: int) -> None:
         super().__init__(port)

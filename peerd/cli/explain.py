@@ -30,7 +30,7 @@ Examples:
 \b
 Exit code: 0 nothing that is known stops the call; 1 calls fail; 2 wrong usage;
 3 a cluster could not be reached, and no failure was found elsewhere.
-docs/apps/explain.md describes each hop.
+docs/apps/explain.md describes each step.
 """
 _HOST = re.compile(r"[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*")
 _SCHEME_PORTS = {"http": 80, "https": 443}

@@ -1,1 +1,1 @@
-"""Follows one call hop by hop, from facts that others gather. `trace.explain` is the entry."""
+"""Follows one call step by step, from facts that others gather. `trace.explain` is the entry."""

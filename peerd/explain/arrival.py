@@ -1,4 +1,4 @@
-"""The last hops: which Pods and port does a call reach, and do their policies admit the caller?"""
+"""The last steps: which Pods and port does a call reach, and do their policies admit the caller?"""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -11,8 +11,8 @@ from peerd.derive.policy.admission import Admission, Connection, admission
 from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STRICT
 from peerd.explain.caller import Caller
 from peerd.explain.facts import PodPort, Tree, condition, dig
-from peerd.explain.hops import ASK_OPERATOR, Hop, Judgement, Result, Step, failure, listed, warning
 from peerd.explain.records import Chosen, behind_ztunnel
+from peerd.explain.steps import ASK_OPERATOR, Judgement, Result, Step, StepKind, failure, listed, warning
 from peerd.explain.view import View
 from peerd.model.address import TunnelProtocol, Workload
 from peerd.model.authorization import Action
@@ -23,8 +23,8 @@ _Ports = Callable[[Workload], int]
 _PODS = "{pods}"  # in the text of a judgement, this stands for the names of all endpoints that have it
 
 
-def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> list[Hop]:
-    """Return the hops at the *chosen* endpoints of *view*. *called* is the Service's port, or 0."""
+def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> list[Step]:
+    """Return the steps at the *chosen* endpoints of *view*. *called* is the Service's port, or 0."""
     if not chosen:
         return []
     # The Pods of one Deployment run the same program, so one test connection speaks for all of them.
@@ -37,26 +37,30 @@ def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int
     def port_of(each: Workload) -> Judgement:
         return _port(view, caller, each, port(each), to_test.get((each.workload_name, port(each))))
 
-    hops = list(_grouped(view, Step.PODS, chosen, port_of))
-    hops[0] = msgspec.structs.replace(hops[0], to_test=tuple(to_test.values()))
+    steps = list(_grouped(view, StepKind.PODS, chosen, port_of))
+    steps[0] = msgspec.structs.replace(steps[0], to_test=tuple(to_test.values()))
     reached = {each: share for each, share in chosen.items() if port_of(each).result is not Result.FAILED}
-    return [*hops, *policy_hops(view, caller, reached, port, called)]
+    return [*steps, *policy_steps(view, caller, reached, port, called)]
 
 
-def policy_hops(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> Iterator[Hop]:
-    return _grouped(view, Step.POLICY, chosen, lambda each: _policy(view, caller, each, port(each), called))
+def policy_steps(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> Iterator[Step]:
+    return _grouped(
+        view, StepKind.POLICY, chosen, lambda each: _policy(view, caller, each, port(each), called)
+    )
 
 
-def _grouped(view: View, step: Step, chosen: Chosen, judge: Callable[[Workload], Judgement]) -> Iterator[Hop]:
-    """Yield one hop for all endpoints with the same judgement."""
+def _grouped(
+    view: View, kind: StepKind, chosen: Chosen, judge: Callable[[Workload], Judgement]
+) -> Iterator[Step]:
+    """Yield one step for all endpoints with the same judgement."""
     groups: dict[Judgement, list[Workload]] = defaultdict(list)
     for workload in chosen:
         groups[judge(workload)].append(workload)
     for (result, text, fix, code), workloads in groups.items():
         names = tuple(each.name for each in workloads)
         share = sum((chosen[each] for each in workloads), Fraction())
-        yield Hop(
-            step, result, text.replace(_PODS, listed(names)), fix, view.cluster, share, names, code=code
+        yield Step(
+            kind, result, text.replace(_PODS, listed(names)), fix, view.cluster, share, names, code=code
         )
 
 

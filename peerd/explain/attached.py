@@ -12,9 +12,9 @@ from peerd.derive.local.services import SERVICE, SERVICE_ENTRY
 from peerd.derive.names.generated_names import service_entry_name
 from peerd.derive.policy.normal_forms import Place
 from peerd.explain.facts import dig
-from peerd.explain.hops import Judgement, Result, failure, listed, percent
 from peerd.explain.name import is_ordinary
 from peerd.explain.request import Answer, Request, policy_matches, route_matches
+from peerd.explain.steps import Judgement, Result, failure, listed, percent
 from peerd.explain.view import View
 from peerd.model import keys
 from peerd.model.address import Service, Workload

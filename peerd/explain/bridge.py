@@ -5,8 +5,8 @@ from fractions import Fraction
 from peerd.explain.caller import Caller
 from peerd.explain.derived import details_of
 from peerd.explain.facts import dig
-from peerd.explain.hops import Hop, Result, Step
 from peerd.explain.records import own_port
+from peerd.explain.steps import Result, Step, StepKind
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload
 from peerd.model.bridge import Callers
@@ -20,7 +20,7 @@ def behind_bridge(service: Service, port: int, view: View) -> list[Workload]:
     return [each for each in ready if view.has_sidecar(each) and own_port(service, each, port) is not None]
 
 
-def bridge_hop(service: Service, caller: Caller, view: View, share: Fraction) -> Hop:
+def bridge_step(service: Service, caller: Caller, view: View, share: Fraction) -> Step:
     callers, who = _callers(service, view), caller.identity
     if (
         caller.workload.name
@@ -28,9 +28,9 @@ def bridge_hop(service: Service, caller: Caller, view: View, share: Fraction) ->
         and not any(e.include(who.namespace, who.service_account) for e in callers)
     ):
         problem = CallProblem.BridgeRefusesCaller.of(f"{who.namespace}/{who.service_account}")
-        return view.fails(Step.GATEWAY, problem, share)
+        return view.fails(StepKind.GATEWAY, problem, share)
     text = "the call takes the bridge, so the Pods see the gateway's identity and not the caller's"
-    return view.hop(Step.GATEWAY, Result.OK, text, share=share)
+    return view.step(StepKind.GATEWAY, Result.OK, text, share=share)
 
 
 def _callers(service: Service, view: View) -> tuple[Callers, ...]:

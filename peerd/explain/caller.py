@@ -1,9 +1,9 @@
-"""The first hop: is the caller in the mesh?"""
+"""The first step: is the caller in the mesh?"""
 
 from peerd.derive.local.pod_facts import pod_uid
 from peerd.explain.facts import Call, Tree, dig
-from peerd.explain.hops import Hop, Result, Step, failure
 from peerd.explain.records import identity_of
+from peerd.explain.steps import Result, Step, StepKind, failure
 from peerd.explain.view import View
 from peerd.model.address import NetworkMode, TunnelProtocol, Workload
 from peerd.model.identity import SpiffeId
@@ -27,34 +27,34 @@ class Caller(Record, frozen=True):
         return cls(workload, identity, next(iter(workload.addresses), None))
 
 
-def find_caller(call: Call, home: View) -> tuple[Caller | None, Hop]:
+def find_caller(call: Call, home: View) -> tuple[Caller | None, Step]:
     """Return the caller, or None if the call cannot be followed."""
     if not call.pod:
         anybody = Workload("", "", call.namespace, network=home.served.network, cluster_id=home.cluster)
-        return Caller.of(anybody, home), home.hop(Step.CALLER, Result.OK, "a Pod in the mesh calls")
+        return Caller.of(anybody, home), home.step(StepKind.CALLER, Result.OK, "a Pod in the mesh calls")
     name, pod = f"Pod {call.namespace}/{call.pod}", home.objects.get("Pod", call.namespace, call.pod)
     workload = home.records.workloads.get(pod_uid(home.cluster, call.namespace, call.pod))
     phase = dig(pod, "status", "phase")
     if workload is None and pod is not None and phase != "Running":
-        return None, home.fails(Step.CALLER, CallProblem.CallerNotRunning.of(name, phase))
+        return None, home.fails(StepKind.CALLER, CallProblem.CallerNotRunning.of(name, phase))
     if workload is None:
         judgement = failure(CallProblem.CallerUnknown.of(name, call.namespace), is_sure=False)
-        return None, judgement.at(Step.CALLER, home.cluster)
+        return None, judgement.at(StepKind.CALLER, home.cluster)
     return _known(name, workload, home)
 
 
-def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, Hop]:
+def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, Step]:
     if home.has_sidecar(workload):
         text = f"{name} has a sidecar, and istiod decides where its calls go"
-        return None, home.hop(Step.CALLER, Result.UNKNOWN, text, "see `istioctl proxy-config`")
+        return None, home.step(StepKind.CALLER, Result.UNKNOWN, text, "see `istioctl proxy-config`")
     if workload.tunnel_protocol is TunnelProtocol.NONE:
         problem = CallProblem.CallerOutsideMesh.of(name, *_outside_mesh(workload, home))
-        return Caller(workload, None, workload.addresses[0]), home.warns(Step.CALLER, problem)
+        return Caller(workload, None, workload.addresses[0]), home.warns(StepKind.CALLER, problem)
     if home.lacks_ztunnel(workload.node):
-        return None, home.fails(Step.CALLER, CallProblem.NoZtunnelOnNode.of(workload.node, name))
+        return None, home.fails(StepKind.CALLER, CallProblem.NoZtunnelOnNode.of(workload.node, name))
     caller = Caller.of(workload, home)
     who = f"service account {identity_of(workload).service_account}" if home.from_objects else caller.identity
-    return caller, home.hop(Step.CALLER, Result.OK, f"{name} is in the mesh, as {who}")
+    return caller, home.step(StepKind.CALLER, Result.OK, f"{name} is in the mesh, as {who}")
 
 
 def _outside_mesh(workload: Workload, view: View) -> tuple[str, str]:

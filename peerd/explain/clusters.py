@@ -1,20 +1,20 @@
-"""The hops between clusters: which cluster gets which share, and the path into each."""
+"""The steps between clusters: which cluster gets which share, and the path into each."""
 
 from collections.abc import Mapping
 from fractions import Fraction
 
-from peerd.explain.hops import (
+from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, target_port
+from peerd.explain.steps import (
     ASK_OPERATOR,
     Destination,
-    Hop,
     Judgement,
     Result,
     Step,
+    StepKind,
     failure,
     listed,
     percent,
 )
-from peerd.explain.records import Chosen, behind_ztunnel, key_of, own_port, target_port
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Service, Workload
 from peerd.model.diagnostic import Diagnostic
@@ -31,7 +31,7 @@ def unseen(cluster: str, home: View, far: View | None) -> str:
     return f"name the context of {cluster} too: --contexts {home.context or home.cluster},{cluster}"
 
 
-def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home: View) -> Hop:
+def clusters_step(service: Service, port: int, chosen: Mapping[str, Chosen], home: View) -> Step:
     """The shares are those of ztunnel's choice. The reasons are those of the routing decision."""
     shares = {cluster: sum(each.values(), Fraction()) for cluster, each in chosen.items()}
     decided = {each.cluster: each for each in home.served.shares}
@@ -60,17 +60,17 @@ def clusters_hop(service: Service, port: int, chosen: Mapping[str, Chosen], home
     partly = [to for to in destinations if to.share and to.reason == Reason.PARTLY_TAKEN]
     text += "".join(f"; {to.cluster} {Reason.PARTLY_TAKEN.text}" for to in partly)
     result = Result.OK if shares and not partly else Result.WARNING
-    return Hop(
-        Step.CLUSTERS, result, text or "none gets calls", "", home.cluster, total, (), tuple(destinations)
+    return Step(
+        StepKind.CLUSTERS, result, text or "none gets calls", "", home.cluster, total, (), tuple(destinations)
     )
 
 
-def gateway_hop(service: Service | None, port: int, chosen: Chosen, home: View, caller: Workload) -> Hop:
+def gateway_step(service: Service | None, port: int, chosen: Chosen, home: View, caller: Workload) -> Step:
     """Return the path to the *chosen* endpoints, which are in one other cluster or network."""
     first, judgement = next(iter(chosen)), _path(service, port, list(chosen), home)
     if judgement.result is Result.OK:
         judgement = Judgement(Result.OK, judgement.text + _local_hop(first, caller, home))
-    return judgement.at(Step.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction()))
+    return judgement.at(StepKind.GATEWAY, first.cluster_id or home.cluster, sum(chosen.values(), Fraction()))
 
 
 def _failed_probes(cluster: str, silent: str, home: View) -> Diagnostic | None:

@@ -1,4 +1,4 @@
-"""The second hop: what does the name resolve to, and if to nothing, why?"""
+"""The second step: what does the name resolve to, and if to nothing, why?"""
 
 import difflib
 from collections.abc import Iterator, Sequence
@@ -9,9 +9,9 @@ import msgspec
 from peerd.derive.names.clusterset import clusterset_host
 from peerd.derive.names.scope import sharing_label
 from peerd.explain.facts import Call, dig
-from peerd.explain.hops import ASK_OPERATOR, Hop, Result, Step, failure, listed
 from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, object_of, service_of
 from peerd.explain.sharing import Cause, not_shared
+from peerd.explain.steps import ASK_OPERATOR, Result, Step, StepKind, failure, listed
 from peerd.explain.view import View
 from peerd.model.address import Service, Workload, WorkloadStatus, ip_text, parse_ip
 from peerd.model.audience import EVERYBODY, NOBODY
@@ -69,35 +69,35 @@ def _named_pod(call: Call, home: View) -> list[Workload] | None:
     return None
 
 
-def resolved(call: Call, service: Service, port: int, home: View) -> Hop:
-    """Return the hop of a name that ztunnel knows."""
+def resolved(call: Call, service: Service, port: int, home: View) -> Step:
+    """Return the step of a name that ztunnel knows."""
     host, ports = service.hostname, [each.service_port for each in service.ports]
     if parse_ip(call.host) is None and home.is_global(host) and (cause := _no_dns(call, home)):
-        return home.fails(Step.NAME, CallProblem.NameDoesNotResolve.of(host, *cause))
+        return home.fails(StepKind.NAME, CallProblem.NameDoesNotResolve.of(host, *cause))
     if is_headless(service, home):
-        return home.hop(
-            Step.NAME, Result.OK, f"{host} is headless, and resolves to the addresses of its Pods"
+        return home.step(
+            StepKind.NAME, Result.OK, f"{host} is headless, and resolves to the addresses of its Pods"
         )
-    if (hop := closed(service, home)) is not None:
-        return hop
+    if (step := closed(service, home)) is not None:
+        return step
     if port not in ports:
         fix = f"call port {listed(ports)}" if ports else "give the Service a TCP port"
         if meant := [each.service_port for each in service.ports if each.target_port == port]:
             fix = f"call port {meant[0]}, which leads to port {port} of the Pods"
-        return home.fails(Step.NAME, CallProblem.NameLacksPort.of(host, port, fix))
+        return home.fails(StepKind.NAME, CallProblem.NameLacksPort.of(host, port, fix))
     address = None if home.from_objects else home.records.address(service)
     text = f"{host} resolves" if address is None else f"{host} resolves to {ip_text(address)}"
     others = "" if call.port or len(ports) == 1 else f" (the first of its {len(ports)} ports)"
-    return home.hop(Step.NAME, Result.OK, f"{text}, and has port {port}{others}")
+    return home.step(StepKind.NAME, Result.OK, f"{text}, and has port {port}{others}")
 
 
-def closed(service: Service, view: View, share: Fraction = Fraction(1)) -> Hop | None:
-    """Return the hop of a name that the cluster has closed. Such a name has no ports."""
+def closed(service: Service, view: View, share: Fraction = Fraction(1)) -> Step | None:
+    """Return the step of a name that the cluster has closed. Such a name has no ports."""
     objects = ("/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry"))
     problem = next(filter(ClosedProblem.has, view.served.problems_of(*objects)), None)
     if service.ports or problem is None:
         return None
-    return view.fails(Step.POLICY, problem, share)
+    return view.fails(StepKind.POLICY, problem, share)
 
 
 def _no_dns(call: Call, home: View) -> Cause | None:
@@ -120,44 +120,46 @@ def is_hidden(call: Call, home: View) -> bool:
     return home.from_objects and home.is_global(call.host) and (is_absent or not is_seen)
 
 
-def hidden(call: Call, home: View) -> Hop:
+def hidden(call: Call, home: View) -> Step:
     namespace = service_of(call.host, call.namespace)[0]
     kinds = ("Service", "Pod", "ServiceEntry")
     text = f"it is not known whether {call.host} resolves in {home.cluster}"
     if unread := [kind for kind in kinds if not home.objects.has(kind, namespace)]:
         text += f", because you may not list the kind {listed(unread)} in namespace {namespace}"
-    return home.hop(Step.NAME, Result.UNKNOWN, text, ASK_OPERATOR)
+    return home.step(StepKind.NAME, Result.UNKNOWN, text, ASK_OPERATOR)
 
 
-def unresolved(call: Call, home: View, others: Sequence[View]) -> Hop:
-    """Return the hop of a name that ztunnel does not know."""
+def unresolved(call: Call, home: View, others: Sequence[View]) -> Step:
+    """Return the step of a name that ztunnel does not know."""
     host, place = call.host, service_of(call.host, call.namespace)
     if parse_ip(host) is not None:
         text = f"no Service or Pod that is known has the address {host}, so the call goes there as plain TCP"
-        return home.hop(Step.NAME, Result.UNKNOWN, text)
+        return home.step(StepKind.NAME, Result.UNKNOWN, text)
     if home.is_global(host):
         return _unresolved_global(call, home, others)
     if alias := dig(home.objects.get("Service", *place), "spec", "externalName"):
-        return home.hop(Step.NAME, Result.UNKNOWN, f"{host} is another name for {alias}", "explain that name")
+        return home.step(
+            StepKind.NAME, Result.UNKNOWN, f"{host} is another name for {alias}", "explain that name"
+        )
     is_full = host.endswith(".svc") or is_ordinary(host, home)
     if not home.sees(place[0]) and (is_full or host.count(".") < 2):
         return hidden(call, home)
     if is_full or "." not in host or (host.count(".") == 1 and home.objects.of("Namespace", place[0])):
         return home.fails(
-            Step.NAME, CallProblem.NameDoesNotResolve.of(host, *next(_of_ordinary(call, home, others)))
+            StepKind.NAME, CallProblem.NameDoesNotResolve.of(host, *next(_of_ordinary(call, home, others)))
         )
     text = f"{host} is no name of the mesh, so the cluster's DNS decides where the call goes"
     close = _similar(call, home)
-    return home.hop(Step.NAME, Result.UNKNOWN, text, f"perhaps you mean {close}" if close else "")
+    return home.step(StepKind.NAME, Result.UNKNOWN, text, f"perhaps you mean {close}" if close else "")
 
 
-def _unresolved_global(call: Call, home: View, others: Sequence[View]) -> Hop:
+def _unresolved_global(call: Call, home: View, others: Sequence[View]) -> Step:
     place = service_of(call.host, call.namespace)
     is_sure = not is_hidden(call, home)
     if not is_sure and not any(far.sees(place[0]) and far.objects.get("Service", *place) for far in others):
         return hidden(call, home)
     problem = CallProblem.NameDoesNotResolve.of(call.host, *next(_of_global(call, home, others)))
-    return failure(problem, is_sure=is_sure).at(Step.NAME, home.cluster)
+    return failure(problem, is_sure=is_sure).at(StepKind.NAME, home.cluster)
 
 
 def exporters(call: Call, home: View, others: Sequence[View]) -> dict[str, Service]:
@@ -322,11 +324,13 @@ def _lacks_name(call: Call, view: View) -> Cause | None:
     return None if call.host == whole else (f"{what} has no such name", f"perhaps you mean {whole}")
 
 
-def direct(call: Call, workloads: list[Workload], home: View) -> Hop:
-    """Return the hop of a call that goes to a workload's own address."""
+def direct(call: Call, workloads: list[Workload], home: View) -> Step:
+    """Return the step of a call that goes to a workload's own address."""
     names = listed(f"{each.namespace}/{each.name}" for each in workloads)
     if not call.port:
-        return home.hop(Step.NAME, Result.UNKNOWN, f"{names} has no default port", f"write {call.host}:PORT")
+        return home.step(
+            StepKind.NAME, Result.UNKNOWN, f"{names} has no default port", f"write {call.host}:PORT"
+        )
     if any(each.status is not WorkloadStatus.HEALTHY for each in workloads):
-        return home.warns(Step.NAME, CallProblem.CalledPodNotReady.of(call.host, names))
-    return home.hop(Step.NAME, Result.OK, f"{call.host} is {names}")
+        return home.warns(StepKind.NAME, CallProblem.CalledPodNotReady.of(call.host, names))
+    return home.step(StepKind.NAME, Result.OK, f"{call.host} is {names}")

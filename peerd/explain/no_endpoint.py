@@ -6,11 +6,11 @@ from fractions import Fraction
 from peerd.explain import waypoint
 from peerd.explain.clusters import unseen
 from peerd.explain.facts import Share, Tree, dig
-from peerd.explain.hops import Hop, Result, Step, failure
 from peerd.explain.hostnames import object_of
 from peerd.explain.name import CALL_ORDINARY_NAME, closed, not_offered
 from peerd.explain.records import own_port
 from peerd.explain.sharing import Cause, not_shared, spans_clusters, stays_here
+from peerd.explain.steps import Result, Step, StepKind, failure
 from peerd.explain.unready import why_unready
 from peerd.explain.view import View
 from peerd.model.address import LoadBalancing, Mode, Service
@@ -25,7 +25,7 @@ from peerd.model.routing import REFUSALS, Reason
 
 # How much a cause tells, from most to least.
 _CLEAR, _UNSEEN, _UNLABELLED, _VAGUE, _VAGUE_HERE = range(5)
-_Ranked = tuple[int, Hop]
+_Ranked = tuple[int, Step]
 _FIXES: dict[str, str] = {
     Reason.CLOSED: "the status of the Service there has the fix",
     Reason.NO_GLOBAL_NAMES: CALL_ORDINARY_NAME,
@@ -42,17 +42,17 @@ class MissingEndpoint(Record, frozen=True):
     vague: bool = False
     code: str = CallProblem.NoUsableEndpoint.code
 
-    def hop(self, view: View, share: Fraction) -> Hop:
+    def step(self, view: View, share: Fraction) -> Step:
         """Endpoints that are no Pods may be among the objects that could not be read."""
         kinds = {kind for kind, _ in view.objects.lists}
         is_sure = not (self.vague and view.from_objects) or {"EndpointSlice", "WorkloadEntry"} <= kinds
         result = Result.FAILED if is_sure else Result.SUSPECT
-        return Hop(Step.PODS, result, self.text, self.fix, view.cluster, share, code=self.code)
+        return Step(StepKind.PODS, result, self.text, self.fix, view.cluster, share, code=self.code)
 
 
 def causes(
     service: Service, port: int, home: View, others: Mapping[str, View], exporters: Sequence[str]
-) -> list[Hop]:
+) -> list[Step]:
     """Return why each cluster has no endpoint for a call from *home*. The most telling cause comes first."""
     peers = {each.cluster: each for each in home.served.shares if each.link}
     ranked = [
@@ -73,18 +73,18 @@ def causes(
     is_ours = any(not each.link for each in home.served.shares) or home.service_object(service) is not None
     if is_ours or not ranked:
         missing = why_missing(service, port, home, from_afar=False)
-        ranked.append((_VAGUE_HERE if missing.vague else _CLEAR, missing.hop(home, Fraction())))
-    return [hop for _, hop in sorted(ranked, key=lambda each: each[0])]
+        ranked.append((_VAGUE_HERE if missing.vague else _CLEAR, missing.step(home, Fraction())))
+    return [step for _, step in sorted(ranked, key=lambda each: each[0])]
 
 
-def _no_path(cluster: str, cause: Cause) -> Hop:
-    return failure(CallProblem.NoPathToCluster.of(*cause)).at(Step.CLUSTERS, cluster, Fraction())
+def _no_path(cluster: str, cause: Cause) -> Step:
+    return failure(CallProblem.NoPathToCluster.of(*cause)).at(StepKind.CLUSTERS, cluster, Fraction())
 
 
 def _closed_in(far: View | None, called: Service) -> _Ranked | None:
     service = None if far is None else far.same(called)
-    hop = None if far is None or service is None else closed(service, far, Fraction())
-    return None if hop is None else (_CLEAR, hop)
+    step = None if far is None or service is None else closed(service, far, Fraction())
+    return None if step is None else (_CLEAR, step)
 
 
 def _of_peer(cluster: str, share: Share | None, service: Service, port: int, home: View) -> _Ranked | None:
@@ -98,7 +98,7 @@ def _of_peer(cluster: str, share: Share | None, service: Service, port: int, hom
         problem = CallProblem.NoPathToCluster.of(f"{cluster} {share.text}", _FIXES.get(share.reason, CHECK))
         of_link = home.served.problems_of(f"Gateway/{share.link}") if share.reason in REFUSALS else ()
         problem = next((each for each in of_link if each.field == TRUST_DOMAIN.field), problem)
-    return _CLEAR, failure(problem).at(Step.GATEWAY, cluster, Fraction())
+    return _CLEAR, failure(problem).at(StepKind.GATEWAY, cluster, Fraction())
 
 
 def _inside(cluster: str, far: View | None, called: Service, port: int, home: View) -> _Ranked:
@@ -106,12 +106,12 @@ def _inside(cluster: str, far: View | None, called: Service, port: int, home: Vi
     if far is None or service is None:
         text = f"{cluster} offers no ready endpoint for port {port}"
         problem = CallProblem.NoUsableEndpoint.of(text, unseen(cluster, home, far))
-        return _UNSEEN, failure(problem).at(Step.PODS, cluster, Fraction())
+        return _UNSEEN, failure(problem).at(StepKind.PODS, cluster, Fraction())
     for address in far.records.waypoints(service):
         if not waypoint.pods(far, None, address):
             return _CLEAR, waypoint.down(far, address, Fraction())
     missing = why_missing(service, port, far, from_afar=True)
-    return _VAGUE if missing.vague else _CLEAR, missing.hop(far, Fraction())
+    return _VAGUE if missing.vague else _CLEAR, missing.step(far, Fraction())
 
 
 def why_missing(service: Service, port: int, view: View, *, from_afar: bool) -> MissingEndpoint:

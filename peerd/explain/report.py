@@ -3,20 +3,20 @@
 from collections.abc import Iterator
 from typing import Any
 
-from peerd.explain.hops import Explanation, Hop, Result, percent
+from peerd.explain.steps import Explanation, Result, Step, percent
 
 
 def text(explanation: Explanation) -> Iterator[str]:
-    """Yield a line for each hop, and at last the verdict."""
-    width = max(len(hop.cluster) for hop in explanation.hops)
-    for hop in explanation.hops:
-        head = f"{hop.result.upper():<9}{hop.step:<10}{hop.cluster:<{width}}  "
+    """Yield a line for each step, and at last the verdict."""
+    width = max(len(step.cluster) for step in explanation.steps)
+    for step in explanation.steps:
+        head = f"{step.result.upper():<9}{step.kind:<10}{step.cluster:<{width}}  "
         indent = " " * len(head)
-        yield head + hop.text
-        for each in hop.destinations if len(hop.destinations) > 1 else ():
+        yield head + step.text
+        for each in step.destinations if len(step.destinations) > 1 else ():
             yield f"{indent}{percent(each.share):>4}  {each.cluster} {each.text}"
-        if hop.fix and hop is not explanation.decisive:
-            yield f"{indent}fix: {hop.fix}"
+        if step.fix and step is not explanation.decisive:
+            yield f"{indent}fix: {step.fix}"
     yield ""
     yield from (f"Note: {note}." for note in explanation.notes)
     yield explanation.verdict
@@ -29,24 +29,24 @@ def tree(explanation: Explanation) -> dict[str, Any]:
         "success": not explanation.fails,
         "result": Result.OK if decisive is None else decisive.result,
         "verdict": explanation.verdict,
-        "cause": None if decisive is None else _hop(decisive, exact=explanation.exact),
-        "hops": [_hop(hop, exact=explanation.exact) for hop in explanation.hops],
+        "cause": None if decisive is None else _step(decisive, exact=explanation.exact),
+        "hops": [_step(step, exact=explanation.exact) for step in explanation.steps],
         "notes": explanation.notes,
     }
 
 
-def _hop(hop: Hop, *, exact: bool) -> dict[str, Any]:
+def _step(step: Step, *, exact: bool) -> dict[str, Any]:
     return {
-        "hop": hop.step,
-        "cluster": hop.cluster,
-        "result": hop.result,
-        "text": hop.text,
-        "fix": hop.fix,
-        "code": hop.code,
-        "share": float(hop.share) if exact else None,
-        "endpoints": hop.endpoints,
+        "hop": step.kind,
+        "cluster": step.cluster,
+        "result": step.result,
+        "text": step.text,
+        "fix": step.fix,
+        "code": step.code,
+        "share": float(step.share) if exact else None,
+        "endpoints": step.endpoints,
         "clusters": [
             {"cluster": each.cluster, "share": float(each.share), "reason": each.reason, "text": each.text}
-            for each in hop.destinations
+            for each in step.destinations
         ],
     }

@@ -9,13 +9,12 @@ import msgspec
 from peerd.derive.attachments.routes import Backend
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.explain import addon, attached, name, waypoint
-from peerd.explain.arrival import arrive, policy_hops
-from peerd.explain.bridge import behind_bridge, bridge_hop
+from peerd.explain.arrival import arrive, policy_steps
+from peerd.explain.bridge import behind_bridge, bridge_step
 from peerd.explain.caller import Caller, find_caller
-from peerd.explain.clusters import clusters_hop, gateway_hop, unseen
+from peerd.explain.clusters import clusters_step, gateway_step, unseen
 from peerd.explain.derived import Routed, routed
 from peerd.explain.facts import Call
-from peerd.explain.hops import Explanation, Hop, Result, Step, listed
 from peerd.explain.no_endpoint import causes, why_missing
 from peerd.explain.records import (
     Chosen,
@@ -27,6 +26,7 @@ from peerd.explain.records import (
     target_port,
 )
 from peerd.explain.request import Request
+from peerd.explain.steps import Explanation, Result, Step, StepKind, listed
 from peerd.explain.view import View
 from peerd.model.address import AppProtocol, GatewayAddress, LoadBalancing, Mode, Service, Workload
 from peerd.model.audience import EVERYBODY
@@ -45,7 +45,7 @@ def explain(call: Call, home: View, others: Sequence[View] = ()) -> Explanation:
     is_global = home.is_global(host) or (bool(home.served.shares) and not name.is_ordinary(host, home))
     if caller.identity is None and is_global:
         problem = CallProblem.NameNeedsMesh.of(first.text, host, first.fix)
-        return Explanation((home.fails(Step.CALLER, problem),))
+        return Explanation((home.fails(StepKind.CALLER, problem),))
     if target is None:
         return Explanation((first, *_unresolved(call, caller, home, others)), exact=not home.from_objects)
     port = call.port
@@ -57,11 +57,11 @@ def explain(call: Call, home: View, others: Sequence[View] = ()) -> Explanation:
     if second.result in {Result.FAILED, Result.UNKNOWN}:
         return Explanation((first, second))
     trace = _Trace(home, others, port, _headers(call, port))
-    hops = trace.to_service(caller, target) if isinstance(target, Service) else trace.to_pods(caller, target)
-    return Explanation((first, second, *hops), exact=not home.from_objects)
+    steps = trace.to_service(caller, target) if isinstance(target, Service) else trace.to_pods(caller, target)
+    return Explanation((first, second, *steps), exact=not home.from_objects)
 
 
-def _unresolved(call: Call, caller: Caller, home: View, others: Sequence[View]) -> Iterator[Hop]:
+def _unresolved(call: Call, caller: Caller, home: View, others: Sequence[View]) -> Iterator[Step]:
     """If the user cannot see whether a name is imported, go on in the clusters that export it."""
     services = name.exporters(call, home, others) if name.is_hidden(call, home) else {}
     if not services:
@@ -82,7 +82,7 @@ def _headers(call: Call, port: int) -> dict[str, str]:
 
 
 class _Trace:
-    """Each method yields the hops of the *share* of all calls that takes its path."""
+    """Each method yields the steps of the *share* of all calls that takes its path."""
 
     def __init__(self, home: View, others: Sequence[View], port: int, headers: dict[str, str]) -> None:
         self._headers = headers
@@ -90,7 +90,7 @@ class _Trace:
         self._others = {view.cluster: view for view in others}
         self._port = port
 
-    def to_pods(self, caller: Caller, workloads: list[Workload]) -> Iterator[Hop]:
+    def to_pods(self, caller: Caller, workloads: list[Workload]) -> Iterator[Step]:
         """The caller dials the workloads' own addresses, so no Service maps the port."""
         home, direct = self._home, {}
         for workload in workloads:
@@ -99,7 +99,7 @@ class _Trace:
                 direct[workload] = share
             elif pods := waypoint.pods(home, caller.workload, workload.waypoint):
                 text = f"{workload.name} has the waypoint {key_of(workload.waypoint)}"
-                yield home.hop(Step.WAYPOINT, Result.OK, text, share=share)
+                yield home.step(StepKind.WAYPOINT, Result.OK, text, share=share)
                 if (yield from self._judge(home, caller, None, pods[0], share)):
                     yield from arrive(
                         home, Caller.of(pods[0], home), {workload: share}, lambda _: self._port, 0
@@ -112,7 +112,7 @@ class _Trace:
             else:
                 yield from self._on_our_network(caller, cluster, chosen, None)
 
-    def to_service(self, caller: Caller, service: Service) -> Iterator[Hop]:
+    def to_service(self, caller: Caller, service: Service) -> Iterator[Step]:
         home = self._home
         if name.is_headless(service, home):
             ready = [each for each in home.records.ready(service) if each.network == home.served.network]
@@ -123,25 +123,25 @@ class _Trace:
             for address, share in waypoints.items():
                 yield from self._to_waypoint(caller, service, address, share)
         else:
-            yield (hop := waypoint.without_waypoint(service, home, _ALL))
-            if hop.result is not Result.UNKNOWN:
+            yield (step := waypoint.without_waypoint(service, home, _ALL))
+            if step.result is not Result.UNKNOWN:
                 yield from self._choose(caller, service, _ALL)
 
-    def _past_the_mesh(self, caller: Caller, service: Service) -> Iterator[Hop]:
+    def _past_the_mesh(self, caller: Caller, service: Service) -> Iterator[Step]:
         """Kubernetes sends the call to any ready Pod of this cluster."""
         home = self._home
         if not name.is_ordinary(service.hostname, home):
-            yield home.hop(Step.PODS, Result.UNKNOWN, "a ServiceEntry has no effect outside the mesh")
+            yield home.step(StepKind.PODS, Result.UNKNOWN, "a ServiceEntry has no effect outside the mesh")
             return
         if service.waypoint is not None:
-            yield home.warns(Step.WAYPOINT, CallProblem.CallerBypassesWaypoint.of())
+            yield home.warns(StepKind.WAYPOINT, CallProblem.CallerBypassesWaypoint.of())
         yield from self._to_own(home, caller, service, _ALL)
 
     # -- waypoints ---------------------------------------------------------------------------------------
 
     def _to_waypoint(
         self, caller: Caller, service: Service, address: GatewayAddress, share: Fraction
-    ) -> Iterator[Hop]:
+    ) -> Iterator[Step]:
         home = self._home
         pods = home.records.choose(key_of(address), waypoint.pods(home, caller.workload, address), share)
         own = {each: part for each, part in pods.items() if home.owns(each)}
@@ -155,17 +155,17 @@ class _Trace:
         elif not own:
             yield waypoint.down(home, address, share)
 
-    def _through(self, view: View, caller: Caller, service: Service, pods: Chosen) -> Iterator[Hop]:
+    def _through(self, view: View, caller: Caller, service: Service, pods: Chosen) -> Iterator[Step]:
         """The waypoint opens a connection of its own, so the Pods behind it see its identity."""
         first, share = next(iter(pods)), sum(pods.values(), Fraction())
         names = tuple(each.name for each in pods)
         text = f"the call goes through {listed(names)}"
-        yield Hop(Step.WAYPOINT, Result.OK, text, "", view.cluster, share, names)
+        yield Step(StepKind.WAYPOINT, Result.OK, text, "", view.cluster, share, names)
         captured = {each: part for each, part in pods.items() if behind_ztunnel(each)}
-        for hop in policy_hops(view, caller, captured, self._tunnel_port, 0):
-            if hop.result is not Result.OK:
-                yield hop
-                share -= hop.share if hop.result is Result.FAILED else 0
+        for step in policy_steps(view, caller, captured, self._tunnel_port, 0):
+            if step.result is not Result.OK:
+                yield step
+                share -= step.share if step.result is Result.FAILED else 0
         if not share or not (yield from self._judge(view, caller, service, first, share)):
             return
         routes, proxy = attached.routes_of(service, view), Caller.of(first, view)
@@ -173,7 +173,7 @@ class _Trace:
             yield from self._onward(view, proxy, service, share)
             return
         judgement, rule = attached.choose_rule(routes, self._request(view, caller, service))
-        yield judgement.at(Step.WAYPOINT, view.cluster, share)
+        yield judgement.at(StepKind.WAYPOINT, view.cluster, share)
         if rule is None:
             return
         headers = self._headers | {each.name: each.value for each in rule.sets}
@@ -201,26 +201,26 @@ class _Trace:
 
     def _judge(
         self, view: View, caller: Caller, service: Service | None, pod: Workload, share: Fraction
-    ) -> Generator[Hop, None, bool]:
+    ) -> Generator[Step, None, bool]:
         """Yield what the policies of a waypoint say, and return whether the request may go on."""
         if judgement := attached.judge_policies(service, pod, self._request(view, caller, service), view):
-            yield judgement.at(Step.POLICY, view.cluster, share)
+            yield judgement.at(StepKind.POLICY, view.cluster, share)
         return judgement is None or judgement.result is not Result.FAILED
 
     def to_backend(
         self, view: View, proxy: Caller, called: Service, backend: Backend, share: Fraction
-    ) -> Iterator[Hop]:
+    ) -> Iterator[Step]:
         """Other clusters were asked only about the called name."""
         service = view.records.service(Call(backend.host, namespace=called.namespace))
         ready = () if service is None else view.records.ready(service)
         is_remote = bool(ready) and not any(map(view.owns, ready))
         if service is None or backend.subset or (service != called and is_remote):
             text = f"the request is not followed to {backend}"
-            yield view.hop(Step.PODS, Result.UNKNOWN, text, f"explain {backend.host}", share)
+            yield view.step(StepKind.PODS, Result.UNKNOWN, text, f"explain {backend.host}", share)
         else:
             yield from (self._onward if service == called else self._to_own)(view, proxy, service, share)
 
-    def _onward(self, view: View, proxy: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
+    def _onward(self, view: View, proxy: Caller, service: Service, share: Fraction) -> Iterator[Step]:
         """Istiod gives an ordinary name the endpoints of other clusters only while it has none here."""
         if addon.passes_dead_waypoint(view, self._home) and (ours := self._home.same(service)):
             return self._to_own(self._home, msgspec.structs.replace(proxy, address=None), ours, share)
@@ -234,11 +234,11 @@ class _Trace:
 
     # -- the choice of clusters --------------------------------------------------------------------------
 
-    def _choose(self, caller: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
+    def _choose(self, caller: Caller, service: Service, share: Fraction) -> Iterator[Step]:
         home = self._home
         if (service.load_balancing or LoadBalancing()).mode is Mode.PASSTHROUGH:
             text = "with resolution NONE, the call goes to the dialled address as plain TCP"
-            yield home.hop(Step.PODS, Result.UNKNOWN, text, share=share)
+            yield home.step(StepKind.PODS, Result.UNKNOWN, text, share=share)
             return
         usable = [each for each in home.records.ready(service) if target_port(service, each, self._port)]
         nearest = home.records.nearest(service, addon.given_by_istiod(service, usable, home), caller.workload)
@@ -248,14 +248,14 @@ class _Trace:
         elif chosen:
             yield from self._spread(caller, service, chosen)
         elif obstacles := addon.obstacles(service, home):
-            yield home.fails(Step.CLUSTERS, obstacles[0], share)
+            yield home.fails(StepKind.CLUSTERS, obstacles[0], share)
         else:
             yield from self._nowhere(service, share)
 
-    def _spread(self, caller: Caller, service: Service, chosen: Chosen) -> Iterator[Hop]:
+    def _spread(self, caller: Caller, service: Service, chosen: Chosen) -> Iterator[Step]:
         home = self._home
         clusters = _by_cluster(chosen, home)
-        yield clusters_hop(service, self._port, clusters, home)
+        yield clusters_step(service, self._port, clusters, home)
         for cluster, endpoints in clusters.items():
             near = {each: part for each, part in endpoints.items() if each.network == home.served.network}
             if near and cluster == home.cluster:
@@ -263,18 +263,18 @@ class _Trace:
             elif near:
                 yield from self._on_our_network(caller, cluster, near, service)
             if distant := {each: part for each, part in endpoints.items() if each not in near}:
-                yield (hop := gateway_hop(service, self._port, distant, home, caller.workload))
-                if hop.result is Result.OK:
-                    yield from self._enter(caller, cluster, service, hop.share)
+                yield (step := gateway_step(service, self._port, distant, home, caller.workload))
+                if step.result is Result.OK:
+                    yield from self._enter(caller, cluster, service, step.share)
 
     def by_status(
         self, caller: Caller, service: Service, status: Routed, share: Fraction, own: Chosen | None = None
-    ) -> Iterator[Hop]:
+    ) -> Iterator[Step]:
         """Without peerd, the status tells which clusters get calls, but not how many."""
         home = self._home
         if status.fault:
             problem = CallProblem.NoPathToCluster.of(status.message, f"let an operator {CHECK}")
-            yield home.fails(Step.GATEWAY, problem, share)
+            yield home.fails(StepKind.GATEWAY, problem, share)
             return
         # A cluster without a usable endpoint gets no calls, whatever the status calls it.
         others = [each for each in status.others if self._may_serve(each, service)]
@@ -282,16 +282,16 @@ class _Trace:
         if not others and not own:
             yield from self._nowhere(service, share, status.exporters)
             return
-        yield home.hop(Step.CLUSTERS, Result.OK, status.message, share=share)
+        yield home.step(StepKind.CLUSTERS, Result.OK, status.message, share=share)
         part = share / (len(others) + bool(own))
         if own:
             yield from self._arrive(home, caller, service, by_weight(own, part))
         for cluster in others:
             if status.is_probed:
-                yield Hop(Step.GATEWAY, Result.OK, "the status reports no fault", "", cluster, part)
+                yield Step(StepKind.GATEWAY, Result.OK, "the status reports no fault", "", cluster, part)
             else:
                 text = f"no status that you may read says whether {cluster}'s gateway answers"
-                yield Hop(Step.GATEWAY, Result.UNKNOWN, text, f"let an operator {CHECK}", cluster, part)
+                yield Step(StepKind.GATEWAY, Result.UNKNOWN, text, f"let an operator {CHECK}", cluster, part)
             yield from self._enter(caller, cluster, service, part)
 
     def _may_serve(self, cluster: str, called: Service) -> bool:
@@ -305,10 +305,10 @@ class _Trace:
             or behind_bridge(service, self._port, far)
         )
 
-    def _nowhere(self, service: Service, share: Fraction, exporters: Sequence[str] = ()) -> Iterator[Hop]:
+    def _nowhere(self, service: Service, share: Fraction, exporters: Sequence[str] = ()) -> Iterator[Step]:
         """No cluster has an endpoint. The first cause stands for all calls."""
         if self._home.served.shares:
-            yield clusters_hop(service, self._port, {}, self._home)
+            yield clusters_step(service, self._port, {}, self._home)
         first, *rest = causes(service, self._port, self._home, self._others, exporters)
         yield msgspec.structs.replace(first, share=share)
         yield from rest
@@ -317,13 +317,13 @@ class _Trace:
 
     def _on_our_network(
         self, caller: Caller, cluster: str, chosen: Chosen, service: Service | None
-    ) -> Iterator[Hop]:
-        yield (hop := gateway_hop(service, self._port, chosen, self._home, caller.workload))
-        if hop.result is not Result.OK:
+    ) -> Iterator[Step]:
+        yield (step := gateway_step(service, self._port, chosen, self._home, caller.workload))
+        if step.result is not Result.OK:
             return
         far = self._others.get(cluster)
         if far is None:
-            yield self._unseen(cluster, hop.share)
+            yield self._unseen(cluster, step.share)
             return
         theirs: Chosen = {}
         ports = {}
@@ -333,12 +333,12 @@ class _Trace:
             ports[there] = self._port if service is None else target_port(service, workload, self._port)
         yield from arrive(far, caller, theirs, ports.__getitem__, self._port)
 
-    def _unseen(self, cluster: str, share: Fraction) -> Hop:
+    def _unseen(self, cluster: str, share: Fraction) -> Step:
         text = f"the Pods and policies of {cluster} were not looked at"
         fix = unseen(cluster, self._home, self._others.get(cluster))
-        return Hop(Step.PODS, Result.UNKNOWN, text, fix, cluster, share)
+        return Step(StepKind.PODS, Result.UNKNOWN, text, fix, cluster, share)
 
-    def _enter(self, caller: Caller, cluster: str, called: Service, share: Fraction) -> Iterator[Hop]:
+    def _enter(self, caller: Caller, cluster: str, called: Service, share: Fraction) -> Iterator[Step]:
         """Follow the call from the gateway of *cluster*."""
         far = self._others.get(cluster)
         if far is None or not far.sees(called.namespace):
@@ -355,12 +355,12 @@ class _Trace:
                 problem = CallProblem.ImportOutdated.of(f"{cluster} no longer serves {called.hostname}")
             else:
                 problem = CallProblem.ClusterLacksPort.of(cluster, self._port)
-            yield far.fails(Step.GATEWAY, problem, share)
+            yield far.fails(StepKind.GATEWAY, problem, share)
             return
         admitted = far.served.importers if far.served.exported_to is None else far.served.exported_to
         if {EVERYBODY, self._home.cluster}.isdisjoint(admitted):
             problem = CallProblem.ClusterNotAdmitted.of(cluster, self._home.cluster, called.hostname)
-            yield far.fails(Step.GATEWAY, problem, share)
+            yield far.fails(StepKind.GATEWAY, problem, share)
             return
         yield from self._from_gateway(
             far, msgspec.structs.replace(caller, address=None), called, service, share
@@ -368,15 +368,17 @@ class _Trace:
 
     def _from_gateway(
         self, far: View, caller: Caller, called: Service, service: Service, share: Fraction
-    ) -> Iterator[Hop]:
+    ) -> Iterator[Step]:
         if (service.hostname, self._home.cluster, str(caller.identity)) in far.served.refused_waypoints:
-            yield far.fails(Step.GATEWAY, CallProblem.GatewayRefusesWaypoint.of(self._home.cluster), share)
+            yield far.fails(
+                StepKind.GATEWAY, CallProblem.GatewayRefusesWaypoint.of(self._home.cluster), share
+            )
             return
         if called.has_waypoint and addon.passes_waypoint(caller, service, self._home, far):
             text = (
                 f"the gateway skips the waypoint, because that of {self._home.cluster} has the same policies"
             )
-            yield far.hop(Step.WAYPOINT, Result.OK, text, share=share)
+            yield far.step(StepKind.WAYPOINT, Result.OK, text, share=share)
         elif waypoints := far.records.waypoints(service):
             for address, part in waypoints.items():
                 if pods := by_weight(waypoint.pods(far, None, address), share * part):
@@ -384,31 +386,31 @@ class _Trace:
                 else:
                     yield waypoint.down(far, address, share * part)
             return
-        elif (hop := waypoint.without_waypoint(service, far, share)).result is not Result.OK:
-            yield hop
-            if hop.result is Result.UNKNOWN:
+        elif (step := waypoint.without_waypoint(service, far, share)).result is not Result.OK:
+            yield step
+            if step.result is Result.UNKNOWN:
                 return
         yield from self._to_pods(far, caller, called, service, share)
 
     def _to_pods(
         self, far: View, caller: Caller, called: Service, service: Service, share: Fraction
-    ) -> Iterator[Hop]:
+    ) -> Iterator[Step]:
         """Follow the call from the gateway to the Pods of *service*, which our cluster knows as *called*."""
         chosen = by_weight(self._behind_gateway(far, service), share)
         if not chosen and (bridged := behind_bridge(service, self._port, far)):
-            yield (hop := bridge_hop(service, caller, far, share))
-            if hop.result is Result.OK:
+            yield (step := bridge_step(service, caller, far, share))
+            if step.result is Result.OK:
                 yield from self._arrive(far, caller, service, by_weight(bridged, share))
             return
         if not chosen:
-            yield why_missing(service, self._port, far, from_afar=True).hop(far, share)
+            yield why_missing(service, self._port, far, from_afar=True).step(far, share)
             return
         if not far.from_objects and not self._home.from_objects:
             strangers = [each for each in chosen if str(identity_of(each)) not in called.subject_alt_names]
             if strangers:
                 text = f"{self._home.cluster} has not heard that {identity_of(strangers[0])} serves the name"
                 part = sum((chosen.pop(each) for each in strangers), Fraction())
-                yield far.fails(Step.PODS, CallProblem.ImportOutdated.of(text), part)
+                yield far.fails(StepKind.PODS, CallProblem.ImportOutdated.of(text), part)
         yield from self._arrive(far, caller, service, chosen)
 
     def _behind_gateway(self, far: View, service: Service) -> list[Workload]:
@@ -420,14 +422,14 @@ class _Trace:
             and (behind_ztunnel(each) or own_port(service, each, HBONE_PORT) is not None)
         ]
 
-    def _to_own(self, view: View, caller: Caller, service: Service, share: Fraction) -> Iterator[Hop]:
+    def _to_own(self, view: View, caller: Caller, service: Service, share: Fraction) -> Iterator[Step]:
         ready = (each for each in view.records.ready(service) if view.owns(each))
         if chosen := by_weight((each for each in ready if target_port(service, each, self._port)), share):
             yield from self._arrive(view, caller, service, chosen)
         else:
-            yield why_missing(service, self._port, view, from_afar=False).hop(view, share)
+            yield why_missing(service, self._port, view, from_afar=False).step(view, share)
 
-    def _arrive(self, view: View, caller: Caller, service: Service, chosen: Chosen) -> list[Hop]:
+    def _arrive(self, view: View, caller: Caller, service: Service, chosen: Chosen) -> list[Step]:
         return arrive(view, caller, chosen, lambda each: target_port(service, each, self._port), self._port)
 
 

@@ -5,9 +5,9 @@ from fractions import Fraction
 
 from peerd.derive import labels
 from peerd.explain.facts import Call, Objects, Served, Tree, dig
-from peerd.explain.hops import Hop, Result, Step, failure, warning
 from peerd.explain.hostnames import GLOBAL_DOMAINS, object_of
 from peerd.explain.records import Records
+from peerd.explain.steps import Result, Step, StepKind, failure, warning
 from peerd.model.address import Service, Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.xds.core.address import decode_address
@@ -77,11 +77,13 @@ class View:
         nodes = self.objects.ztunnel_nodes
         return nodes is not None and bool(node) and node not in nodes
 
-    def hop(self, step: Step, result: Result, text: str, fix: str = "", share: Fraction = Fraction(1)) -> Hop:
-        return Hop(step, result, text, fix, self.cluster, share)
+    def step(
+        self, kind: StepKind, result: Result, text: str, fix: str = "", share: Fraction = Fraction(1)
+    ) -> Step:
+        return Step(kind, result, text, fix, self.cluster, share)
 
-    def fails(self, step: Step, problem: Diagnostic, share: Fraction = Fraction(1)) -> Hop:
-        return failure(problem).at(step, self.cluster, share)
+    def fails(self, kind: StepKind, problem: Diagnostic, share: Fraction = Fraction(1)) -> Step:
+        return failure(problem).at(kind, self.cluster, share)
 
-    def warns(self, step: Step, problem: Diagnostic, share: Fraction = Fraction(1)) -> Hop:
-        return warning(problem).at(step, self.cluster, share)
+    def warns(self, kind: StepKind, problem: Diagnostic, share: Fraction = Fraction(1)) -> Step:
+        return warning(problem).at(kind, self.cluster, share)

@@ -4,8 +4,8 @@ from fractions import Fraction
 
 from peerd.derive.policy.normal_forms import Place
 from peerd.explain.attached import authorization_policies
-from peerd.explain.hops import ASK_OPERATOR, Hop, Result, Step, listed
 from peerd.explain.records import key_of
+from peerd.explain.steps import ASK_OPERATOR, Result, Step, StepKind, listed
 from peerd.explain.view import View
 from peerd.model import keys
 from peerd.model.address import GatewayAddress, Service, Workload
@@ -23,32 +23,32 @@ def pods(view: View, caller: Workload | None, address: GatewayAddress) -> list[W
     return list(filter(view.owns, usable)) if caller is None else view.records.nearest(behind, usable, caller)
 
 
-def down(view: View, address: GatewayAddress, share: Fraction) -> Hop:
+def down(view: View, address: GatewayAddress, share: Fraction) -> Step:
     name = key_of(address).partition("/")[2]
-    return view.fails(Step.WAYPOINT, CallProblem.WaypointHasNoPod.of(name), share)
+    return view.fails(StepKind.WAYPOINT, CallProblem.WaypointHasNoPod.of(name), share)
 
 
-def without_waypoint(service: Service, view: View, share: Fraction) -> Hop:
-    """Return the hop of a service to which ztunnels go directly."""
+def without_waypoint(service: Service, view: View, share: Fraction) -> Step:
+    """Return the step of a service to which ztunnels go directly."""
     tree = view.service_object(service)
     name = None if tree is None else view.inherited(tree, "labels", keys.USE_WAYPOINT)
     if tree is not None and name not in {None, "none"} and view.from_objects:
         namespace = view.inherited(tree, "labels", keys.USE_WAYPOINT_NAMESPACE) or service.namespace
         if not view.objects.has("Gateway", namespace):
             text = f"the Service names the waypoint {namespace}/{name}, and you may not list Gateways there"
-            return view.hop(Step.WAYPOINT, Result.UNKNOWN, text, ASK_OPERATOR, share)
+            return view.step(StepKind.WAYPOINT, Result.UNKNOWN, text, ASK_OPERATOR, share)
     for problem in view.served.problems_of(f"Service/{service.namespace}/{service.name}"):
         if problem.field == f"metadata.labels[{keys.USE_WAYPOINT}]":
-            return view.warns(Step.WAYPOINT, problem, share)
+            return view.warns(StepKind.WAYPOINT, problem, share)
     target = Place("Service", service.namespace, service.name)
     if idle := [each.key for each in authorization_policies(view, {target})]:
-        return view.warns(Step.WAYPOINT, CallProblem.PolicyWithoutWaypoint.of(listed(idle)), share)
-    return view.hop(Step.WAYPOINT, Result.OK, "none", share=share)
+        return view.warns(StepKind.WAYPOINT, CallProblem.PolicyWithoutWaypoint.of(listed(idle)), share)
+    return view.step(StepKind.WAYPOINT, Result.OK, "none", share=share)
 
 
-def replaced(view: View, share: Fraction) -> Hop:
-    """Return the hop of a name whose calls go straight to the waypoints of other clusters."""
+def replaced(view: View, share: Fraction) -> Step:
+    """Return the step of a name whose calls go straight to the waypoints of other clusters."""
     if any(not each.link and each.reason == Reason.NO_ENDPOINTS for each in view.served.shares):
         text = "the Service has no ready Pod here, so the waypoints of other clusters take over"
-        return view.hop(Step.WAYPOINT, Result.OK, text, share=share)
-    return view.warns(Step.WAYPOINT, CallProblem.WaypointReplaced.of(), share)
+        return view.step(StepKind.WAYPOINT, Result.OK, text, share=share)
+    return view.warns(StepKind.WAYPOINT, CallProblem.WaypointReplaced.of(), share)

@@ -75,7 +75,7 @@ class FederatedService(Record, frozen=True):
     global_host: str  # the importer decides whether it uses this host or `local_host` (D23, D25)
     local_host: str
     scope: FederationScope = FederationScope.GLOBAL
-    takeover: bool = False  # in the exporter's cluster, the local name also reaches other clusters
+    takeover: bool = False  # in the exporter's cluster, the ordinary name also reaches other clusters
     aliases: tuple[str, ...] = ()
     ports: tuple[FederatedPort, ...] = ()
     identities: tuple[str, ...] = ()  # sorted SPIFFE ids of all endpoints, ready or not, and of waypoints
@@ -140,7 +140,7 @@ class FederatedName(Record, frozen=True):
     obstacles: tuple[Diagnostic, ...] = ()  # between other clusters and our endpoints, the worst first
     bridge: Bridge | None = None
     mode: RunMode = RunMode.STANDALONE
-    is_local: bool = False  # the host is the Service's cluster-local name
+    is_local: bool = False  # the host is the Service's ordinary name
     # Clusters that export the service, but have no usable endpoint:
     idle_here: bool = False
     idle: tuple[str, ...] = ()  # other clusters, sorted; at most STATUS_NAMES of them

@@ -8,8 +8,8 @@ import msgspec
 from peerd.explain.attached import routes_of
 from peerd.explain.derived import derived_view
 from peerd.explain.facts import Call, Objects, PodPort, Served, dig
-from peerd.explain.hops import Explanation
 from peerd.explain.hostnames import service_of
+from peerd.explain.steps import Explanation
 from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.kube import resources
@@ -74,7 +74,7 @@ async def explain_call(
     others = [cluster for cluster in others if cluster is not home]
     views = [here, *filter(None, await asyncio.gather(*map(far_view, others)))]
     explanation = explain(call, here, views[1:])
-    to_test = sorted({target for hop in explanation.hops for target in hop.to_test})[:_TEST_CONNECTIONS]
+    to_test = sorted({target for step in explanation.steps for target in step.to_test})[:_TEST_CONNECTIONS]
     if connect and to_test:
         listening = await _test(to_test, [home, *others])
         for view in views:

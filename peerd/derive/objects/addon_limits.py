@@ -112,7 +112,7 @@ class AddonLimits:
             )
         problems = keyed(self._of_labels(ctx, scoped))
         if scoped.reach.takeover:
-            problems |= keyed(self._of_local_name(ctx, scoped.info))
+            problems |= keyed(self._of_ordinary_name(ctx, scoped.info))
             if self._scope.is_global(ctx, scoped.info):
                 return problems
         if name is None or not self._has_global_names:
@@ -136,7 +136,7 @@ class AddonLimits:
             fix = how_to_share(RunMode.ADDON, scoped.diagnostics)
             yield AddonProblem.NotGlobalToIstiod(info.where, TAKEOVER.field, info.service.hostname, fix)
 
-    def _of_local_name(self, ctx: Context, info: ServiceInfo) -> Iterator[Diagnostic]:
+    def _of_ordinary_name(self, ctx: Context, info: ServiceInfo) -> Iterator[Diagnostic]:
         host, mode = info.service.hostname, (info.service.load_balancing or LoadBalancing()).mode
         if mode is Mode.FAILOVER and (field := self._takes_our_calls(ctx, info.key)):
             yield AddonProblem.DistributionBeforeSteering(info.where, field, host)

@@ -6,7 +6,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from peerd.explain.facts import Call, Objects, Served
-from peerd.explain.hops import Destination, Explanation, Hop, Result, percent
+from peerd.explain.steps import Destination, Explanation, Result, Step, percent
 from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.model.address import parse_number
@@ -67,11 +67,11 @@ def name_view(facts: Facts, served: ServedName, known: Served, choice: Choice) -
 
 def _for_readers(explanation: Explanation) -> Explanation:
     """Replace the fix of each unknown step. It names options of the command, which a page does not have."""
-    hops = (
-        replace(hop, fix="run the command below") if hop.result is Result.UNKNOWN and hop.fix else hop
-        for hop in explanation.hops
+    steps = (
+        replace(step, fix="run the command below") if step.result is Result.UNKNOWN and step.fix else step
+        for step in explanation.steps
     )
-    return replace(explanation, hops=tuple(hops))
+    return replace(explanation, steps=tuple(steps))
 
 
 def _problems(view: View, call: Call, served: ServedName) -> list[Diagnostic]:
@@ -101,7 +101,7 @@ def _settings(served: ServedName) -> Content:
 
 def _call(call: Call, explanation: Explanation, choice: Choice, cluster: str) -> Markup:
     target = f"{call.host}:{call.port}" if call.port else call.host
-    contexts = ",".join(dict.fromkeys((cluster, *(each.cluster for each in explanation.hops))))
+    contexts = ",".join(dict.fromkeys((cluster, *(each.cluster for each in explanation.steps))))
     command = ["peerd", "explain", target, "--from", call.pod or "POD", "-n", call.namespace]
     command_text = element("code", shlex.join([*command, "--contexts", contexts]))
     bad_port = choice.port and not call.port
@@ -112,7 +112,7 @@ def _call(call: Call, explanation: Explanation, choice: Choice, cluster: str) ->
         element("p", "A port is a number from 1 to 65535; the first is shown.", class_="error")
         if bad_port
         else "",
-        element("ol", map(_hop, explanation.hops), class_="steps"),
+        element("ol", map(_step, explanation.steps), class_="steps"),
         element("p", element("b", element("bdi", prose(explanation.verdict)))),
         element("p", "To look at Pods and into other clusters too: ", command_text, class_="note"),
     )
@@ -137,20 +137,20 @@ def _form(choice: Choice) -> Markup:
     )
 
 
-def _hop(hop: Hop) -> Markup:
-    verdict = Verdict(_RESULTS[hop.result], hop.result.value, hop.text, hop.fix)
-    share = f", {percent(hop.share)} of calls" if 0 < hop.share < 1 else ""
-    place = element("small", "in ", name(hop.cluster), share)
+def _step(step: Step) -> Markup:
+    verdict = Verdict(_RESULTS[step.result], step.result.value, step.text, step.fix)
+    share = f", {percent(step.share)} of calls" if 0 < step.share < 1 else ""
+    place = element("small", "in ", name(step.cluster), share)
     return element(
         "li",
         element("span", badges(verdict)),
-        element("span", element("b", hop.step.value), " ", place),
+        element("span", element("b", step.kind.value), " ", place),
         element("div", reasons((verdict,))),
     )
 
 
 def _clusters(served: ServedName, explanation: Explanation, choice: Choice) -> Table:
-    destinations = {each.cluster: each for hop in explanation.hops for each in hop.destinations}
+    destinations = {each.cluster: each for step in explanation.steps for each in step.destinations}
     rows = [Row(verdicts.serving(each).level, each.cluster, each) for each in served.clusters]
     return Table(
         "clusters",

@@ -1,7 +1,7 @@
 """Finds the cause of a failed step with `peerd explain`, while the test's Pods still exist."""
 
 from peerd.explain.facts import Call
-from peerd.explain.hops import Step
+from peerd.explain.steps import StepKind
 from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.operate.connectivity.plan import Direction
 from peerd.operate.connectivity.steps import StepError
@@ -18,10 +18,10 @@ async def cause_of(namespace: str, direction: Direction, error: StepError) -> tu
         explanation, _ = await explain_call(call, source, [target], connect=False)
     except (ApiError, ApiUnreachableError) as problem:
         return f"The cause is not known: {explain(problem)}.", error.problem.code
-    hop, notes = explanation.decisive, "".join(f" Note: {each}." for each in explanation.notes)
-    if hop is not None and not explanation.fails:  # something could not be read
+    step, notes = explanation.decisive, "".join(f" Note: {each}." for each in explanation.notes)
+    if step is not None and not explanation.fails:  # something could not be read
         return f"{explanation.verdict} {error.problem.fix}{notes}", error.problem.code
-    should_end_at = Step.POLICY if error.call.is_denied else None
-    if (hop and hop.step) == should_end_at:
+    should_end_at = StepKind.POLICY if error.call.is_denied else None
+    if (step and step.kind) == should_end_at:
         return f"The configuration is as it should be. {error.problem.fix}{notes}", error.problem.code
-    return explanation.verdict + notes, (hop or error.problem).code
+    return explanation.verdict + notes, (step or error.problem).code

@@ -188,6 +188,6 @@ def in_west(*objects, east=()):
 
 
 def outcome(explanation):
-    assert all(each.code for each in explanation.hops if each.result in {"failed", "suspect"})
-    hop = explanation.decisive
-    return "works" if hop is None else f"{hop.result} {hop.step} {hop.cluster}"
+    assert all(each.code for each in explanation.steps if each.result in {"failed", "suspect"})
+    step = explanation.decisive
+    return "works" if step is None else f"{step.result} {step.kind} {step.cluster}"

@@ -279,7 +279,7 @@ def test_names_that_a_port_cannot_distinguish_have_separate_entries(port):
 
 
 def test_names_with_different_distributions_have_separate_entries():
-    """If a mesh rule asks for the takeover, the local name keeps istiod's traffic distribution.
+    """If a mesh rule asks for the takeover, the ordinary name keeps istiod's traffic distribution.
 
     The global name prefers nearby endpoints (D26).
     """
@@ -291,7 +291,7 @@ def test_names_with_different_distributions_have_separate_entries():
 
 
 def test_the_local_name_has_its_own_entry_if_only_some_peers_may_serve_it():
-    """Only west's Gateway allows takeover, so the local name must not lead to north (D23)."""
+    """Only west's Gateway allows takeover, so the ordinary name must not lead to north (D23)."""
     allowed = {"peering.peerd.io/allow-takeover": "true"}
     east = beside(remote_gateway("west", "west", "198.51.100.1", annotations=allowed), NORTH_LINK)
     for name in ("west", "north"):

@@ -1,4 +1,4 @@
-"""With `--global-names=off`, a cluster has only cluster-local names, and its peers call it only by these."""
+"""With `--global-names=off`, a cluster has only ordinary names, and its peers call it only by these."""
 
 from functools import partial
 

@@ -47,7 +47,7 @@ def test_a_cluster_that_withholds_its_pods_is_named_before_our_lack_of_pods(host
 
 def answering(explanation):
     assert explanation.decisive is None
-    return {hop.cluster for hop in explanation.hops if hop.step == "pods"}
+    return {step.cluster for step in explanation.steps if step.kind == "pods"}
 
 
 @pytest.mark.parametrize(
@@ -99,8 +99,8 @@ def test_a_stand_in_without_pods_leads_back_to_ours():
     mesh = Mesh(mode=RunMode.ADDON, east=[CLIENT, OURS, *both, waypoint(ready=False)[2]], west=both)
     mesh.clusters["east"].apply([link("west", network="west")])
     mesh.link_back("west")
-    hops = mesh.explain(ORDINARY).hops
-    assert [(hop.cluster, hop.result) for hop in hops if hop.step == "pods"] == [("east", "ok")]
+    steps = mesh.explain(ORDINARY).steps
+    assert [(step.cluster, step.result) for step in steps if step.kind == "pods"] == [("east", "ok")]
 
 
 @pytest.mark.provokes("WaypointTakenForCaller")
@@ -126,8 +126,8 @@ def test_otherwise_the_second_waypoint_judges_too(more, ca):
 @pytest.mark.parametrize(("weights", "west"), [("east=90,west=10", 0), ("east=60,west=40", 50)])
 def test_it_gives_the_shares_that_whole_pods_allow(weights, west):
     steered = service("reviews", BY_RULE, ports=[HTTP], annotations={"peering.peerd.io/weights": weights})
-    (hop,) = (hop for hop in mesh_of([steered, OURS]).explain(ORDINARY).hops if hop.destinations)
-    assert {to.cluster: 100 * to.share for to in hop.destinations} == {"east": 100 - west, "west": west}
+    (step,) = (step for step in mesh_of([steered, OURS]).explain(ORDINARY).steps if step.destinations)
+    assert {to.cluster: 100 * to.share for to in step.destinations} == {"east": 100 - west, "west": west}
 
 
 @pytest.mark.parametrize("host", [HOST, ORDINARY])
@@ -136,7 +136,7 @@ def test_it_says_if_istiod_has_not_taken_the_mirror(host):
     mesh.clusters["east"].apply([UptakeChange({})])
     assert "istiod does not use" in mesh.explain(host).verdict
     mesh.clusters["east"].apply([UptakeChange({"west": False})])
-    assert any("from some proxies" in hop.text for hop in mesh.explain(host).hops)
+    assert any("from some proxies" in step.text for step in mesh.explain(host).steps)
 
 
 @pytest.mark.provokes("GatewayRefusesWaypoint")
@@ -157,7 +157,7 @@ def test_it_says_whether_a_waypoint_takes_the_local_hop():
     def text(*changes):
         east.apply(changes)
         east.info = replace(east.info, trust=trust)
-        (found,) = (hop.text for hop in mesh.explain(ORDINARY).hops if "enters at" in hop.text)
+        (found,) = (step.text for step in mesh.explain(ORDINARY).steps if "enters at" in step.text)
         return found
 
     assert "takes the local hop" in text(*hop_of_addon(), TrustChange(trust, ISSUER))

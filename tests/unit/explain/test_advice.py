@@ -38,7 +38,9 @@ def test_who_adds_the_advised_labels_reaches_west_by_the_ordinary_name(east, wes
         present = labels[cluster] or {}
         assert present.get(key) != value, verdict
         labels[cluster] = present | {key: value}
-    assert [(hop.cluster, hop.result) for hop in explanation.hops if hop.step == "pods"] == [("west", "ok")]
+    assert [(step.cluster, step.result) for step in explanation.steps if step.kind == "pods"] == [
+        ("west", "ok")
+    ]
 
 
 def test_beside_istiod_the_advice_is_the_global_name():

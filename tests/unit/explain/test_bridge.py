@@ -38,9 +38,9 @@ def mesh(callers, *objects):
 @pytest.mark.provokes("BridgeRefusesCaller")
 def test_explain_follows_a_call_over_the_bridge(callers, objects, expected, text, developer):
     explanation = mesh(callers, *objects).explain(NAME, developer=developer)
-    assert expected in [f"{hop.result} {hop.step} {hop.cluster}" for hop in explanation.hops]
+    assert expected in [f"{step.result} {step.kind} {step.cluster}" for step in explanation.steps]
     assert ("failed" in outcome(explanation)) is ("failed" in expected)
-    assert text in " ".join(f"{hop.text} {hop.fix}" for hop in explanation.hops)
+    assert text in " ".join(f"{step.text} {step.fix}" for step in explanation.steps)
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from peerd.derive.policy.admission import Connection, admission
 from peerd.derive.world import World
 from peerd.explain.facts import Call, Served
-from peerd.explain.hops import Result, Step
+from peerd.explain.steps import Result, StepKind
 from peerd.explain.trace import explain
 from peerd.explain.view import View
 from peerd.model.address import Locality, Mode, Service, TunnelProtocol, Workload, ip_text, parse_ip
@@ -141,10 +141,10 @@ def test_the_pods_and_the_failing_share_are_those_of_the_models(east, west, nort
     for host in ("web.shop.mesh.internal", "web.shop.svc.cluster.local"):
         reached, failing = ends(mesh, client, host)
         explanation = mesh.explain(f"{host}:80")
-        hops = [hop for hop in explanation.hops if hop.step is Step.PODS and hop.endpoints]
-        assert {(hop.cluster, name) for hop in hops for name in hop.endpoints} == reached.keys()
-        for hop in hops:
-            assert abs(hop.share - sum(reached[hop.cluster, name] for name in hop.endpoints)) < RARE
+        steps = [step for step in explanation.steps if step.kind is StepKind.PODS and step.endpoints]
+        assert {(step.cluster, name) for step in steps for name in step.endpoints} == reached.keys()
+        for step in steps:
+            assert abs(step.share - sum(reached[step.cluster, name] for name in step.endpoints)) < RARE
         assert abs(explanation.share(Result.FAILED) - failing) < RARE
         assert explanation.verdict.startswith("The call works") == (failing < RARE)
 
@@ -166,24 +166,24 @@ def test_every_name_and_address_of_any_world_goes_where_the_model_says(changes, 
             continue
         for host in (record.hostname, ip_text(record.addresses[0].address)):
             call = Call(host, 80, namespace)
-            hops = explain(call, View(page(cluster, call, basis))).hops
+            steps = explain(call, View(page(cluster, call, basis))).steps
             try:
                 targets = ztunnel.request(client, host, 80)
             except RefusedError:
-                assert not any(hop.endpoints or (hop.share and hop.destinations) for hop in hops)
-                assert hops[-1].result in {Result.FAILED, Result.UNKNOWN}
+                assert not any(step.endpoints or (step.share and step.destinations) for step in steps)
+                assert steps[-1].result in {Result.FAILED, Result.UNKNOWN}
                 continue
             expected = Counter()
             for target in targets:
                 expected[target.workload.cluster_id or "east"] += target.share
             if any(target.waypoint for target in targets):
-                named = {name for hop in hops if hop.step is Step.WAYPOINT for name in hop.endpoints}
+                named = {name for step in steps if step.kind is StepKind.WAYPOINT for name in step.endpoints}
                 own = {each.workload.name for each in targets if each.workload.cluster_id == "east"}
-                assert named == own or hops[1].result is Result.FAILED  # the model ignores the port here
-            elif len(hops) > 3 and hops[3].destinations:
-                assert {each.cluster: each.share for each in hops[3].destinations if each.share} == expected
+                assert named == own or steps[1].result is Result.FAILED  # the model ignores the port here
+            elif len(steps) > 3 and steps[3].destinations:
+                assert {each.cluster: each.share for each in steps[3].destinations if each.share} == expected
             else:
-                assert {name for hop in hops for name in hop.endpoints} == {
+                assert {name for step in steps for name in step.endpoints} == {
                     each.workload.name for each in targets
                 }
 

@@ -36,8 +36,8 @@ def explain(objects, request="", host=HOST, trusted=None, headers=None, **option
 
 
 def result(*arguments, **options):
-    hop = explain(*arguments, **options).decisive
-    return "ok" if hop is None else hop.result
+    step = explain(*arguments, **options).decisive
+    return "ok" if step is None else step.result
 
 
 @pytest.mark.parametrize(
@@ -86,8 +86,8 @@ def test_a_whole_principal_does_not_allow_a_caller_with_placeholders():
 
 @pytest.mark.parametrize("developer", [False, True])
 def test_a_closed_name_fails_with_its_fix_and_the_ordinary_name_is_judged(developer):
-    hop = explain([policy(TO_SERVICE)], "GET /", developer=developer).decisive
-    assert (hop.result, hop.cluster, "autogen.shop.reviews" in hop.fix) == ("failed", "west", True)
+    step = explain([policy(TO_SERVICE)], "GET /", developer=developer).decisive
+    assert (step.result, step.cluster, "autogen.shop.reviews" in step.fix) == ("failed", "west", True)
     answers = [
         result([policy(TO_SERVICE)], each, ORDINARY, developer=developer) for each in ("GET /", "GET /admin")
     ]
@@ -100,8 +100,8 @@ def test_routes_share_a_request_among_their_backends():
     objects = [route(to(reviews=90, v2=10), testers), service("v2"), pod("v2-1", "v2", "10.1.0.7")]
 
     def ends(host, **headers):
-        hops = explain(objects, "GET /", host, headers=headers, developer=True).hops
-        return {hop.endpoints[0]: hop.share for hop in hops if hop.step == "pods"}
+        steps = explain(objects, "GET /", host, headers=headers, developer=True).steps
+        return {step.endpoints[0]: step.share for step in steps if step.kind == "pods"}
 
     assert ends(ORDINARY) == {"reviews-1": Fraction(9, 10), "v2-1": Fraction(1, 10)}
     assert ends(ORDINARY, tester="yes") == {"v2-1": 1}

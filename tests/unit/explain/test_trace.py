@@ -1,4 +1,4 @@
-"""Each mistake is named at its hop, with its fix, and healthy variants are not taken for mistakes."""
+"""Each mistake is named at its step, with its fix, and healthy variants are not taken for mistakes."""
 
 import re
 
@@ -246,7 +246,7 @@ def test_what_cannot_be_judged_is_named_and_not_guessed():
 def test_a_missing_waypoint_is_a_warning(objects, words):
     explanation = in_west(server(), *objects).explain(NAME)
     assert outcome(explanation) == "works"
-    assert [words in hop.text for hop in explanation.hops if hop.result == "warning"] == [True]
+    assert [words in step.text for step in explanation.steps if step.result == "warning"] == [True]
 
 
 @pytest.mark.provokes("WaypointReplaced")
@@ -340,8 +340,8 @@ def test_a_gateway_that_does_not_answer_fails_the_call_only_if_no_other_cluster_
     assert outcome(alone.explain(NAME, developer=True)) == "failed gateway east"
     both = Mesh(east=[CLIENT, REVIEWS, server()], west=[REVIEWS, server()], north=[REVIEWS, server()])
     block(both, "west", "198.51.100.1")
-    (hop,) = (each for each in both.explain(NAME).hops if each.destinations)
-    reasons = {each.cluster: each.reason for each in hop.destinations}
+    (step,) = (each for each in both.explain(NAME).steps if each.destinations)
+    reasons = {each.cluster: each.reason for each in step.destinations}
     assert reasons == {"east": "serving", "north": "farther", "west": "unreachable"}
 
 
@@ -401,8 +401,8 @@ def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
         )
 
     def clusters(explanation):
-        (hop,) = (each for each in explanation.hops if each.destinations)
-        return {each.cluster: (round(100 * each.share), each.reason) for each in hop.destinations}
+        (step,) = (each for each in explanation.steps if each.destinations)
+        return {each.cluster: (round(100 * each.share), each.reason) for each in step.destinations}
 
     assert clusters(explained("east=90,west=10")) == {"east": (90, "serving"), "west": (10, "serving")}
     deny = policy(source(namespaces=["shop"]), action="DENY", selector={"matchLabels": {"app": "reviews"}})
@@ -410,7 +410,7 @@ def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
     moved = explained("east=0,west=100", deny)
     assert clusters(moved) == {"east": (0, "no-weight"), "west": (100, "serving")}
     assert moved.verdict == "The call works, and is answered in west."
-    assert {hop.cluster for hop in explained("east=90,west=10", developer=True).hops} >= {"east", "west"}
+    assert {step.cluster for step in explained("east=90,west=10", developer=True).steps} >= {"east", "west"}
 
 
 @pytest.mark.parametrize(
@@ -425,11 +425,11 @@ def test_weights_give_the_shares_and_the_policies_of_our_pods_still_count():
 def test_the_exporter_says_why_a_cluster_does_not_get_a_name(export_to, developer, cause):
     chosen = service("reviews", GLOBAL, annotations={"peering.peerd.io/export-to": export_to})
     trace = Mesh(east=[CLIENT], west=[chosen, server()]).explain(NAME, developer=developer)
-    assert cause in trace.hops[-1].text
+    assert cause in trace.steps[-1].text
 
 
 def codes(explanation):
-    return [hop.code for hop in explanation.hops if hop.code]
+    return [step.code for step in explanation.steps if step.code]
 
 
 @pytest.mark.provokes("CallerNotRunning", "CallerUnknown", "CalledPodNotReady", "CallerBypassesWaypoint")

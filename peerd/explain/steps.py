@@ -1,4 +1,4 @@
-"""The hops of a call, and the verdict that follows from them."""
+"""The steps of a call, and the verdict that follows from them."""
 
 from collections.abc import Iterable
 from enum import StrEnum
@@ -13,8 +13,8 @@ from peerd.model.record import Record
 ASK_OPERATOR = "let an operator run this command"
 
 
-class Step(StrEnum):
-    """The kinds of hops, in the order of a call."""
+class StepKind(StrEnum):
+    """The kinds of steps, in the order of a call."""
 
     CALLER = "caller"
     NAME = "name"
@@ -26,7 +26,7 @@ class Step(StrEnum):
 
 
 class Result(StrEnum):
-    """What happens at a hop, from best to worst."""
+    """What happens at a step, from best to worst."""
 
     OK = "ok"
     WARNING = "warning"  # the call passes, but perhaps not as its author means
@@ -36,15 +36,15 @@ class Result(StrEnum):
 
 
 class Judgement(NamedTuple):
-    """What happens to a call. Where it happens, and to how many calls, makes it a `Hop`."""
+    """What happens to a call. Where it happens, and to how many calls, makes it a `Step`."""
 
     result: Result
     text: str
     fix: str = ""
     code: str = ""
 
-    def at(self, step: Step, cluster: str, share: Fraction = Fraction(1)) -> "Hop":
-        return Hop(step, self.result, self.text, self.fix, cluster, share, code=self.code)
+    def at(self, kind: StepKind, cluster: str, share: Fraction = Fraction(1)) -> "Step":
+        return Step(kind, self.result, self.text, self.fix, cluster, share, code=self.code)
 
 
 def failure(problem: Diagnostic, *, is_sure: bool = True) -> Judgement:
@@ -64,10 +64,10 @@ class Destination(Record, frozen=True):
     text: str  # the end of a sentence that begins with the cluster's name
 
 
-class Hop(Record, frozen=True):
+class Step(Record, frozen=True):
     """One judgement about `share` of all calls. `text` and `fix` are parts of a sentence."""
 
-    step: Step
+    kind: StepKind
     result: Result
     text: str
     fix: str = ""
@@ -80,43 +80,43 @@ class Hop(Record, frozen=True):
 
 
 class Explanation(Record, frozen=True):
-    """The hops of a call. Unless `exact`, it is not known how the calls are shared among clusters."""
+    """The steps of a call. Unless `exact`, it is not known how the calls are shared among clusters."""
 
-    hops: tuple[Hop, ...]
+    steps: tuple[Step, ...]
     exact: bool = True
     notes: tuple[str, ...] = ()  # what could not be read
 
     @property
-    def decisive(self) -> Hop | None:
-        """The first hop with the worst result; None if the call works."""
+    def decisive(self) -> Step | None:
+        """The first step with the worst result; None if the call works."""
         for result in (Result.FAILED, Result.SUSPECT, Result.UNKNOWN):
-            for hop in self.hops:
-                if hop.result is result:
-                    return hop
+            for step in self.steps:
+                if step.result is result:
+                    return step
         return None
 
     @property
     def fails(self) -> bool:
         """Whether some calls fail, surely or probably."""
-        return any(hop.result in {Result.FAILED, Result.SUSPECT} for hop in self.hops)
+        return any(step.result in {Result.FAILED, Result.SUSPECT} for step in self.steps)
 
     def share(self, result: Result) -> Fraction:
-        return min(Fraction(1), sum((hop.share for hop in self.hops if hop.result is result), Fraction()))
+        return min(Fraction(1), sum((step.share for step in self.steps if step.result is result), Fraction()))
 
     @property
     def verdict(self) -> str:
-        """One sentence: the call works, or the first hop that fails and the fix."""
-        hop = self.decisive
-        if hop is None:
-            ends = (each.cluster for each in self.hops if each.step is Step.PODS)
+        """One sentence: the call works, or the first step that fails and the fix."""
+        step = self.decisive
+        if step is None:
+            ends = (each.cluster for each in self.steps if each.kind is StepKind.PODS)
             return f"The call works, and is answered in {listed(ends)}."
-        rest = f"{hop.text}; {hop.fix}." if hop.fix else f"{hop.text}."
-        if hop.result is Result.UNKNOWN:
+        rest = f"{step.text}; {step.fix}." if step.fix else f"{step.text}."
+        if step.result is Result.UNKNOWN:
             return f"Nothing that is known stops the call, but {rest}"
-        share, probably = self.share(hop.result), "probably " * (hop.result is Result.SUSPECT)
+        share, probably = self.share(step.result), "probably " * (step.result is Result.SUSPECT)
         who = f"About {percent(share)} of the calls" if self.exact else "Some calls"
         start = f"The call {probably}fails" if share == 1 else f"{who} {probably}fail"
-        return f"{start} at the {hop.step} in {hop.cluster}: {rest}"
+        return f"{start} at the {step.kind} in {step.cluster}: {rest}"
 
 
 def percent(share: Fraction) -> str:
