@@ -249,7 +249,7 @@ def test_explain_says_whether_a_call_takes_the_hop():
         east = mesh.clusters["east"]
         east.apply(changes)
         east.info = msgspec.structs.replace(east.info, trust=Trust())
-        (found,) = (each.text for each in mesh.explain(f"{HOST}:80").hops if "enters at" in each.text)
+        (found,) = (each.text for each in mesh.explain(f"{HOST}:80").steps if "enters at" in each.text)
         assert "198.51.100.1:15008" in found
         return found
 
