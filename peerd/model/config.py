@@ -484,7 +484,7 @@ class ServeConfig(Record, frozen=True):
         bool,
         Setting(
             "",
-            "off: Services of this cluster have only their cluster-local names, and peerd writes no object"
+            "off: Services of this cluster have only their ordinary names, and peerd writes no object"
             " for them. Only in mode addon.",
             kind="switch",
             choices=("on", "off"),

@@ -156,7 +156,7 @@ SEGMENT_DOMAINS: Key[frozenset[str]] = Key(
     example="mesh.acme", if_invalid=_SKIPPED)
 ALLOW_TAKEOVER = Key(
     "peering.peerd.io/allow-takeover", (LINK,), values.boolean, False,
-    "The peer's services may also answer under their cluster-local names here", example="true")
+    "The peer's services may also answer under their ordinary names here", example="true")
 DRAINING_WEIGHT = Key(
     "solo.io/draining-weight", (LINK, EAST_WEST), values.percentage, 0,
     "The percentage of new connections to [take away from the cluster](../platform/drain.md)",

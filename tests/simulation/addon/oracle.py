@@ -24,7 +24,7 @@ def exported_pods(truth, cluster, name):
 
 
 def spans(truth, cluster, name):
-    """Return whether the cluster-local name may have the endpoints of peers."""
+    """Return whether the ordinary name may have the endpoints of peers."""
     service = truth.services[cluster].get(name)
     return service is not None and service.scope == TAKEOVER
 
