@@ -1,4 +1,4 @@
-"""`peerd multicluster check`."""
+"""`peerd check`, which is also a command of `peerd multicluster`."""
 
 import asyncio
 import os
@@ -10,17 +10,16 @@ import click
 from peerd.cli.contexts import Names, Session, contexts_option, with_session
 from peerd.cli.parameters import Duration, UserPath, choice
 from peerd.cli.terminal import fail, say, say_json
-from peerd.model.diagnostic import Level
 from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import DIALS, IDS
 from peerd.operate.check.gather import gather_all
-from peerd.operate.errors import FINDINGS, NOT_ASKED
+from peerd.operate.check.joining import with_join
 
 _EXAMPLES = """\b
 Examples:
-  peerd multicluster check --contexts east,west
-  peerd multicluster check --contexts east,west --precheck      # before you link them
-  peerd multicluster check --contexts east,west --wait 2m       # in a pipeline, after a change
+  peerd check
+  peerd check --contexts east,west --precheck   # before you join or link them
+  peerd check --contexts east,west --wait 2m    # in a pipeline, after a change
 
 \b
 Exit code: 0 no errors; 1 errors; 2 wrong usage; 3 a cluster could not be reached, and no errors elsewhere.
@@ -32,7 +31,7 @@ _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at
 @click.command(epilog=_EXAMPLES)
 @with_session
 @contexts_option
-@click.option("-p", "--precheck", is_flag=True, help="Check whether the clusters can be linked.")
+@click.option("-p", "--precheck", is_flag=True, help="Check whether the clusters can be joined or linked.")
 @click.option("-v", "--verbose", is_flag=True, help="Also show the results that are OK.")
 @click.option(
     "--wait",
@@ -67,7 +66,10 @@ async def check(
     output: str,
     directory: Path | None,
 ) -> None:
-    """Check that clusters are linked, and that their links work now."""
+    """Check that clusters are linked, and that their links work now.
+
+    For a cluster with Istio but without peerd, say what would stop `peerd join`.
+    """
     wanted = _chosen(only, skip)
     if directory is not None and _has_files(directory):
         fail(f"--directory {directory}: is not empty; name a new directory")
@@ -78,9 +80,10 @@ async def check(
     end = loop.time() + patience
     while True:
         mesh = await gather_all(clusters, precheck=precheck, probes=probes)
+        if "join" in wanted:
+            mesh = await with_join(mesh, clusters, session.kubeconfig)
         result = report.run(mesh, wanted)
-        bad = result.count(Level.ERROR) or result.not_asked
-        if not bad or loop.time() + _SECONDS > end:
+        if not result.exit_code or loop.time() + _SECONDS > end:
             break
         if not is_told:
             say(f"there are errors; checking again for {patience:.0f} s at most", error=True)
@@ -94,8 +97,7 @@ async def check(
     else:
         for line in report.text(result, symbols=_shows_symbols(), verbose=verbose, short=output == "short"):
             say(line)
-    if bad:
-        session.codes.append(FINDINGS if result.count(Level.ERROR) else NOT_ASKED)
+    session.codes.append(result.exit_code)
 
 
 def _chosen(only: tuple[str, ...], skip: tuple[str, ...]) -> list[str]:

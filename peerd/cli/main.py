@@ -7,20 +7,22 @@ from peerd import __version__
 from peerd.cli.lazy_group import LazyGroup
 
 _HELPS = {
-    "serve": "Run the control plane of one cluster.",
-    "demo": "Run two whole clusters on this machine and watch them connect.",
     "join": "Add peerd to clusters that run Istio, and link them.",
-    "leave": "Remove peerd, and restore what `join` found.",
-    "install": "Install the whole mesh of a cluster from one install file.",
-    "charts": "Print the folder with peerd's Helm charts.",
-    "gateway": "Give an east-west gateway's Envoy its certificate and files, and drain it.",
-    "multicluster": "Link clusters, from any machine that has a kubeconfig.",
+    "status": "Say whether the mesh is well, and what to do if not.",
+    "check": "Check clusters in detail, before or after `join`.",
     "explain": "Follow one call, and say where it fails and how to fix that.",
-    "machine": "Connect machines outside Kubernetes to the mesh.",
     "dashboard": "Open the page that shows a cluster and its peers.",
+    "leave": "Remove peerd, and restore what `join` found.",
+    "demo": "Run two clusters on this machine, and see calls leave a dead one.",
+    "multicluster": "Test, drain, link and unlink clusters that have peerd.",
     "proxy-status": "Show whether ztunnels, gateways and peers are up to date.",
+    "install": "Install a whole mesh into a cluster without Istio.",
     "uninstall": "Remove what peerd wrote into a cluster.",
     "certs": "Create, show, check and rotate the CAs of clusters, offline.",
+    "machine": "Connect machines outside Kubernetes to the mesh.",
+    "charts": "Print the folder with peerd's Helm charts.",
+    "serve": "Run peerd itself, as its Pods do.",
+    "gateway": "Give an east-west gateway's Envoy its certificate and files, and drain it.",
     "completion": "Print a shell script that completes peerd's commands.",
 }
 _MODULES = {"demo": "peerd.demo.command", "leave": "peerd.cli.join", "completion": "peerd.cli.main"}
@@ -53,13 +55,15 @@ class _Commands(LazyGroup):
             raise
 
 
-_EXAMPLES = """\b
-Try it on this machine:
+_EXAMPLES = f"""\b
+Join two clusters that run Istio ambient:
+  peerd check --contexts east,west --precheck
+  peerd join --contexts east,west --image registry.example.com/peerd:{__version__} --set-istiod-flags
+Label a Service in both, and its ordinary name reaches the Pods of both:
+  kubectl label service reviews istio.io/global=true
+  peerd status
+Or try it on this machine:
   peerd demo
-Run one cluster from a directory of manifests:
-  peerd certs root --dir ./certs
-  peerd certs cluster east --root ./certs --dir ./certs
-  peerd serve --source dir:./manifests --cluster-id east --ca-dir ./certs/east --state-dir ./state
 """
 
 
@@ -72,7 +76,7 @@ Run one cluster from a directory of manifests:
 )
 @click.version_option(__version__, prog_name="peerd")
 def main() -> None:
-    """Istio ambient control planes that peer: one per cluster, no shared credentials."""
+    """Join the Istio ambient meshes of several clusters, without shared credentials."""
 
 
 if __name__ == "__main__":

@@ -112,6 +112,7 @@ def join_share_and_leave(operator, clusters, options=""):
         "forbidden": (west, "closed", REFUSED, "caller"),
         "long connections": (east, "plain", east, "pool"),
     }
+    follow(operator, ADD, "Check first")
     with counted(callers) as wrong:
         plan = follow(operator, ADD, "Join the clusters", options).partition("Carry out this plan?")[0]
         assert west.context in follow(operator, ADD, "Share a Service").splitlines()

@@ -31,6 +31,12 @@ class CheckProblem(Area):
         "{command}",
     )
 
+    CannotJoin = Error[str]("{cause_and_remedy}", "do that before you run `peerd join`")
+    LabelMissing = Warn[str, str, str](
+        "Service {service} is shared in {peers}, but not here, so its ordinary name stays in this cluster",
+        "{command}",
+    )
+
     NoGateway = Warn[str](
         "there is no gateway, so only clusters on the same network can call this cluster", "{command}"
     )

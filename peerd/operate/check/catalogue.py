@@ -13,6 +13,7 @@ from peerd.operate.check import (
     components,
     control_planes,
     differences,
+    joining,
     links,
     networks,
     policies,
@@ -28,13 +29,18 @@ class Check(Record, frozen=True):
 
     `look` is the function that does the check. It takes a cluster and the Mesh, or only the Mesh if the check
     compares clusters. If `linked` is true, --precheck skips the check. `run` adds the problems that peerd
-    reports and problems.py gives to this check.
+    reports and problems.py gives to this check. Only checks with `before_join` look at a cluster that
+    awaits `peerd join`.
     """
 
     id: str
     title: str
     look: Callable[..., Iterable[Line]]
     linked: bool = False
+    before_join: bool = False
+
+    def fits(self, here: ClusterFacts) -> bool:
+        return not here.problem and (self.before_join or not here.awaits_join)
 
     def run(self, *facts: ClusterFacts | Mesh) -> tuple[Line, ...]:
         lines: list[Line] = []
@@ -56,9 +62,9 @@ class Check(Record, frozen=True):
 
 CHECKS = (
     Check("env", "Incompatible Environment Variable Check", control_planes.env),
-    Check("licence", "License Check", components.licence),
-    Check("dns", "CNI DNS Capture Check", components.dns),
-    Check("pods", "Pod Check", components.pods),
+    Check("licence", "License Check", components.licence, before_join=True),
+    Check("dns", "CNI DNS Capture Check", components.dns, before_join=True),
+    Check("pods", "Pod Check", components.pods, before_join=True),
     Check("writer", "Writer Check", control_planes.writer),
     Check("rights", "Rights Check", reported("peerd has all the permissions that it has needed so far")),
     Check("ca", "Certificate Authority Check", certificates.ca),
@@ -77,12 +83,13 @@ CHECKS = (
     Check("services", "Shared Services Check", services.services, linked=True),
     Check("trust", "Trust Domain Check", networks.trust, linked=True),
     Check("policy", "Policy Check", policies.policy, linked=True),
-    Check("versions", "Version Check", components.versions),
+    Check("versions", "Version Check", components.versions, before_join=True),
     Check("stale", "Stale Workloads Check", control_planes.stale),
     Check("problems", "Other Problems Check", reported("peerd reports no other problem"), linked=True),
 )
 
 MESH_CHECKS = (
+    Check("join", "Join Check", joining.join, before_join=True),
     Check("certs", "Intermediate Certs Compatibility Check", certificates.certs),
     Check("roots", "Root Rotation Check", certificates.roots),
     Check("network", "Network Configuration Check", networks.network),

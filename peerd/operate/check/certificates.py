@@ -10,9 +10,11 @@ from peerd.identity.rotation import Stage
 from peerd.identity.rotation import stages as root_stages
 from peerd.kube.resources import ROOTS_KEY
 from peerd.model.diagnostic import Level
+from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.clusters import peerd_command
 from peerd.operate.overview import OVERVIEW
 from peerd.operate.pages import DIAGNOSTICS, MESH, PEERS
 from peerd.operate.roots import members as read_members
@@ -123,6 +125,8 @@ def _distrust(here: ClusterFacts, other: ClusterFacts) -> Finding:
         if holder
         else _add_to_external(here)
     )
+    if here.mode is other.mode is RunMode.ADDON:
+        fix = peerd_command("join", (here.context, other.context))
     problem = CheckProblem.RootNotTrusted(holder, ROOTS_KEY if holder else "", here.name, other.name, fix)
     return found(problem, reason=f"SHA-256 of its key: {root}", works=works)
 

@@ -22,7 +22,7 @@ _START_SECONDS = 120.0
 _RESTART_SECONDS = 3600.0
 _MINOR = re.compile(r"1\.(\d+)")
 _PROGRAMS = {
-    "peerd": "install the chart peerd",
+    "peerd": "see peerd's Deployment; a cluster without Istio gets one from `peerd install`",
     "istiod": "",
     "ztunnel": "install Istio's chart ztunnel",
     "istio-cni": "",
@@ -56,8 +56,9 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         yield line_of([found(problem, works="cluster-local names of Services")])
 
 
-def pods(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    for part, needed in _PROGRAMS.items():
+def pods(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
+    before_join = {"peerd": "" if mesh.precheck else mesh.join_command} if here.awaits_join else {}
+    for part, needed in (_PROGRAMS | before_join).items():
         trees = here.items(f"{part} pods")
         if trees or needed:
             yield _pods(here, part, trees, needed=needed + here.elsewhere(f"{part} pods"))

@@ -9,6 +9,8 @@ from peerd.model.kube.gateway import entrance_classes
 from peerd.model.mode import RunMode
 from peerd.model.older_versions import with_code
 from peerd.model.record import Record
+from peerd.operate.check.findings import Finding
+from peerd.operate.clusters import peerd_command
 from peerd.operate.links import Link, find_links
 from peerd.operate.namespaces import OPTION
 from peerd.operate.overview import BASICS, OVERVIEW, Basics, Overview
@@ -190,6 +192,14 @@ class ClusterFacts(Record, frozen=True):
             names += [tree["metadata"]["namespace"] for tree in self.objects.get(name, ())]
         return tuple(dict.fromkeys(names)) or ("istio-system",)
 
+    @property
+    def awaits_join(self) -> bool:
+        """Whether the cluster has an istiod, and no trace of peerd."""
+        traces = "peerd pods", "peerd deployments", "generated workload entries"
+        return bool(self.objects.get("istiod deployments")) and all(
+            self.objects.get(name) == () for name in traces
+        )
+
     def kubectl(self, *words: str) -> str:
         return shlex.join(("kubectl", "--context", self.context, *words))
 
@@ -203,10 +213,23 @@ class ClusterFacts(Record, frozen=True):
 
 
 class Mesh(Record, frozen=True):
-    """All clusters that are checked together. `precheck` means that they are not linked yet."""
+    """All clusters that are checked together. `precheck` means that they are not linked yet.
+
+    `joining` is what `peerd join` would say, if that was asked.
+    """
 
     clusters: tuple[ClusterFacts, ...]
     precheck: bool = False
+    joining: tuple[Finding, ...] = ()
+
+    @property
+    def contexts(self) -> list[str]:
+        """The contexts for a command that needs two. OTHER stands for a missing one."""
+        return [here.context for here in self.clusters] + ["OTHER"] * (len(self.clusters) == 1)
+
+    @property
+    def join_command(self) -> str:
+        return peerd_command("join", self.contexts, "--image", "IMAGE", "--set-istiod-flags")
 
     def find(self, cluster: str) -> ClusterFacts | None:
         """Return the facts of the cluster with this id, or None if no reachable context has that id."""

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from peerd.model.diagnostic import Level
 from peerd.model.key import BareMetadata
 from peerd.model.keys import EXPIRE_AFTER, SERVICE_TYPE
+from peerd.model.mode import RunMode
 from peerd.model.printable import some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.links import LinkProblem
@@ -18,6 +19,7 @@ from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of, only, summary
 from peerd.operate.check.problems import finding_of
 from peerd.operate.check.services import exported
+from peerd.operate.clusters import peerd_command
 from peerd.operate.links import Link
 from peerd.operate.pages import CONTROL_PLANE, MESH, PEERS, MeshRow, PeerRow
 from peerd.operate.times import moment, seconds_of
@@ -55,6 +57,9 @@ def _gateway(here: ClusterFacts, tree: Tree) -> Finding:
     state = f"is at {', '.join(addresses)}, but has a problem" if addresses else "has no address"
     field = "spec" if refused.get("type") == ACCEPTED else "status.addresses"
     fix = here.describe(tree) if addresses else here.describe(tree, "service")
+    if not addresses and here.mode is RunMode.ADDON:
+        option = shlex.join(("--node-ports", here.context))
+        fix += f"; if the cluster has no load balancers, run `peerd join` again with `{option}`"
     return found(
         CheckProblem.GatewayNotReady(f"Gateway/{key_of(tree)}", field, key_of(tree), state, fix),
         reason=str(refused.get("message", "")),
@@ -78,7 +83,11 @@ def peers(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     links = here.links
     findings = [finding for link in links for finding in _peer(here, mesh, link)] + [*_one_way(here, mesh)]
     if not findings:
-        fix = shlex.join(("peerd", "multicluster", "link", "--contexts", f"{here.context},OTHER"))
+        fix = (
+            mesh.join_command
+            if here.mode is RunMode.ADDON
+            else peerd_command("multicluster link", mesh.contexts)
+        )
         yield only(Level.INFO, "no other cluster is linked", fix=fix)
         return
     lost = sum(finding.level is Level.ERROR for finding in findings)

@@ -3,6 +3,8 @@
 from collections.abc import Collection, Iterator
 from typing import Any
 
+from msgspec.structs import replace
+
 from peerd.model.diagnostic import Level
 from peerd.model.problems.catalogue import manual_of
 from peerd.model.problems.checks import CHECKS_PAGE
@@ -10,6 +12,7 @@ from peerd.model.record import Record
 from peerd.operate.check.catalogue import CHECKS, MESH_CHECKS, Check
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Finding, Line, only
+from peerd.operate.errors import FINDINGS, NOT_ASKED
 from peerd.operate.times import age, moment, seconds_of
 
 _SYMBOLS = {Level.OK: "✅", Level.INFO: "ℹ️ ", Level.UNKNOWN: "❔", Level.WARNING: "⚠️ ", Level.ERROR: "❌"}
@@ -62,19 +65,22 @@ class Report(Record, frozen=True):
         )
 
     @property
+    def exit_code(self) -> int:
+        return FINDINGS if self.count(Level.ERROR) else NOT_ASKED if self.not_asked else 0
+
+    @property
     def not_asked(self) -> bool:
         return any(section.problem for section in self.sections)
 
 
 def run(mesh: Mesh, wanted: Collection[str]) -> Report:
     sections = [_cluster(here, mesh, wanted) for here in mesh.clusters]
-    asked = Mesh(tuple(each for each in mesh.clusters if not each.problem), mesh.precheck)
-    if asked.clusters:
-        results = [
-            Result(check, line) for check in _wanted(MESH_CHECKS, mesh, wanted) for line in check.run(asked)
-        ]
-        if results:
-            sections.append(Section("all", _ALL, tuple(results)))
+    results: list[Result] = []
+    for check in _wanted(MESH_CHECKS, mesh, wanted):
+        if asked := tuple(filter(check.fits, mesh.clusters)):
+            results += (Result(check, line) for line in check.run(replace(mesh, clusters=asked)))
+    if results:
+        sections.append(Section("all", _ALL, tuple(results)))
     return Report(tuple(sections), mesh.clusters[0].now)
 
 
@@ -83,7 +89,10 @@ def _cluster(here: ClusterFacts, mesh: Mesh, wanted: Collection[str]) -> Section
     if here.problem:
         return Section(here.name, heading, problem=here.problem)
     results = [
-        Result(check, line) for check in _wanted(CHECKS, mesh, wanted) for line in check.run(here, mesh)
+        Result(check, line)
+        for check in _wanted(CHECKS, mesh, wanted)
+        if check.fits(here)
+        for line in check.run(here, mesh)
     ]
     unread = {problem: None for replica in here.replicas for problem in replica.problems.values()}
     return Section(here.name, heading, tuple(results), unread=tuple(unread))
@@ -110,7 +119,7 @@ def text(report: Report, *, symbols: bool, verbose: bool = False, short: bool = 
             yield from _result(result, marks, report.now, verbose=verbose, short=short)
         yield from (f"{marks[Level.UNKNOWN]} not read: {problem}" for problem in section.unread)
         yield ""
-    yield _total(report)
+    yield total(report)
 
 
 def _result(
@@ -151,7 +160,7 @@ def _explain(finding: Finding, now: float, *, verbose: bool) -> Iterator[str]:
         yield from finding.details
 
 
-def _total(report: Report) -> str:
+def total(report: Report) -> str:
     words = [_plural(report.count(Level.ERROR), "error"), _plural(report.count(Level.WARNING), "warning")]
     if unknown := report.count(Level.UNKNOWN):
         words.append(f"{unknown} not known")
@@ -173,7 +182,7 @@ def tree(report: Report) -> dict[str, Any]:
     """Return the report in the same format as `linkerd check -o json`, with extra fields."""
     return {
         "version": 1,
-        "success": not report.count(Level.ERROR) and not report.not_asked,
+        "success": not report.exit_code,
         "clusters": [section.name for section in report.sections if section.heading != _ALL],
         "categories": [
             {"categoryName": section.name, "checks": list(_checks(section)), "unread": section.unread}

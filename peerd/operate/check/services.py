@@ -1,17 +1,23 @@
 """Checks that other clusters can reach global services."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 
 from msgspec.structs import replace
 
 from peerd.derive.names.scope import sharing_label
+from peerd.explain.derived import details_of
 from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.keys import ISTIO_GLOBAL, SCOPE
+from peerd.model.mode import RunMode
+from peerd.model.printable import some
 from peerd.model.problems.catalogue import AREAS
+from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
-from peerd.operate.check.facts import ClusterFacts, Mesh
-from peerd.operate.check.findings import Finding, Line, line_of, only
+from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
+from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.check.problems import finding_of
-from peerd.operate.trees import Tree, conditions, key_of
+from peerd.operate.trees import Tree, conditions, key_of, label
 from peerd.publish.conditions import PROBLEM
 from peerd.publish.service_conditions import (
     CONFLICT,
@@ -37,7 +43,7 @@ _LEVELS = {each.reason: each.severity for each in AREAS[ReachProblem]} | {"NotAs
 """The severity for a condition's reason. All other reasons are errors."""
 
 
-def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
+def services(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     """Check that global services are the same everywhere, and that other clusters reach them."""
     shared = [tree for tree in here.items("services") if FEDERATED in conditions(tree)]
     problems: dict[tuple[str, str], list[Diagnostic]] = {}
@@ -45,6 +51,8 @@ def services(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         problems.setdefault((each.object, condition_of(each)), []).append(each)
     # A Service that a mistake keeps from being global has only the condition PROBLEM.
     findings = [finding for tree in here.items("services") for finding in _service(here, tree, problems)]
+    if here.mode is RunMode.ADDON:
+        findings += _forgotten_labels(here, mesh)
     if not shared and not findings:
         fix = f"kubectl label service NAME {sharing_label(here.mode)}"
         yield only(Level.INFO, "no service is shared with other clusters yet", fix=fix)
@@ -71,15 +79,44 @@ def _service(
             continue
         still = "calls within this cluster" if kind == TAKEOVER and not here.has_global_names else works
         level = _LEVELS.get(condition["reason"], Level.ERROR)
-        found = [*map(finding_of, problems.get((name, kind), ()))]
+        reported = [*map(finding_of, problems.get((name, kind), ()))]
         # A further problem does not change the condition's time, so only the oldest of them began then.
-        since = condition["lastTransitionTime"] if len(found) <= 1 else ""
-        for each in found or [Finding(level, f"{name}: {condition['message']}", name)]:
+        since = condition["lastTransitionTime"] if len(reported) <= 1 else ""
+        for each in reported or [Finding(level, f"{name}: {condition['message']}", name)]:
             level, fix = Level.UNKNOWN if condition["reason"] == WAITING else each.level, each.fix
             if each.code == ReachProblem.NamespaceOutsideMesh.code:
                 ambient = tree["metadata"]["namespace"], "istio.io/dataplane-mode=ambient"
                 fix = here.kubectl("label", "namespace", *ambient)
             yield replace(each, level=level, since=since, works=still, fix=fix)
+
+
+def _forgotten_labels(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:
+    """Find the Services that only peers share. An ordinary name spans clusters only if both label it."""
+    # Without global names, such a Service has no status, so only the peer's context can tell.
+    sharers: dict[str, set[str]] = {}
+    with suppress(UnknownError):
+        for peer in filter(None, (mesh.find(link.cluster) for link in here.links)):
+            for tree in exported(peer):
+                sharers.setdefault(key_of(tree), set()).add(peer.name)
+    shared = set(map(key_of, exported(here)))
+    scoped = {
+        tree["metadata"]["name"] for tree in here.objects.get("namespaces", ()) if label(tree, SCOPE.name)
+    }
+    for tree in here.items("services"):
+        key, namespace, name = key_of(tree), tree["metadata"]["namespace"], tree["metadata"]["name"]
+        is_decided = (
+            key in shared or namespace in scoped or label(tree, SCOPE.name) or label(tree, ISTIO_GLOBAL)
+        )
+        if is_decided or tree.get("spec", {}).get("type") == "ExternalName":
+            continue
+        if peers := sorted({*details_of(tree).exporters, *sharers.get(key, ())}):
+            fix = here.kubectl("--namespace", namespace, "label", "service", name, sharing_label(here.mode))
+            problem = CheckProblem.LabelMissing(f"Service/{key}", "metadata.labels", key, some(peers), fix)
+            yield found(
+                problem,
+                reason=f"if you mean that, label it {ISTIO_GLOBAL}=false",
+                works="calls within this cluster",
+            )
 
 
 def exported(here: ClusterFacts) -> list[Tree]:

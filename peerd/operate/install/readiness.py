@@ -15,6 +15,7 @@ from peerd.operate.trees import Tree, conditions
 
 _PAUSE_SECONDS = 2
 _PULL_SECONDS = 45  # the kubelet tries three times meanwhile
+_QUOTA_SECONDS = 30  # peerd replaces an outdated status meanwhile
 _NODE_PORTS = (
     "write `values: {peering: {eastwest: {dataplaneServiceTypes: [nodeport]}}}` into the install file"
 )
@@ -39,15 +40,15 @@ def wait(
     node_ports: str = _NODE_PORTS,
     say: Callable[[str], None] | None = None,
 ) -> Wait:
-    """Return the wait for these releases. An image that cannot be pulled ends it early.
+    """Return the wait for these releases. An image that cannot be pulled ends it early, and so does a quota.
 
     *node_ports* is the fix for a cluster without load balancers. Nothing tells a missing one from a slow one,
     so the wait goes on, but *say* gets that fix at once.
     """
-    could_pull, has_told = 0.0, False
+    could_pull, refused_since, has_told = 0.0, 0.0, False
 
     async def obstacle() -> str:
-        nonlocal could_pull, has_told
+        nonlocal could_pull, refused_since, has_told
         try:
             found = await asyncio.to_thread(lambda: list(_look(awaited, tools)))
         except NotDoneError as error:
@@ -56,6 +57,9 @@ def wait(
         if any(unready.lacks_balancer for unready in found):
             advice = f"If the cluster has no load balancers, {node_ports}"
             text += f". {advice}"
+            refused_since = (refused_since or time.monotonic()) if _BALANCER_QUOTA in text else 0.0
+            if refused_since and time.monotonic() - refused_since >= _QUOTA_SECONDS:
+                raise NotDoneError(text)
             if say and not has_told:
                 say(f"  Waiting for a load balancer. {advice}")
                 has_told = True

@@ -27,7 +27,7 @@ async def plan_flags(plan: Plan, site: Site) -> Flags:
     changes: Flags = {}
     for tree in site.istio.istiods:
         name = tree["metadata"]["name"]
-        wrong, obstacle = _wrong_flags(site, tree)
+        wrong, obstacle = wrong_flags(site, tree)
         if obstacle and tree is site.istio.istiods[0]:
             plan.refuse(site, obstacle)
         elif obstacle:
@@ -53,7 +53,7 @@ async def plan_flags(plan: Plan, site: Site) -> Flags:
 def plan_values(plan: Plan, site: Site) -> Flags:
     """Plan the missing flags as a step for istiod's owner, and return them."""
     tree = site.istio.istiods[0]
-    wrong, obstacle = _wrong_flags(site, tree)
+    wrong, obstacle = wrong_flags(site, tree)
     if wrong:
         plan.add(site, f"Add {_values(manager_of(tree), wrong)}", "")
     elif obstacle:
@@ -61,7 +61,7 @@ def plan_values(plan: Plan, site: Site) -> Flags:
     return {tree["metadata"]["name"]: wrong} if wrong else {}
 
 
-def _wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
+def wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
     """Return the flags that an istiod needs, and why we cannot set them."""
     container = msgspec.convert(next(containers(tree)), DeployedContainer)
     wrong: dict[str, str | None] = {}

@@ -30,6 +30,12 @@ def team(with_istio):
     return with_istio
 
 
+@pytest.fixture
+def apart(with_istio):
+    with_istio.part()
+    return with_istio
+
+
 @pytest.fixture(scope="module")
 def many(team):
     """The team, with the Services of `many.py`. Global names are off, and each cluster has one peerd."""

@@ -82,9 +82,9 @@ class Team:
             )
         return plans
 
-    def run(self, text, source=ROOT):
+    def run(self, text, source=ROOT, code=0):
         """Run commands with the peerd of the checkout *source*."""
-        return self.operator.run(f"export PYTHONPATH='{source}'; {text}")
+        return self.operator.run(f"export PYTHONPATH='{source}'; {text}", code)
 
     def run_seeing(self, roles, text):
         """Run commands with a kubeconfig that has only the contexts *roles*, and confirm their plan."""
@@ -102,6 +102,10 @@ class Team:
 
     def leave(self):
         self.run(f"peerd leave --contexts {','.join(ROLES)} <<< y")
+
+    def part(self):
+        """Leave without restarts of proxies, because the next join restarts them."""
+        self.run(f"peerd leave --contexts {','.join(ROLES)} --yes --no-restart")
 
     def images(self):
         """Return the images of peerd in the clusters, and None if one has no peerd."""

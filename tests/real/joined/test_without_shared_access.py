@@ -13,18 +13,12 @@ from tests.real.empty import helm
 from tests.real.joined.later import expect_new_service, ten_and_ten
 from tests.real.joined.streams import streaming
 from tests.real.joined.team import LOCAL, ROOT, istiod
-from tests.real.operators import NAMES, NEW_IMAGE, ROLES
+from tests.real.operators import NAMES, NEW_IMAGE
 from tests.real.pods import named
 from tests.support.rigs.documented import commands
 
 pytestmark = pytest.mark.timeout(1500)
 TEAMS, GIT = "docs/start/join-two-teams.md", "docs/start/join-from-git.md"
-
-
-@pytest.fixture
-def apart(with_istio):
-    with_istio.run(f"peerd leave --contexts {','.join(ROLES)} --yes --no-restart")  # each join restarts
-    return with_istio
 
 
 def _ours(text):

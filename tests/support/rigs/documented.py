@@ -27,6 +27,7 @@ RUN_BY = {
     ("README.md", "Try it"): "tests/unit/test_documented_commands_are_run.py",
     ("README.md", "Install"): "tests/unit/test_documented_commands_are_run.py",
     **{("docs/start/tutorial.md", heading): "tests/real/test_from_nothing.py" for heading in _TUTORIAL},
+    ("docs/start/add-to-istio.md", "Check first"): "tests/real/test_join.py",
     ("docs/start/add-to-istio.md", "Join the clusters"): "tests/real/test_join.py",
     ("docs/start/add-to-istio.md", "Share a Service"): "tests/real/test_join.py",
     ("docs/start/add-to-istio.md", "Remove peerd"): "tests/real/test_join.py",

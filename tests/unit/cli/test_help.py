@@ -36,7 +36,9 @@ def test_help_has_an_example_with_existing_options(path):
     result = CliRunner().invoke(main, [*path, "--help"], terminal_width=200)
     assert result.exit_code == 0
     calls = list(examples(result.output))
-    assert [called for called, _ in calls if called[: len(path)] == path]
+    assert [
+        called for called, _ in calls if called[: len(path)] == path or COMMANDS[called] is COMMANDS[path]
+    ]
     for called, options in calls:
         known = {name for parameter in COMMANDS[called].params for name in parameter.opts}
         assert options <= known
