@@ -23,10 +23,10 @@ from peerd.model.mode import RunMode
 from peerd.operate.clusters import Cluster, peerd_command
 from peerd.operate.errors import FINDINGS
 from peerd.operate.install.install_file import CHARTS
+from peerd.operate.join.card_peers import card_peer
 from peerd.operate.join.checks import findings, istio_faults
 from peerd.operate.join.generating import plan_files
 from peerd.operate.join.leaving import FORGET, plan_leave
-from peerd.operate.join.peer_files import peer_file
 from peerd.operate.join.plans import plan_join
 from peerd.operate.join.site import Options, Plan, Site, read_site
 from peerd.operate.join.values import CONTEXTS, NAMES
@@ -178,7 +178,7 @@ async def join(
         )
     if generate and len(contexts) > 1 and not directory:
         fail("--generate: makes one file for each context; add --dir")
-    files = [peer_file(card) for card in read_cards(peers)]
+    files = [card_peer(card) for card in read_cards(peers)]
     options = Options(
         say=say,
         kubeconfig=session.kubeconfig,

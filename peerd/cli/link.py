@@ -37,7 +37,7 @@ peer_option = click.option(
     "peers",
     multiple=True,
     type=InputFile("rb"),
-    help="The peer file of a cluster that you have no access to. Use - for standard input. May be repeated.",
+    help="The card of a cluster that you have no access to. Use - for standard input. May be repeated.",
 )
 approve_root_option = partial(
     click.option, "--approve-root", "roots", multiple=True, metavar="SHA256", type=Text(forms.SHA256)

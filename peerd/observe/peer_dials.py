@@ -18,7 +18,7 @@ from peerd.peering.peers import PeerSnapshot, PeerTable
 from peerd.peering.targets import Resolve
 from peerd.transport.address import join_address
 from peerd.transport.base import PeerCertificate
-from peerd.transport.dial import DialError, Step, dial
+from peerd.transport.dial import DialError, DialStep, dial
 from peerd.transport.relay import Relay
 from peerd.transport.tls import TlsSource
 
@@ -152,7 +152,7 @@ class PeerDials:
                 ips = await resolve(host)
             except OSError as error:
                 reason = f"cannot be resolved: {error.strerror or error}"
-                results.append(_result(host, port, host, DialError(Step.NAME, reason)))
+                results.append(_result(host, port, host, DialError(DialStep.NAME, reason)))
             else:
                 dials += [self._dial_once(host, port, ip, check, tls) for ip in ips]
         if len(dials) > PEER_ADDRESSES.value:

@@ -1,4 +1,4 @@
-"""The peer file of a cluster has all the data that other clusters need to link to it. It has no secrets."""
+"""The card of a cluster has all the data that other clusters need to link to it. It has no secrets."""
 
 import difflib
 import re
@@ -17,7 +17,7 @@ API_VERSION = f"{_GROUP}/v{_VERSION}"
 
 
 class _Part(Record, frozen=True, rename="camel", omit_defaults=True):
-    """A part of a peer file."""
+    """A part of a card."""
 
 
 class Address(_Part, frozen=True):
@@ -79,7 +79,7 @@ def write_card(card: Card) -> dict[str, Any]:
 
 
 def read_card(name: str, raw: bytes) -> tuple[Card, tuple[str, ...]]:
-    """Return the peer file in file *name*, and warnings about its fields; raises NotDoneError."""
+    """Return the card in file *name*, and warnings about its fields; raises NotDoneError."""
     try:
         tree = read_settings(raw)
     except UnreadableFileError as error:
@@ -87,7 +87,7 @@ def read_card(name: str, raw: bytes) -> tuple[Card, tuple[str, ...]]:
     how = "make one with `peerd multicluster card`"
     if not isinstance(tree, dict) or tree.get("kind") != KIND:
         kind = tree.get("kind") if isinstance(tree, dict) else None
-        problem = f"is a {kind}, not a peer file" if kind else "is empty or is not a peer file"
+        problem = f"is a {kind}, not a card" if kind else "is empty or is not a card"
         raise NotDoneError(f"{name}: {problem}; {how}")
     version = str(tree.get("apiVersion"))
     if version != API_VERSION:
@@ -118,6 +118,6 @@ def _unknown_fields(name: str, tree: dict[Any, Any], kind: Any) -> Iterator[str]
             yield from _unknown_fields(name, value, fields[key])
         elif key not in {*fields, "apiVersion", "kind"}:
             close = difflib.get_close_matches(str(key), fields, 1)
-            yield f"{key} is not a field of a peer file" + (
+            yield f"{key} is not a field of a card" + (
                 f"; write {close[0]}, if you mean that" if close else ""
             )

@@ -1,4 +1,4 @@
-"""Read the peer file of a running cluster."""
+"""Read the card of a running cluster."""
 
 from contextlib import suppress
 
@@ -15,15 +15,15 @@ from peerd.operate.overview import Overview
 from peerd.operate.trees import NAMESPACE
 
 _MOST_ADDRESSES = 8
-"""A NodePort gateway may have many addresses. A peer file needs only a few: the peer announces the rest."""
+"""A NodePort gateway may have many addresses. A card needs only a few: the peer announces the rest."""
 
 
 async def describe(cluster: Cluster, overview: Overview) -> Card:
-    """Return the peer file of a cluster; raises NotDoneError if other clusters cannot reach it."""
+    """Return the card of a cluster; raises NotDoneError if other clusters cannot reach it."""
     if overview.ca_address and not overview.certificates.chain:
         raise NotDoneError(
             f'cluster "{overview.cluster}": peerd has no certificate from the CA at {overview.ca_address};'
-            " `peerd multicluster check --precheck` says why"
+            " `peerd check --precheck` says why"
         )
     entrance = overview.gateway
     # The namespace is empty if there is no gateway.

@@ -52,13 +52,13 @@ def remote_gateway(name: str, where: str, card: Card, here: Overview, *, pin: bo
     """Return the link from cluster *here* to the cluster of *card*.
 
     If *pin* is true, the link works only while the peer keeps its current CA. Raises NotDoneError if the
-    peer file does not name that CA.
+    card does not name that CA.
 
     Values that are the same in both clusters, or that peerd learns from the peer, are left out.
     """
     if pin and not forms.fits(forms.SHA256, card.certificates.issuer):
         raise NotDoneError(
-            f'the link to cluster "{card.cluster}" cannot be pinned: certificates.issuer in its peer file'
+            f'the link to cluster "{card.cluster}" cannot be pinned: certificates.issuer in its card'
             " is not the SHA-256 of a CA; make the file again when that cluster's peerd has its certificate"
         )
     entrance = card.gateway

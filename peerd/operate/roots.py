@@ -14,12 +14,16 @@ from peerd.operate.pages import MESH, MeshRow, TrustPart
 from peerd.operate.times import seconds_of
 from peerd.transport.tls import public_key_sha256
 
-Step = Callable[[Iterable[Member], Root, float], tuple[Obstacle, ...]]
+RotationStep = Callable[[Iterable[Member], Root, float], tuple[Obstacle, ...]]
 """`before_signing` or `before_removal`."""
 
 
 async def obstacles(
-    clusters: Iterable[Cluster], root: x509.Certificate, step: Step, now: float, changed: Collection[str] = ()
+    clusters: Iterable[Cluster],
+    root: x509.Certificate,
+    step: RotationStep,
+    now: float,
+    changed: Collection[str] = (),
 ) -> tuple[Obstacle, ...]:
     """Ask every peerd of *clusters*, and return the clusters for which *step* is not safe.
 

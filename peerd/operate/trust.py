@@ -50,7 +50,7 @@ class Stranger(Record, frozen=True):
             return {public_key_sha256(each): each for each in read_certificates(self.pem.encode())}
         except PemError as error:
             raise NotDoneError(
-                f'the peer file of cluster "{self.cluster}": certificates.rootsPem: {error}; make it again'
+                f'the card of cluster "{self.cluster}": certificates.rootsPem: {error}; make it again'
             ) from error
 
 
@@ -93,7 +93,7 @@ def plan_trust(side: Side, other: Stranger, consent: Consent) -> tuple[Addition,
     if wanted and here.trusted_domains is None:
         raise NotDoneError(f'cluster "{side.name}": its peerd is too old to list trust domains; upgrade it')
     if wanted and not forms.fits(forms.TRUST_DOMAIN, domain):
-        raise NotDoneError(f'the peer file of cluster "{other.cluster}": {domain!r} is not a trust domain')
+        raise NotDoneError(f'the card of cluster "{other.cluster}": {domain!r} is not a trust domain')
     return tuple(
         Addition(side, domain, key, _manifest(here.system_namespace, domain, root))
         for key, root in wanted.items()
@@ -158,8 +158,8 @@ def check_consent(consent: Consent, others: Collection[Stranger]) -> None:
     known = {key for each in others for key in each.certificates()} if consent.roots else set()
     if unknown := sorted(consent.roots - known):
         raise NotDoneError(
-            f"--approve-root {unknown[0]}: no cluster or peer file has this root; ask its owner for the"
-            " SHA-256 and the peer file again"
+            f"--approve-root {unknown[0]}: no cluster or card has this root; ask its owner for the"
+            " SHA-256 and the card again"
         )
 
 
@@ -178,7 +178,7 @@ async def plan_addition(addition: Addition) -> list[Step]:
     title = (
         f'Trust domain {addition.trust_domain}{under} listed in cluster "{side.name}"'
         f" (ConfigMap {metadata['namespace']}/{metadata['name']})"
-        "\n  `peerd multicluster check` lists the policies whose meaning this changes"
+        "\n  `peerd check` lists the policies whose meaning this changes"
     )
     if address := side.overview.ca_address:
         title += f'\n  the CA at {address} adds no placeholders, so "{side.name}" cannot call Pods there'

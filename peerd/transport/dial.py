@@ -31,7 +31,7 @@ _SETTINGS = 4
 _PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes((0, 0, 0, _SETTINGS, 0, 0, 0, 0, 0))
 
 
-class Step(StrEnum):
+class DialStep(StrEnum):
     """The steps, in their order."""
 
     NAME = "name"  # the host name resolves
@@ -68,7 +68,7 @@ _VERIFY_CODES = {9: Cause.EXPIRED, 10: Cause.EXPIRED} | dict.fromkeys(NO_TRUSTED
 class DialError(Exception):
     """The dial failed at `step`; the text says why."""
 
-    def __init__(self, step: Step, reason: str, cause: Cause = Cause.OTHER) -> None:
+    def __init__(self, step: DialStep, reason: str, cause: Cause = Cause.OTHER) -> None:
         super().__init__(reason)
         self.step, self.cause = step, cause
 
@@ -88,17 +88,17 @@ async def dial(
     Raises DialError: a step failed.
     """
     async with connected(ip, port, material, relay, SECONDS) as (reader, writer):
-        with _step(Step.IDENTITY):
+        with _step(DialStep.IDENTITY):
             problem = check(peer_certificate(writer.get_extra_info("ssl_object"), material))
         if problem:
-            raise DialError(Step.IDENTITY, problem)
+            raise DialError(DialStep.IDENTITY, problem)
         # Under TLS 1.3 the client learns only in this step whether the server refuses its certificate.
-        with _step(Step.ANSWER):
+        with _step(DialStep.ANSWER):
             async with asyncio.timeout(SECONDS):
                 writer.write(_PREFACE)
                 head = await reader.readexactly(_FRAME_HEAD)
         if head[3] != _SETTINGS:
-            raise DialError(Step.ANSWER, "it does not speak HTTP/2", Cause.WRONG_SERVER)
+            raise DialError(DialStep.ANSWER, "it does not speak HTTP/2", Cause.WRONG_SERVER)
 
 
 @asynccontextmanager
@@ -120,7 +120,7 @@ async def connect(
 
     Each step may take *seconds*. Probes give none, because they count only the time in which peerd runs.
     """
-    with _step(Step.TCP):
+    with _step(DialStep.TCP):
         async with asyncio.timeout(seconds):
             if relay is not None and (relayed := await relay.open(host, port)):
                 reader, writer = await asyncio.open_connection(sock=relayed)
@@ -138,7 +138,7 @@ async def _start_tls(
     writer: asyncio.StreamWriter, ip: str, port: int, material: TlsMaterial, seconds: float | None
 ) -> None:
     try:
-        with _step(Step.TLS):
+        with _step(DialStep.TLS):
             async with asyncio.timeout(seconds):
                 await writer.start_tls(shared_client_context(material))
     except DialError as error:
@@ -149,18 +149,18 @@ async def _start_tls(
         cause = _VERIFY_CODES.get(error.__cause__.verify_code, Cause.BAD_CERTIFICATE)
         if chain and not has_spiffe_id(chain[0]):
             cause = Cause.WRONG_SERVER
-        raise DialError(Step.TLS, f"its certificate is refused: {reason}", cause) from error
+        raise DialError(DialStep.TLS, f"its certificate is refused: {reason}", cause) from error
 
 
 @contextmanager
-def _step(step: Step) -> Iterator[None]:
+def _step(step: DialStep) -> Iterator[None]:
     try:
         yield
     except TimeoutError:
         raise DialError(step, f"no answer within {SECONDS:.0f} s", Cause.TIMEOUT) from None
     except ssl.SSLError as error:
         reason = (error.reason or str(error)).lower().replace("_", " ")
-        if step is not Step.ANSWER:
+        if step is not DialStep.ANSWER:
             cause = Cause.OTHER if isinstance(error, ssl.SSLEOFError) else Cause.WRONG_SERVER
             raise DialError(step, f"TLS handshake failed: {reason}", cause) from error
         text = "it refuses our certificate" if is_alert(error) else "the TLS connection broke"
@@ -168,7 +168,7 @@ def _step(step: Step) -> Iterator[None]:
     except ConnectionRefusedError as error:
         raise DialError(step, _text(error), Cause.REFUSED) from error
     except (EOFError, ConnectionError) as error:
-        if step is not Step.ANSWER:
+        if step is not DialStep.ANSWER:
             raise DialError(step, _text(error)) from error
         # Many servers send no alert before they hang up.
         text = "it ended the connection after the TLS handshake: it refuses our certificate, or is stopping"

@@ -1,1 +1,1 @@
-"""`peerd multicluster check`: `gather` reads facts, pure functions check them, `report` prints the result."""
+"""`peerd check`: `gather` reads facts, pure functions check them, `report` prints the result."""

@@ -41,7 +41,7 @@ _SECRETS = re.compile(
 )
 
 _README = """\
-# Report of `peerd multicluster check`
+# Report of `peerd check`
 
 Written by peerd {version}. It has no Secrets, tokens or private keys, and only values of environment
 variables that peerd and Istio define. It does have IP addresses, and the names of clusters, namespaces,

@@ -53,7 +53,7 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         where = f"ConfigMap/{key_of(tree)}", "data.AMBIENT_DNS_CAPTURE"
         fix = here.helm("istio-cni", "istio/cni", tree["metadata"]["namespace"], "ambient.dnsCapture=true")
         problem = CheckProblem.DnsCaptureOff(*where, value or "not set", fix)
-        yield line_of([found(problem, works="cluster-local names of Services")])
+        yield line_of([found(problem, works="ordinary names of Services")])
 
 
 def pods(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:

@@ -13,7 +13,7 @@ from peerd.operate.links import Link
 from peerd.operate.pages import CONTROL_PLANE, DATA_PLANE, Dial
 from peerd.operate.trees import is_ready
 from peerd.peering.core.session import PeerState
-from peerd.transport.dial import Cause, Step
+from peerd.transport.dial import Cause, DialStep
 
 _FIXES: dict[str, str] = {
     Cause.WRONG_SERVER: "another program seems to answer at {address}; check that no proxy ends TLS there,"
@@ -69,17 +69,17 @@ class _FailedDial:
         self._relink = relink(here, mesh, link)
 
     def fix(self) -> str:
-        if self._is_outdated() or self._dial.failed == Step.IDENTITY:
+        if self._is_outdated() or self._dial.failed == DialStep.IDENTITY:
             return self._relink
         is_known_root = self._cause == Cause.UNKNOWN_ROOT and self._peer and self._here.trusts(self._peer)
         if fix := _FIXES.get(Cause.WRONG_SERVER if is_known_root else self._cause):
             return fix.format(peer=self._name, address=self._dial.address, relink=self._relink)
         match self._dial.failed:
-            case Step.NAME:
+            case DialStep.NAME:
                 return f"check the DNS record of {self._dial.host}; if the name has changed: {self._relink}"
-            case Step.TCP:
+            case DialStep.TCP:
                 return self._no_connection()
-            case Step.TLS:
+            case DialStep.TLS:
                 return self._no_handshake()
             case _:
                 return self._no_answer()

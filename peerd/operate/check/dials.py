@@ -17,7 +17,7 @@ from peerd.operate.pages import Dial
 from peerd.operate.trees import conditions
 from peerd.publish.conditions import CONNECTED, DATA_PLANE
 from peerd.publish.gateway_conditions import Path, PathFacts, path_problem
-from peerd.transport.dial import Step
+from peerd.transport.dial import DialStep
 
 _CONDITIONS = {"controlPlane": CONNECTED, "dataPlane": DATA_PLANE}
 _NAMES = {"controlPlane": "control plane", "dataPlane": "gateway"}
@@ -82,7 +82,7 @@ def _finding(here: ClusterFacts, mesh: Mesh, link: Link, plane: str) -> Finding:
 
 
 def _describe_steps(dial: Dial) -> str:
-    steps = [step.value for step in Step]
+    steps = [step.value for step in DialStep]
     passed = steps[: steps.index(dial.failed)] if dial.failed else steps
     words = [f"{', '.join(passed)} succeeded"] if passed else []
     return "; ".join([*words, f"{dial.failed}: {dial.reason}"] if dial.failed else words)
@@ -109,8 +109,8 @@ def _leads_home(here: ClusterFacts, link: Link) -> bool:
 
 
 def _field(step: str, plane: str) -> str:
-    if step == Step.IDENTITY:
+    if step == DialStep.IDENTITY:
         return "metadata.annotations"
-    if step in {Step.TLS, Step.ANSWER}:
+    if step in {DialStep.TLS, DialStep.ANSWER}:
         return ""  # something answers at the address, so no field of the link is known to be wrong
-    return "spec.addresses" if plane == "controlPlane" or step == Step.NAME else "spec.listeners"
+    return "spec.addresses" if plane == "controlPlane" or step == DialStep.NAME else "spec.listeners"

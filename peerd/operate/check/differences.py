@@ -168,7 +168,7 @@ def _command(mesh: Mesh, sides: Sequence[str], aspect: Aspect, service: str) -> 
         return _diff(mesh, sides, *objects, "--namespace", namespace, "--ignore-not-found", _WAYPOINTS)
     if not all(map(mesh.find, sides)):
         contexts = ",".join(_context(mesh, side) for side in sides)
-        return f"peerd multicluster check --only differences --contexts {shlex.quote(contexts)}"
+        return f"peerd check --only differences --contexts {shlex.quote(contexts)}"
     kind = "peerauthentications" if aspect is Aspect.AUTHENTICATION else "authorizationpolicies"
     return _diff(mesh, sides[:2], f"{kind}.security.istio.io", "--all-namespaces", _SPECS)
 

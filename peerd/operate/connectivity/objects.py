@@ -58,7 +58,7 @@ def contents(
     for direction in directions:
         if direction.source is member:
             yield service(direction.shared_service, NEIGHBOUR, by_global_name=direction.has_global_names)
-            if not direction.has_global_names:  # a cluster-local name needs a Service, but no Pod
+            if not direction.has_global_names:  # an ordinary name needs a Service, but no Pod
                 yield service(direction.target.service, "nobody", by_global_name=False)
         elif direction.target is member:
             yield service(direction.shared_service, SERVER, by_global_name=direction.has_global_names)

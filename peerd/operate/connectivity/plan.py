@@ -70,7 +70,7 @@ class Direction(Record, frozen=True):
 
     @property
     def has_global_names(self) -> bool:
-        """Whether both clusters have them. If not, the calls use cluster-local names."""
+        """Whether both clusters have them. If not, the calls use ordinary names."""
         return self.source.side.overview.global_names and self.target.side.overview.global_names
 
     def host(self, owner: Member, service: str, namespace: str) -> str:
@@ -115,7 +115,7 @@ def gaps(members: Sequence[Member], directions: Sequence[Direction]) -> Iterator
                 if not link.cluster:
                     yield (
                         f"{member.name}: the link {link} has never answered, so its cluster is not known; run"
-                        f" `peerd multicluster check {member.side.cluster.option}`"
+                        f" `peerd check {member.side.cluster.option}`"
                     )
         if not own and not any(each.target is member for each in directions):
             yield f"{member.name}: is linked to none of the other clusters; run `peerd multicluster link`"

@@ -57,7 +57,7 @@ class Steps:
         self._remote = direction.host(target, target.service, namespace)
         self._shared = Call(CLIENT, direction.host(source, direction.shared_service, namespace))
         self._server, self._neighbour = answerer(target, SERVER), answerer(source, NEIGHBOUR)
-        # On one network, or by a cluster-local name, a ready neighbour only gets a part of the calls.
+        # On one network, or by an ordinary name, a ready neighbour only gets a part of the calls.
         self._near = 1 if direction.on_one_network or not direction.has_global_names else _STEADY
 
     async def first_answers(self) -> Figures:

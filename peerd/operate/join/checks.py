@@ -18,7 +18,7 @@ from peerd.operate.install import versions
 from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
 from peerd.operate.join import istiod, roots
 from peerd.operate.join.replacement import global_services
-from peerd.operate.join.site import Other, PeerFile, Plan, Site, manager_of
+from peerd.operate.join.site import CardPeer, Other, Plan, Site, manager_of
 from peerd.operate.trees import Tree, key_of
 
 
@@ -51,7 +51,7 @@ async def istio_faults(site: Site) -> list[str]:
     return lines + advice(oldest, RunMode.ADDON)
 
 
-def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[PeerFile]) -> None:
+def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer]) -> None:
     for site in sites:
         _check(plan, site)
         _check_mesh(plan, site)
@@ -136,7 +136,7 @@ def _recognize(plan: Plan, site: Site, other: Other) -> None:
     """No cluster may take over the name, and with it the link, of another one."""
     peer, is_new = site.peer(other), isinstance(other, Site) and not other.journal_version
     uid = other.istio.uid if isinstance(other, Site) else other.card.uid or peer.uid
-    # Journals and peer files of an older release have no UID.
+    # Journals and cards of an older release have no UID.
     is_another = peer.uid != uid if peer.uid else peer.linked and is_new
     if is_another:
         plan.refuse(

@@ -11,14 +11,14 @@ from peerd.kube.resources import GATEWAY, OPERATOR_CA, ROOTS_KEY
 from peerd.model.keys import ISSUER
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError
-from peerd.operate.join import istiod, linking, mirrors, peer_files, releases, restarts, roots
+from peerd.operate.join import card_peers, istiod, linking, mirrors, releases, restarts, roots
 from peerd.operate.join.checks import check_and_name
-from peerd.operate.join.site import Other, PeerFile, Plan, Site
+from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.operate.plan.steps import Write
 from peerd.operate.trees import annotation
 
 
-async def plan_files(sites: Sequence[Site], files: Sequence[PeerFile], charts: str) -> Plan:
+async def plan_files(sites: Sequence[Site], files: Sequence[CardPeer], charts: str) -> Plan:
     """A link appears only when both of its clusters are ready for calls. So one generates twice."""
     plan = Plan()
     check_and_name(plan, sites, files)
@@ -80,8 +80,8 @@ async def _plan_istio(plan: Plan, site: Site, peers: Sequence[Other]) -> None:
 
 async def _try_link(plan: Plan, site: Site, other: Other, unready: set[str]) -> str:
     """Plan a new link, or return what must happen first."""
-    if isinstance(other, PeerFile) and not peer_files.trusts(other, site):
-        return f"finish the other steps, and {peer_files.exchange(site, other)}"
+    if isinstance(other, CardPeer) and not card_peers.trusts(other, site):
+        return f"finish the other steps, and {card_peers.exchange(site, other)}"
     for end in (site, other):
         if isinstance(end, Site) and (str(end) in unready or not end.peerd):
             return f"finish the other steps in {end}"

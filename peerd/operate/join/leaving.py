@@ -133,7 +133,7 @@ async def _plan_unlinking(plan: Plan, site: Site, links: Sequence[Link], served:
                 site, f"Gateway {link} belongs to {manager}, which would make it again; remove it there"
             )
         lines = [f"Delete the link to {link.cluster}"]
-        effect = "none to a Service's cluster-local name fails, because the remote secret takes over"
+        effect = "none to a Service's ordinary name fails, because the remote secret takes over"
         if link.cluster in ending:
             there = (name for name in names if any(row.cluster == link.cluster for row in name.clusters))
             lines += (f"no remaining cluster serves {host}" for host in served_only_by(there, ending))

@@ -14,7 +14,7 @@ from peerd.operate.describe import describe
 from peerd.operate.errors import NotDoneError
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.install.running_istio import argument
-from peerd.operate.join.site import Other, PeerFile, Plan, Site
+from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.operate.links import Link, find_links, read_side
 from peerd.operate.overview import read_overview
 from peerd.operate.plan.steps import Action, Later, Wait, Write
@@ -43,7 +43,7 @@ async def read_links(site: Site) -> list[Link]:
 
 def _issuer(site: Other) -> str:
     """Return the key of a cluster's CA, or "" if a program may replace that CA at any time."""
-    if isinstance(site, PeerFile):
+    if isinstance(site, CardPeer):
         return site.card.certificates.issuer
     return public_key_sha256(site.ca.bundle.certificate) if site.ca and ROOTS_KEY in site.ca.files else ""
 
@@ -57,7 +57,7 @@ async def accepts(site: Site, other: Other, links: list[Tree]) -> bool:
         followed = records.get(KnownCluster(other.name, pin))
         if issuer in pin or (followed and issuer == followed.current):
             return True
-        if pin and isinstance(other, PeerFile) and not link.problem_of(tree):
+        if pin and isinstance(other, CardPeer) and not link.problem_of(tree):
             return True  # the file is older than the link's CA
     return False
 
@@ -108,7 +108,7 @@ def _sample(site: Site, other: Other) -> Write:
 async def read_link(site: Site, other: Other) -> link.PlannedLink:
     """Return the link as it should be. Raises NotDoneError or PageError while a peerd is not ready for it."""
     side, pin = await read_side(site.cluster), bool(_issuer(other))
-    if isinstance(other, PeerFile):
+    if isinstance(other, CardPeer):
         card = other.card
     else:
         overview = await read_overview(other.cluster)

@@ -124,7 +124,7 @@ async def not_read(
         return f"peerd does not keep Secret {view.secret} up to date: {view.error or 'see its log'}"
     done = {mirror.cluster: mirror.settled if settled else mirror.taken for mirror in view.mirrors}
     if waiting := sorted(name for name in (done if peers is None else peers) if not done.get(name)):
-        fix = f"let istiod reach {view.url}, and run `peerd multicluster check {site.cluster.option}`"
+        fix = f"let istiod reach {view.url}, and run `peerd check {site.cluster.option}`"
         return f"not every istiod reads peerd's mirror of {', '.join(waiting)}; {view.error or fix}"
     return ""
 

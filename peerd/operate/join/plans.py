@@ -5,10 +5,10 @@ from itertools import permutations
 
 from peerd.kube.resources import SECRET
 from peerd.operate.join import (
+    card_peers,
     istiod,
     linking,
     mirrors,
-    peer_files,
     releases,
     remote_secrets,
     restarts,
@@ -17,14 +17,14 @@ from peerd.operate.join import (
 )
 from peerd.operate.join.checks import check_and_name
 from peerd.operate.join.journal import NAME, secret_of
-from peerd.operate.join.site import NO_EFFECT, Other, PeerFile, Plan, Site
+from peerd.operate.join.site import NO_EFFECT, CardPeer, Other, Plan, Site
 from peerd.operate.link import problem_of
 from peerd.operate.plan.steps import Later, Write
 
 _FEW_ROOTS = 3
 
 
-async def plan_join(sites: Sequence[Site], files: Sequence[PeerFile] = ()) -> Plan:
+async def plan_join(sites: Sequence[Site], files: Sequence[CardPeer] = ()) -> Plan:
     """First let the clusters trust each other, then link them, and only then remove remote secrets."""
     plan = Plan()
     check_and_name(plan, sites, files)
@@ -41,7 +41,7 @@ async def plan_join(sites: Sequence[Site], files: Sequence[PeerFile] = ()) -> Pl
         (site, other) for other, site in permutations(sites, 2) if await linking.plan_link(plan, site, other)
     }
     by_file = {
-        (site, file) for file in files for site in sites if await peer_files.plan_link(plan, site, file)
+        (site, file) for file in files for site in sites if await card_peers.plan_link(plan, site, file)
     }
     for pair in permutations(sites, 2):
         if pair in linked:

@@ -14,7 +14,7 @@ from peerd.identity.pem import write_certificates
 from peerd.kube.resources import OPERATOR_CA, ROOTS_CONFIG_MAP, ROOTS_KEY, SECRET, SELF_SIGNED_CA
 from peerd.operate.install.running_istio import Ca, read_ca, read_istio
 from peerd.operate.join.journal import Part, secret_of
-from peerd.operate.join.site import NO_EFFECT, Other, PeerFile, Plan, Site, manager_of
+from peerd.operate.join.site import NO_EFFECT, CardPeer, Other, Plan, Site, manager_of
 from peerd.operate.plan.steps import Wait, Write, patch
 from peerd.operate.trees import key_of
 from peerd.operate.trust import of_card
@@ -29,7 +29,7 @@ def by_key(roots: Iterable[x509.Certificate]) -> Roots:
 
 def own_roots(site: Other) -> Roots:
     """Return the roots under which a cluster signs. Those that it merely trusts need an approval."""
-    if isinstance(site, PeerFile):
+    if isinstance(site, CardPeer):
         return by_key(site.roots)
     return by_key(site.ca.bundle.signing_roots if site.ca else site.istio.roots)
 
@@ -66,7 +66,7 @@ def plan_trust(plan: Plan, site: Site, others: Sequence[Other]) -> None:
 
 def _held(other: Other) -> Roots:
     """Return all roots that a cluster trusts."""
-    if isinstance(other, PeerFile):
+    if isinstance(other, CardPeer):
         return by_key((*other.roots, *of_card(other.card).certificates().values()))
     return by_key(other.ca.bundle.roots if other.ca else other.istio.roots)
 
@@ -113,7 +113,7 @@ def _plan_retirement(plan: Plan, site: Site, ca: Ca, others: Sequence[Other], *,
     trusted, needed = by_key(ca.bundle.roots), {name: peer.roots for name, peer in site.journal.peers.items()}
     for other in others:
         dropped = trusted.keys() - _held(other).keys()
-        if isinstance(other, PeerFile):  # an outdated file lacks the newest root
+        if isinstance(other, CardPeer):  # an outdated file lacks the newest root
             dropped = {key for key in dropped if _is_older(trusted[key], other)}
         needed[other.name] = site.peer(other).roots - dropped
     unused = _added(site, site.journal.peers).difference(own_roots(site), *needed.values())

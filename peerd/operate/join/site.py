@@ -124,7 +124,7 @@ class Site:
 
 
 @dataclass(eq=False)
-class PeerFile:
+class CardPeer:
     """A cluster to which the command has no access."""
 
     card: Card
@@ -147,7 +147,7 @@ class PeerFile:
         return self.card.gateway.namespace
 
 
-Other = Site | PeerFile
+Other = Site | CardPeer
 
 
 async def read_site(cluster: Cluster, options: Options) -> Site:

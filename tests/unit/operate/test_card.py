@@ -1,4 +1,4 @@
-"""A card is read in any encoding. If a peer file is faulty, the error says how to fix it."""
+"""A card is read in any encoding. If a card is faulty, the error says how to fix it."""
 
 import pytest
 import yaml
@@ -20,7 +20,7 @@ def test_card_is_read_in_every_common_encoding(encoding):
 @pytest.mark.parametrize(
     ("changed", "message"),
     [
-        ({"kind": "Gateway"}, "is a Gateway, not a peer file; make one with `peerd multicluster card`"),
+        ({"kind": "Gateway"}, "is a Gateway, not a card; make one with `peerd multicluster card`"),
         ({"apiVersion": "multicluster.peerd.io/v2"}, "apiVersion is .*/v2; .* use a newer peerd here"),
         ({"apiVersion": "v1"}, "apiVersion is v1; write multicluster.peerd.io/v1"),
         ({"cluster": None}, r"Expected `str`, got `null` - at `\$.cluster`"),
@@ -36,7 +36,7 @@ def test_faulty_card_is_refused_with_its_file_and_field(changed, message):
 @pytest.mark.parametrize(
     ("raw", "message"),
     [
-        (b"", "is empty or is not a peer file"),
+        (b"", "is empty or is not a card"),
         (b"a: [", "is not valid YAML"),
         (yaml.safe_dump(TREE).encode() + b"\ncluster: east", "line 2.: cluster is written twice"),
     ],
@@ -51,6 +51,6 @@ def test_unknown_field_is_a_warning():
     parsed, warnings = read_card("west.yaml", yaml.safe_dump(tree).encode())
     assert parsed == card(region="eu")
     assert sorted(warnings) == [
-        "west.yaml: adresses is not a field of a peer file; write addresses, if you mean that",
-        "west.yaml: more is not a field of a peer file",
+        "west.yaml: adresses is not a field of a card; write addresses, if you mean that",
+        "west.yaml: more is not a field of a card",
     ]

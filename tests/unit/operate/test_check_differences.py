@@ -62,7 +62,7 @@ def test_one_context_names_the_service_the_clusters_and_the_next_command():
         " other peer authentication in west than in east, north"
     )
     assert "may-differ=authorization,authentication." in finding.fix
-    assert finding.fix.endswith(": peerd multicluster check --only differences --contexts west,to-east")
+    assert finding.fix.endswith(": peerd check --only differences --contexts west,to-east")
     assert report.tree(report.run(facts, ["differences"]))["success"]
 
 

@@ -25,7 +25,7 @@ def meshes(monkeypatch, tmp_path):
 
 
 def peer(name, old="", new=""):
-    """Write a peer file, and return the option that passes it."""
+    """Write a card, and return the option that passes it."""
     result = CliRunner().invoke(main, ["multicluster", "card", "--context", name], catch_exceptions=False)
     Path(name).write_text(result.stdout.replace(old, new))
     return f" --peer {name}"
@@ -54,7 +54,7 @@ def test_two_teams_end_as_one_team_does_and_link_only_to_a_peer_that_trusts_them
     assert east.get("Gateway", "west")["spec"]["addresses"][0]["value"] == west.address
 
 
-def test_a_peer_file_brings_only_its_own_root_and_takes_no_other_clusters_name(meshes):
+def test_a_card_brings_only_its_own_root_and_takes_no_other_clusters_name(meshes):
     east, *_ = apart(meshes, "east", "west", "north")
     succeed(meshes, JOIN.replace("east", "north"))
     assert "--approve-root" in refusal(meshes, f"{EAST}{peer('west')} --yes")

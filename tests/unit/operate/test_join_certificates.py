@@ -94,7 +94,7 @@ def test_a_ca_of_cert_manager_is_pinned_unless_a_peerd_is_too_old_to_follow(mesh
     assert pin(east, "west") == (west.issuer if can_follow else "")
 
 
-def test_a_peer_file_approves_and_retires_roots_but_an_outdated_one_removes_no_newer_root(meshes, tmp_path):
+def test_a_card_approves_and_retires_roots_but_an_outdated_one_removes_no_newer_root(meshes, tmp_path):
     east, west = apart(meshes)
     succeed(meshes, JOIN)
 

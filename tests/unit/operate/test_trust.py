@@ -72,7 +72,7 @@ def test_another_root_must_be_approved_by_its_key(domain):
 def test_a_card_cannot_pass_another_root_for_the_approved_one():
     with pytest.raises(NotDoneError, match="does not trust the root"):
         plan_trust(side(), partner(FORGED), APPROVAL)
-    with pytest.raises(NotDoneError, match="no cluster or peer file has this root"):
+    with pytest.raises(NotDoneError, match="no cluster or card has this root"):
         check_consent(APPROVAL, [partner(FORGED)])
 
 

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from peerd.transport import dial as module
-from peerd.transport.dial import DialError, Step, dial
+from peerd.transport.dial import DialError, DialStep, dial
 from peerd.transport.http2 import Http2Server
 from peerd.transport.tls import FixedTls, server_context
 from tests.support.builders.mesh_certs import PEERD, Authority
@@ -42,14 +42,14 @@ async def test_a_server_with_the_wanted_identity_answers():
 
 async def test_each_step_can_fail():
     (closed,) = unused_ports(1)
-    assert await failure(closed, ROOT.leaf()) == (Step.TCP, "Connection refused")
+    assert await failure(closed, ROOT.leaf()) == (DialStep.TCP, "Connection refused")
     async with serving(OTHER.leaf()) as port:
         step, reason = await failure(port, ROOT.leaf())
-        assert step is Step.TLS
+        assert step is DialStep.TLS
         assert "'CN=other', which this cluster does not trust" in reason
     async with serving(ROOT.leaf("spiffe://cluster.local/ns/shop/sa/web")) as port:
         assert await failure(port, ROOT.leaf()) == (
-            Step.IDENTITY,
+            DialStep.IDENTITY,
             "it is spiffe://cluster.local/ns/shop/sa/web",
         )
 
@@ -67,7 +67,7 @@ async def test_a_server_that_does_not_trust_us_fails_the_last_step():
     """With TLS 1.3, the refusal comes after the handshake."""
     async with serving(ROOT.leaf(roots=OTHER.pem)) as port:
         step, reason = await failure(port, ROOT.leaf())
-    assert step is Step.ANSWER
+    assert step is DialStep.ANSWER
     assert "refuses our certificate" in reason
 
 
@@ -90,13 +90,13 @@ async def test_silence_and_other_protocols_are_no_answer(monkeypatch):
     context = server_context(FixedTls(ROOT.leaf()), lambda _refused: None)
     async with await asyncio.start_server(accept, "127.0.0.1", 0, ssl=context) as server:
         port = server.sockets[0].getsockname()[1]
-        assert await failure(port, ROOT.leaf()) == (Step.ANSWER, "no answer within 0 s")
+        assert await failure(port, ROOT.leaf()) == (DialStep.ANSWER, "no answer within 0 s")
         said["text"] = b"HTTP/1.1 400 Bad Request\r\n\r\n"
-        assert await failure(port, ROOT.leaf()) == (Step.ANSWER, "it does not speak HTTP/2")
+        assert await failure(port, ROOT.leaf()) == (DialStep.ANSWER, "it does not speak HTTP/2")
         said["text"] = None
         assert "ended the connection after the TLS handshake" in (await failure(port, ROOT.leaf()))[1]
     async with await asyncio.start_server(accept, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
         said["text"] = b"SSH-2.0-OpenSSH\r\n"
-        assert (await failure(port, ROOT.leaf()))[0] is Step.TLS
+        assert (await failure(port, ROOT.leaf()))[0] is DialStep.TLS
     await asyncio.gather(*tasks)

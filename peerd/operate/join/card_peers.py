@@ -1,17 +1,17 @@
-"""Peers of another team, which `join` knows only by their peer files."""
+"""Peers of another team, which `join` knows only by their cards."""
 
 from peerd.model import forms
 from peerd.operate.card import Card
 from peerd.operate.errors import NotDoneError
 from peerd.operate.join import linking, roots
-from peerd.operate.join.site import PeerFile, Plan, Site
+from peerd.operate.join.site import CardPeer, Plan, Site
 from peerd.operate.link import problem_of
 from peerd.operate.trust import of_card
 
 
-def peer_file(card: Card) -> PeerFile:
+def card_peer(card: Card) -> CardPeer:
     """Find the cluster's own root among those that it trusts. Raises NotDoneError."""
-    where = f'the peer file of cluster "{card.cluster}"'
+    where = f'the card of cluster "{card.cluster}"'
     fix = "make it again with this release's `peerd multicluster card`"
     for field, name in (("cluster", card.cluster), ("network", card.network)):
         if not forms.fits(forms.NETWORK, name):
@@ -21,21 +21,21 @@ def peer_file(card: Card) -> PeerFile:
     )
     if len(own) != 1:
         raise NotDoneError(f"{where}: certificates.root: names none of the roots in rootsPem; {fix}")
-    return PeerFile(card, own)
+    return CardPeer(card, own)
 
 
-def trusts(file: PeerFile, site: Site) -> bool:
+def trusts(file: CardPeer, site: Site) -> bool:
     return not roots.own_roots(site).keys().isdisjoint(file.card.certificates.roots)
 
 
-def exchange(site: Site, file: PeerFile) -> str:
+def exchange(site: Site, file: CardPeer) -> str:
     return (
         f"send the output of `peerd multicluster card {site.cluster.option}` to {file}. When that team has"
         " joined with it, run this command with their new file"
     )
 
 
-async def plan_link(plan: Plan, site: Site, file: PeerFile) -> bool:
+async def plan_link(plan: Plan, site: Site, file: CardPeer) -> bool:
     """Link only to a peer that trusts us already: its peerd learns a root before its ztunnels do."""
     if not trusts(file, site):
         plan.notes.append(
