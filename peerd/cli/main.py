@@ -21,7 +21,7 @@ _HELPS = {
     "certs": "Create, show, check and rotate the CAs of clusters, offline.",
     "machine": "Connect machines outside Kubernetes to the mesh.",
     "charts": "Print the folder with peerd's Helm charts.",
-    "serve": "Run peerd itself, as its Pods do.",
+    "serve": "Run the control plane of one cluster.",
     "gateway": "Give an east-west gateway's Envoy its certificate and files, and drain it.",
     "completion": "Print a shell script that completes peerd's commands.",
 }

@@ -93,12 +93,20 @@ async def read_page(cluster: Cluster, replica: Replica, page: str, **query: str)
         ) from error
 
 
-async def read_remote_clusters(cluster: Cluster, istiod: Tree) -> list[Tree]:
+class RemoteCluster(Record, frozen=True, rename="camel"):
+    """A row of istiod's `/debug/clusterz`. `secret_name` is `<namespace>/<name>`, or empty."""
+
+    id: str = ""
+    secret_name: str = ""
+    sync_status: str = ""
+
+
+async def read_remote_clusters(cluster: Cluster, istiod: Tree) -> list[RemoteCluster]:
     """Return the clusters that a Pod of istiod reads; raises PageError."""
     namespace, name = istiod["metadata"]["namespace"], istiod["metadata"]["name"]
     body = await read_from_pod(cluster, namespace, name, _HTTP_PORT, "/debug/clusterz")
     try:
-        return msgspec.json.decode(body, type=list[Tree] | None) or []
+        return msgspec.json.decode(body, type=list[RemoteCluster] | None) or []
     except msgspec.DecodeError as error:
         raise PageError(f"Pod/{namespace}/{name} /debug/clusterz: {error}") from error
 

@@ -119,7 +119,7 @@ def _ztunnel_accounts(replicas: Iterable[ReplicaFacts]) -> Iterator[str]:
 async def _remote_secrets(cluster: Cluster, istiod: Tree) -> set[str]:
     """Ask istiod, so that the command needs no right on Secrets. Its debug pages may be turned off."""
     with suppress(PageError):
-        return {row.get("secretName", "") for row in await read_remote_clusters(cluster, istiod)} - {""}
+        return {row.secret_name for row in await read_remote_clusters(cluster, istiod)} - {""}
     return set()
 
 

@@ -14,7 +14,7 @@ from peerd.kube.resources import GATEWAY, POD, SECRET
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
 from peerd.model.mirror_secret import is_mirror_secret
 from peerd.model.printable import some
-from peerd.operate.control_plane import read_from_pod
+from peerd.operate.control_plane import read_remote_clusters
 from peerd.operate.errors import NotDoneError
 from peerd.operate.join import mirrors
 from peerd.operate.join.journal import NAME, Peer, read_secret, secret_of
@@ -24,7 +24,6 @@ from peerd.operate.plan.steps import Action, Later, Pause, Try, Wait, Write, del
 from peerd.operate.trees import Tree, is_ready, key_of
 
 _PUSH_SECONDS = 10.0  # istiod delays a push by at most this long (PILOT_DEBOUNCE_MAX)
-_MONITORING_PORT = 15014
 _ANYWAY = "or use --force to go on anyway"
 
 
@@ -177,11 +176,10 @@ async def _not_taken_over(site: Site, other: Site) -> str:
     namespace = site.istio.namespace
     for pod in filter(is_ready, await site.cluster.client.list(POD, namespace, labels="app=istiod")):
         name = pod["metadata"]["name"]
-        page = await read_from_pod(site.cluster, namespace, name, _MONITORING_PORT, "/debug/clusterz")
         states = {
-            row["id"]: row["syncStatus"]
-            for row in msgspec.json.decode(page) or ()
-            if not is_mirror_secret(row.get("secretName", "").rpartition("/")[2])
+            row.id: row.sync_status
+            for row in await read_remote_clusters(site.cluster, pod)
+            if not is_mirror_secret(row.secret_name.rpartition("/")[2])
         }
         if states.get(other.istio.cluster) != "synced":
             return f"{name} cannot read {other}; renew the secret with `istioctl create-remote-secret`"

@@ -47,6 +47,12 @@ def test_the_readme_and_what_peerd_prints_lead_to_a_call_across_clusters(newcome
         command = re.sub(r"--image \S+", f"--image {NEW_IMAGE} --values small.yaml", command)
         return newcomer.run(command.replace("--namespace shop", f"--namespace {NAMESPACE}"), code=code)
 
+    def problems():
+        """Earlier scenarios may have left more warnings than one screen holds."""
+        screen = run(f"{status} || true")
+        rest = re.search(r"\nand \d+ more\n.*Details: ([^\n]+)", screen, re.DOTALL)
+        return run(f"{rest[1]} || true") if rest else screen
+
     (check,), (join,) = readme("peerd check"), readme("peerd join")
     label_west, _forgotten, call = readme("kubectl")
     assert "AMBIENT_ENABLE_MULTI_NETWORK" in run(check)
@@ -59,9 +65,9 @@ def test_the_readme_and_what_peerd_prints_lead_to_a_call_across_clusters(newcome
     assert [service["spec"]["type"] for service in newcomer.west.gateways("service")] == ["NodePort"]
 
     run(label_west)
-    (fix,) = until(lambda: fixes(run(f"{status} || true"), "/reviews"), "status names the label", pause=3)
+    (fix,) = until(lambda: fixes(problems(), "/reviews"), "status names the label", pause=3)
     assert shop.ask(newcomer.east, [("reviews", "/", {})])[0][0] != 200
     run(fix)
     assert newcomer.west.context in run(call).splitlines()
-    until(lambda: "/reviews" not in run(f"{status} || true"), "status agrees with the call", 60, pause=3)
+    until(lambda: "/reviews" not in problems(), "status agrees with the call", 60, pause=3)
     run(status)

@@ -222,7 +222,6 @@ class Meshes:
             "operate.links.read_overview": self._overview,
             "cli.card.read_overview": self._overview,
             "operate.link.link_name": str,
-            "operate.join.remote_secrets.read_from_pod": self._clusterz,
             "operate.control_plane.read_from_pod": self._clusterz,
             "operate.join.replacement.names_of": self._names,
             "operate.join.mirrors.read_view": self._mirrors,

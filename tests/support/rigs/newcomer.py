@@ -29,8 +29,8 @@ def next_command(output):
 
 
 def fixes(output, about):
-    """Return the kubectl commands that mend the problems whose line names *about*."""
-    return re.findall(rf"{re.escape(about)}.*\n +fix: (kubectl .*)", output)
+    """Return the kubectl commands with which `status` or `check` mends the problems that name *about*."""
+    return re.findall(rf"{re.escape(about)}.*\n(?: {{8}}.*\n)*? +fix: (kubectl .*)", output)
 
 
 def status_of(*clusters):
