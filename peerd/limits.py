@@ -355,7 +355,7 @@ TRUSTED_DOMAINS = Limit("trusted_domains", 100, "entries",
     "Newer entries have no effect. A problem of their ConfigMap says so.",
     "An entry is a trust domain under one root. Each adds about 60 bytes to the certificates of ztunnels.")
 DESCRIBED_ROOTS = Limit("described_roots", 10, "certificates",
-    "The dashboard and `peerd multicluster check` show the progress of only the most common roots.",
+    "The dashboard and `peerd check` show the progress of only the most common roots.",
     "Each root is compared with every cluster. A rotation has two roots for each trust domain.")
 PLACES = Limit("places", 64, "places",
     "The endpoints are counted per zone. If there are still too many places, they are counted per region.",

@@ -13,7 +13,7 @@ from peerd.cli.terminal import fail, say, say_json
 from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import DIALS, IDS
 from peerd.operate.check.gather import gather_all
-from peerd.operate.check.joining import with_join
+from peerd.operate.join.precheck import with_join
 
 _EXAMPLES = """\b
 Examples:

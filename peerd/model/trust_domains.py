@@ -79,7 +79,7 @@ def find_refusal(caller: Party, callee: Party, *, at_waypoint: bool = False) -> 
         if at_waypoint or caller.trust_domain == callee.trust_domain:
             return None  # no placeholder is needed
     elif caller.trust_domain == callee.trust_domain and not (caller.entry(callee) or callee.entry(caller)):
-        return None  # the roots differ, as in a rotation; `peerd multicluster check` compares them
+        return None  # the roots differ, as in a rotation; `peerd check` compares them
     refusals = (
         _of_caller(caller, callee),
         _of_callee(caller, callee, at_waypoint=at_waypoint),

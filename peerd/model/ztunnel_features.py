@@ -1,7 +1,7 @@
 """What peerd sends that not every ztunnel knows, and the release that added it (wire-contract §2.6).
 
 A ztunnel ignores an unknown field without a word. `peerd/xds/core/older.py` changes resources where that
-would be unsafe, and `peerd multicluster check` names what each ztunnel lacks.
+would be unsafe, and `peerd check` names what each ztunnel lacks.
 """
 
 import re

@@ -7,7 +7,7 @@ import msgspec
 
 from peerd.kube.resources import POD
 from peerd.model.record import Record
-from peerd.operate.clusters import Cluster
+from peerd.operate.clusters import Cluster, peerd_command
 from peerd.operate.errors import NotDoneError
 from peerd.operate.namespaces import OPTION, peerd_namespaces
 from peerd.operate.port_forward import PortForward, RequestError
@@ -55,7 +55,7 @@ async def running_replicas(cluster: Cluster) -> tuple[Replica, ...]:
     if not replicas:
         raise NotDoneError(
             f"context {cluster.context}: no peerd runs there {await searched(cluster)}; "
-            f"`peerd check {cluster.option}` says what to do"
+            f"`{peerd_command('check', [cluster.context])}` says what to do"
         )
     return replicas
 

@@ -13,7 +13,6 @@ from peerd.operate.check import (
     components,
     control_planes,
     differences,
-    joining,
     links,
     networks,
     policies,
@@ -89,7 +88,7 @@ CHECKS = (
 )
 
 MESH_CHECKS = (
-    Check("join", "Join Check", joining.join, before_join=True),
+    Check("join", "Join Check", links.join, before_join=True),
     Check("certs", "Intermediate Certs Compatibility Check", certificates.certs),
     Check("roots", "Root Rotation Check", certificates.roots),
     Check("network", "Network Configuration Check", networks.network),

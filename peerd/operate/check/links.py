@@ -31,6 +31,12 @@ from peerd.publish.gateway_conditions import connection_problem
 _CONNECT_SECONDS = 120.0  # time for a peerd to reconnect; it tries again after a minute at the latest
 
 
+def join(mesh: Mesh) -> Iterator[Line]:
+    """Show what `peerd join` would say about clusters that have no peerd yet."""
+    if mesh.joining:
+        yield line_of(mesh.joining, "nothing stops `peerd join`", listed=True)
+
+
 def gateway(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     gateways = here.gateways
     if not gateways:

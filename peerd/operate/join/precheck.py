@@ -1,4 +1,4 @@
-"""Checks whether clusters without peerd can join. The answer comes from the plan of `peerd join` itself."""
+"""Tells `peerd check` whether clusters without peerd can join, by making the plan of `peerd join`."""
 
 from collections.abc import Iterator, Sequence
 
@@ -9,7 +9,7 @@ from peerd.kube.base import ApiError, ApiUnreachableError
 from peerd.model.diagnostic import Level
 from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import Mesh
-from peerd.operate.check.findings import Finding, Line, found, line_of
+from peerd.operate.check.findings import Finding, found
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError, explain
@@ -18,11 +18,6 @@ from peerd.operate.join.plans import plan_join
 from peerd.operate.join.site import Options, Site, read_site
 
 _ANY_IMAGE = f"peerd:{__version__}"  # a plan needs one, but does not pull it
-
-
-def join(mesh: Mesh) -> Iterator[Line]:
-    if mesh.joining:
-        yield line_of(mesh.joining, "nothing stops `peerd join`", listed=True)
 
 
 async def with_join(mesh: Mesh, clusters: Sequence[Cluster], kubeconfig: str) -> Mesh:
