@@ -4,6 +4,7 @@ import pytest
 
 from peerd.model.changes import IstiodChange
 from peerd.model.mode import RunMode
+from tests.support.apiserver import crds
 from tests.support.builders.kube_objects import HTTP, kube_object, namespace, pod, remote_gateway, service
 from tests.support.oracles.beside import SAFE
 from tests.support.rigs.addon import BY_RULE, IN_MESH, ORDINARY
@@ -17,6 +18,7 @@ from tests.support.rigs.bare_istiod import (
     with_slice,
 )
 from tests.support.rigs.clusters import Cluster, put
+from tests.support.rigs.drafted import DESTINATION_RULES
 from tests.support.waiting import eventually_equal
 
 pytestmark = [needs_istiod, pytest.mark.timeout(600)]
@@ -41,6 +43,7 @@ def test_waypoints_and_ingress_gateways_can_eject_our_pod_and_have_the_peer(api_
     policy = {"outlierDetection": {"consecutive5xxErrors": 3, "maxEjectionPercent": 100}}
     rule = kube_object("DestinationRule", "eject", "shop", spec={"host": ORDINARY, "trafficPolicy": policy})
     ours = [*shop("east-net", OURS, labels), *waypoint(), link, rule]
+    crds.install(api_server.admin, [DESTINATION_RULES])
     create(api_server, *ours)
     east = addon("east", ours)
     east.pull("west", addon("west", shop("west-net", "10.2.0.1", BY_RULE)))

@@ -13,7 +13,7 @@ from tests.support.rigs.clusters import CREATED, Cluster, gone, put
 from tests.support.rigs.tenants import gateway_with_hop
 
 _ANY = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-_RULES = kube_object(
+DESTINATION_RULES = kube_object(
     "CustomResourceDefinition",
     "destinationrules.networking.istio.io",
     spec={
@@ -72,7 +72,7 @@ class Stored:
         self._admin = api.admin
         self._trees = {}
         self._uids = {}
-        crds.install(api.admin, [_RULES])
+        crds.install(api.admin, [DESTINATION_RULES])
 
     def show(self, trees):
         """Write only what has changed."""
