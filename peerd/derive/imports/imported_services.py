@@ -153,6 +153,11 @@ class Import(Record, frozen=True):
         """
         return None if behind_our_waypoint and not self.service.waypoint else self.bridged
 
+    def admits_envoys(self, *, behind_our_waypoint: bool) -> bool:
+        """Return whether istiod's Envoys may call the endpoints that our ztunnels call."""
+        way = self.bridge_of_envoys(behind_our_waypoint=behind_our_waypoint)
+        return not self.refusal_of_envoys and way is not Way.TO_SIDECARS
+
     @property
     def replaces_waypoint(self) -> bool:
         return bool(self.service.waypoint) and self.pairing.in_place_of_ours

@@ -186,7 +186,7 @@ def _portion(target: Target, imported: Import, members: Sequence[Workload]) -> P
         bridged=bridged,
         for_envoys=is_usable
         and not (target.is_detour or target.is_cluster_local)
-        and not (imported.refusal_of_envoys or bridged is Way.TO_SIDECARS),
+        and imported.admits_envoys(behind_our_waypoint=target.has_waypoint),
         workloads=tuple(w for w in members if not w.sidecar and bool(w.addresses) == imported.is_direct),
         sidecars=tuple(w for w in members if w.sidecar and not target.is_detour),
     )

@@ -17,7 +17,6 @@ from peerd.derive.routing.hop_attempts import Candidate, choices, own_candidate,
 from peerd.derive.routing.istiod_routes import Shares
 from peerd.derive.routing.ranks import rank_of
 from peerd.derive.routing.weights import weight_of
-from peerd.model.bridge import Way
 from peerd.model.federation import count_healthy
 from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute
 from peerd.model.routing import Reason, Route
@@ -58,7 +57,8 @@ class IstiodHopRoutes:
         mirrored = ctx.same(self._shares)
         weights = self._weights(ctx, usable, dict(mirrored or ()))
         of_ztunnels = self._line(ctx, (to for to, _ in usable), weights, own), weights
-        of_envoys = self._line(ctx, (to for to, _ in usable if _admits_envoys(to)), weights, own), weights
+        admitting = (to for to, _ in usable if to.admits_envoys(behind_our_waypoint=has_waypoint))
+        of_envoys = self._line(ctx, admitting, weights, own), weights
         if has_waypoint:
             stand_ins = list(self._stand_ins(ctx, name, imports))
             weights = self._weights(ctx, stand_ins, {})
@@ -119,10 +119,6 @@ class IstiodHopRoutes:
             if (rank := rank_of(to)) is not None
         )
         return sorted((*own, *peers))
-
-
-def _admits_envoys(imported: Import) -> bool:
-    return not imported.refusal_of_envoys and imported.bridged is not Way.TO_SIDECARS
 
 
 def _on_port(port: int, line: Sequence[Candidate], weights: Counter[str]) -> tuple[HopChoice, ...]:

@@ -4,10 +4,11 @@ import pytest
 
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders.kube_objects import kube_object
-from tests.support.rigs.addon import ORDINARY, for_envoys, for_ztunnels, mesh_of, ours
-from tests.support.rigs.clusters import gone, put, remote_gateway, system
+from tests.support.rigs.addon import GUARDED, ORDINARY, for_envoys, for_ztunnels, mesh_of, ours
+from tests.support.rigs.clusters import gone, put, remote_gateway, sidecar, system
 from tests.support.rigs.hop import SERVICE_IP, choices, codes, gateway, hop_of_addon, replica
-from tests.support.rigs.routing import FAILING, GOOD, HOST, change, notes, pods, scale
+from tests.support.rigs.routing import FAILING, GOOD, HOST, behind_waypoint, change, notes, pods, scale
+from tests.support.rigs.tenants import gateway_with_hop
 
 PEERS, HOP = {"west": 50, "north": 50}, {"hop": 100}
 both_names = pytest.mark.parametrize("host", [ORDINARY, HOST])
@@ -41,6 +42,16 @@ def test_shares_and_status_are_as_without_the_hop(host, steering, own_pods):
             shares |= {order.split()[0]: part * weight for order, weight in weights.items()}
         assert shares == pytest.approx(plain.percent(host), abs=1)
         assert (mesh.conditions(), mesh.east.routes) == (plain.conditions(), plain.east.routes)
+
+
+def test_our_waypoint_reaches_the_sidecars_behind_a_peers_bridge_as_without_the_hop():
+    objects = *behind_waypoint("east"), ours(GUARDED), *pods("east", ready=False)
+    bridged = ours(annotations=notes(bridge="*")), sidecar("old", "reviews", "10.7.0.1")
+    plain, mesh = mesh_of(*objects), mesh_of(*objects, *hop_of_addon())
+    for changed in (plain, mesh):
+        change(changed, "west", *gateway_with_hop(), *pods("west", ready=False), *bridged)
+    first = {order.split()[0] for order in choices(mesh.east, ORDINARY, envoy=True)}
+    assert first == plain.of_envoys().keys() == {"west", "north"}
 
 
 def test_envoys_keep_the_weight_of_each_peer_on_a_port_that_the_service_has():
