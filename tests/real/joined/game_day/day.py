@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.joined.game_day.judge import Excuses, levels_off
-from tests.real.joined.game_day.stage import ROLLED, passes_waypoint
+from tests.real.joined.game_day.stage import ROLLED, choosers, passes_waypoint
 from tests.real.joined.streams import listed
 from tests.real.joined.team import istiod
 from tests.real.operators import ROLES
@@ -83,9 +83,16 @@ class Day:
     def _compare_status(self, caller, events):
         """Compare `Routed` with the next calls. A cluster that returns meanwhile is a new change."""
         began = time.monotonic()
-        if self._excuses[caller].follows_from(began) > began:
+        waiting = {
+            cluster for cluster, excuses in self._excuses.items() if excuses.follows_from(began) > began
+        }
+        if caller in waiting:
             return
-        before = self._status(caller)
+        before = {
+            title: said
+            for title, said in self._status(caller).items()
+            if waiting.isdisjoint(choosers(self._team, self._streams.plans[title]))
+        }
 
         def has_enough(title):
             calls = self._streams.calls(began)[title]
@@ -125,7 +132,10 @@ class Day:
         for title, calls in self._streams.wrong(start, self._judged).items():
             plan = self._streams.plans[title]
             print(f"  {title}, from {calls[0].began - began:.1f} to {calls[-1].began - began:.1f} s: {calls}")
-            if bad := self._excuses[plan.cluster].unexcused(calls, passes_waypoint=passes_waypoint(plan)):
+            bad = calls
+            for cluster in choosers(self._team, plan):
+                bad = self._excuses[cluster].unexcused(bad, passes_waypoint=passes_waypoint(plan))
+            if bad:
                 self._report(f"{title}: {bad}")
 
     def _note_memory(self):

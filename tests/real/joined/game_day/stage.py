@@ -68,4 +68,9 @@ def steady_calls(team):
 
 
 def passes_waypoint(stream):
-    return stream.hosts[0] in {ordinary(GUARDED), ordinary(ABROAD)}
+    return stream.service in {GUARDED, ABROAD}
+
+
+def choosers(team, stream):
+    """Return the clusters whose proxies choose the way of a call. A peer's waypoint spreads it again."""
+    return team.clusters if stream.service == ABROAD else [stream.cluster]
