@@ -31,9 +31,9 @@ FINE = "The configuration is as it should be. Look at the MTU."
 )
 async def test_the_hint_is_given_only_if_explain_knows_no_cause(call, kind, result, cause, monkeypatch):
     async def explain_call(*_, **__):
-        return Explanation((Step(kind, result, "it is so", cluster="west", code="OfStep"),)), True
+        return Explanation((Step(kind, result, "it is so", cluster="west", code="OfExplain"),)), True
 
     monkeypatch.setattr(causes, "explain_call", explain_call)
     error = StepError(call, Diagnostic("", "", "no answer", "Look at the MTU.", code="OfStep"))
-    code = "OfStep" if cause.startswith("The call fails") else "OfStep"
+    code = "OfExplain" if cause.startswith("The call fails") else "OfStep"
     assert await causes.cause_of("t", Direction(member("east"), member("west")), error) == (cause, code)
