@@ -67,6 +67,7 @@ class TrafficObjects:
         if scoped.definition is None or is_narrow(key) or not self._has_global_names:
             return {}
         info, problems = scoped.info, {}
+        when = "already" if scoped.reach.takeover else "with istio.io/global=true"
         local = self.of(ctx, info, info.service.hostname)
         for host in (scoped.definition.host, *scoped.aliases) if local else ():
             present = self.of(ctx, info, host)
@@ -77,7 +78,12 @@ class TrafficObjects:
                     missing[each.field].append(str(each))
             for field, names in missing.items():
                 problems[f"missed {key} {host} {field}"] = WaypointProblem.RouteMissesName(
-                    f"{info.source}/{key}", ATTACHED_FIELD, host, some_of(names), _change(field, info, host)
+                    f"{info.source}/{key}",
+                    ATTACHED_FIELD,
+                    host,
+                    some_of(names),
+                    _change(field, info, host),
+                    when,
                 )
         return problems
 

@@ -51,9 +51,9 @@ class WaypointProblem(Area):
         "{hosts} refuses requests that {policy} allows by the ordinary name",
         "add to its {path}: {values}",
     )
-    RouteMissesName = Warn[str, str, str](
+    RouteMissesName = Warn[str, str, str, str](
         "calls to {host} do not get {objects}",
-        "{change}; or call the ordinary name, which spans clusters with istio.io/global=true",
+        "{change}; or call the ordinary name, which spans clusters {when}",
     )
     WaypointsCouldLoop = Warn[str, str](
         "while its Pods here are ready, {host} does not lead to other clusters' waypoints: because"

@@ -106,7 +106,9 @@ def test_policies_and_routes_need_not_name_the_global_name():
     )
     trees = [guarded, *attached.waypoint(), attached.policy(attached.TO_SERVICE), attached.route()]
     east = [*(put(tree["kind"], tree) for tree in trees), *pods("east")]
-    assert {"AddedNameClosed", "RouteMissesName"} <= {*Addon(*east, objects=SHARED).east.codes(SERVICE)}
+    with_names = Addon(*east, objects=SHARED).east
+    assert {"AddedNameClosed", "RouteMissesName"} <= {*with_names.codes(SERVICE)}
+    assert not [problem for problem in with_names.diagnostics.values() if "istio.io/global" in problem.fix]
     assert off(*east).east.codes(SERVICE) == []
 
 
