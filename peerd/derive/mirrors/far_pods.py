@@ -48,7 +48,7 @@ class FarPods:
         places = places or [Locality()] * min(1, envoy_weight)
         pods = [self._pod(who, place, labels) for who, place in zip(cycle(portion.identities), places)]
         others = [self._pod(who, Locality(), labels) for who in portion.identities[len(pods) :]]
-        ports = self._ports() if envoy_weight else NO_PORT
+        ports = (self._ports() or NO_PORT) if envoy_weight else NO_PORT
         # istiod lists the gateway once for each locality, and Envoy keeps only the first. So that one needs
         # the whole weight.
         dropped = sum(place != places[0] for place in places)
@@ -83,7 +83,9 @@ class FarPods:
         return shared(((keys.NETWORK, network), *tls))
 
     def _ports(self) -> tuple[tuple[str, int], ...]:
-        return tuple((port.name, port.number) for port in self._target.service.ports)
+        """Return those of our ports that the peer has too. Its gateway would refuse calls to the others."""
+        ours = self._target.service.ports
+        return tuple((port.name, port.number) for port in ours if port.number in self._portion.ports)
 
     def _pod(
         self,

@@ -20,7 +20,7 @@ from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.addon import AddonProblem
-from peerd.model.record import Record
+from peerd.model.record import Record, shared
 
 _BEFORE_STANDBYS = 1000  # the weight in Envoys of the peers that get calls, while a standby has the weight 1
 
@@ -34,6 +34,7 @@ class Portion(Record, frozen=True):
     network: str
     is_direct: bool  # `workloads` are Pods on our network
     identities: tuple[str, ...]
+    ports: frozenset[int]  # of the peer's Service
     bridged: Way | None
     for_envoys: bool
     workloads: tuple[Workload, ...]  # they list only this name
@@ -183,6 +184,7 @@ def _portion(target: Target, imported: Import, members: Sequence[Workload]) -> P
         network=origin.network,
         is_direct=imported.is_direct,
         identities=service.identities,
+        ports=shared(frozenset(port.number for port in service.ports)),
         bridged=bridged,
         for_envoys=is_usable
         and not (target.is_detour or target.is_cluster_local)

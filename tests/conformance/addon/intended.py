@@ -32,7 +32,7 @@ class Case:
         self.settings = [by_secrets.settings, by_peerd.settings]
         self.name = question.host.partition(".")[0]  # of the Service whose endpoints the caller gets
         wants = self.caller == INGRESS and "istio.io/ingress-use-waypoint" in self.labels(EAST)
-        if (wants or self.caller == ZTUNNEL) and self.has_waypoint(EAST) and not self.is_headless:
+        if (wants or (self.caller == ZTUNNEL and not self.is_headless)) and self.has_waypoint(EAST):
             self.name = "waypoint"
 
     def spec(self, site):
@@ -50,6 +50,11 @@ class Case:
     @property
     def is_headless(self):
         return self.spec(EAST).get("clusterIP") == "None"
+
+    @property
+    def detects_outliers(self):
+        rules = (tree["spec"] for tree in self.draft.others[EAST] if tree["spec"].get("host") == self.name)
+        return self.caller != ZTUNNEL and any("outlierDetection" in r.get("trafficPolicy", ()) for r in rules)
 
     def pods(self, site):
         return self.draft.selected(site, self.name)
@@ -161,7 +166,13 @@ def _headless(case):
 
 @difference("A subset by Pod labels")
 def _subsets(case):
-    case.drop(lambda _site: case.question.subset in {"v1", "stable", "canary"})
+    if case.name != "waypoint":  # istiod applies no subset to a waypoint's Pods
+        case.drop(lambda _site: case.question.subset in {"v1", "stable", "canary"})
+
+
+@difference("A subset by network, between sidecars")
+def _subsets_of_sidecars(case):
+    case.drop(lambda site: site.is_far and case.caller == SIDECAR and case.question.subset == "network")
 
 
 @difference("A peer that lacks one of our ports")
@@ -240,6 +251,9 @@ def _sidecars(case):
 def _nearest(case):
     if "trafficDistribution" in case.spec(EAST) and {*map(site_of, case.expected)} == {WEST, NORTH}:
         case.drop(lambda site: site.region != EAST.region)
+        if case.detects_outliers:
+            whole = sum(path.weight for path in case.actual)
+            case.actual = [p for p in case.actual if site_of(p) != NORTH or p.weight * 900 > whole]
 
 
 @difference("A peer with more accounts than ready Pods")

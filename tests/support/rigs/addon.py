@@ -82,10 +82,10 @@ class Addon(Mesh):
             shares[self._owner(ip_text(address))] += target.share
         return {cluster: round(100 * share) for cluster, share in shares.items() if round(100 * share)}
 
-    def of_envoys(self, host=ORDINARY, *, sidecar=False):
+    def of_envoys(self, host=ORDINARY, port=80, *, sidecar=False):
         """Return the weight of each peer."""
         weights = Counter()
-        for address, weight in for_envoys(self.east, host, sidecar=sidecar).items():
+        for address, weight in for_envoys(self.east, host, port, sidecar=sidecar).items():
             weights[self._owner(address.rpartition(":")[0])] += weight
         return weights
 

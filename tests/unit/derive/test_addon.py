@@ -170,6 +170,15 @@ def test_a_peer_that_lacks_a_port_waits_until_we_have_no_pods():
     assert mesh.percent() == PEERS
 
 
+@everywhere
+def test_envoys_call_a_port_only_in_the_peers_that_have_it(flat):
+    both = ours(ports=[HTTP, {"name": "admin", "port": 81}])
+    mesh = mesh_of(both, flat=flat)
+    assert not mesh.of_envoys(port=81)
+    change(mesh, "north", both)
+    assert (mesh.of_envoys(), mesh.of_envoys(port=81)) == (TWO_EACH, {"north": 2})
+
+
 @pytest.mark.provokes("WaypointsInSeries")
 def test_our_waypoint_gets_the_waypoints_of_peers_only_while_it_has_no_pods():
     mesh = mesh_of(*behind_waypoint("east"), ours(GUARDED))
