@@ -88,10 +88,13 @@ class Day:
         }
         if caller in waiting:
             return
+        is_stale = any(
+            event.kind.stops_status and getattr(self._team, event.role) is caller for event in events
+        )
         before = {
             title: said
             for title, said in self._status(caller).items()
-            if waiting.isdisjoint(choosers(self._team, self._streams.plans[title]))
+            if not is_stale and waiting.isdisjoint(choosers(self._team, self._streams.plans[title]))
         }
 
         def has_enough(title):
@@ -104,8 +107,6 @@ class Day:
         out = {getattr(self._team, event.role).context for event in events if event.kind.takes_out}
         if caller is self._team.east and out & seen[ROLLED].answering():
             self._report(f"{out} still answers: {seen[ROLLED]}")
-        if any(event.kind.stops_status and getattr(self._team, event.role) is caller for event in events):
-            return
         for title, said in before.items():
             if said != {answering := frozenset(seen[title].answering())}:
                 is_returning = all(clusters <= answering for clusters in said)
