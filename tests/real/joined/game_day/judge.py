@@ -74,6 +74,9 @@ class Excuses:
 
 
 def levels_off(sizes):
-    """Return whether the last third of a day's samples is within a tenth of the third before it."""
+    """Return whether the last third of a day's samples stays near the peak of the third before it.
+
+    istiod's size swings by a fifth between garbage collections, so two medians would differ by chance.
+    """
     third = len(sizes) // 3
-    return statistics.median(sizes[-third:]) <= 1.1 * statistics.median(sizes[-2 * third : -third])
+    return statistics.median(sizes[-third:]) <= 1.05 * max(sizes[-2 * third : -third])
