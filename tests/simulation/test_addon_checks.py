@@ -16,6 +16,7 @@ from peerd.kube.base import ApiUnreachableError
 from peerd.mirror.keeper import Keeper
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.service import Mirrors
+from tests.simulation.addon import checks
 from tests.simulation.breaking import wrap
 from tests.simulation.guarantees import DEAD_PATHS, LIVENESS, NO_WRITE_NEEDED, NOT_ERASED, RIGHT_SERVICE
 from tests.simulation.replica import Replica
@@ -97,3 +98,12 @@ def test_a_dead_peer_may_stay_only_while_the_new_replicas_know_no_other(has_impo
     assert broken.failure.guarantee == DEAD_PATHS
     seconds = int(re.search(r"cart.mesh of west, dead for (\d+) s", broken.failure.problem)[1])
     assert (seconds <= 6) is has_imports, "without imports, the check waits until north answers"
+
+
+def test_istiod_has_time_to_notice_that_it_watches_a_dead_process(tmp_path, monkeypatch):
+    """A replica loses power and is back in 3 s. West is cut off before istiod's next ping."""
+    ca, plan = make_ca(tmp_path), addon_plan(52000269)
+    assert run_plan(plan, tmp_path, ca).failure is None
+
+    monkeypatch.setattr(checks, "_RECONNECTED", 0.0)
+    assert "cart of west, dead for" in run_plan(plan, tmp_path, ca).failure.problem

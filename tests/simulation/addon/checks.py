@@ -176,8 +176,15 @@ class IstiodChecks(Checks):
             replica.name: replica.disturbed_at if _probes(replica) else now
             for replica in istiod.cluster.replicas
         }
-        followed = max(max(watch.since, running.get(watch.at, now)) for watch in _watches(istiod, peer))
+        followed = max(
+            max(watch.since, running[watch.at]) if self._reaches_last_process(watch) else now
+            for watch in _watches(istiod, peer)
+        )
         return min(followed, max(istiod.started, *running.values()) + _RECONNECTED)
+
+    def _reaches_last_process(self, watch):
+        """After a power loss, a watch of the dead process stays open until istiod's next ping."""
+        return bool(watch.at) and watch.since >= self.replicas[watch.at].started
 
     def _has_other_path(self, istiod, route):
         if not route.is_detour and exported_pods(self.truth, route.here, route.name):
