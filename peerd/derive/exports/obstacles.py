@@ -168,7 +168,8 @@ class Obstacles:
             return _WITHOUT_ZTUNNEL[why](*_at_selector(scoped.info), names, fix)
         lost = "callers in other networks do not reach them"
         has_port = self._summaries.has_sidecar_port(ctx, scoped)
-        is_restricted = not has_port and bool(ctx.get(self._sidecar_port, ONLY))
+        port = ctx.get(self._sidecar_port, ONLY)
+        is_restricted = not has_port and bool(port)
         if has_port:
             lost = "only sidecars and ingress gateways reach them from other networks"
         elif is_restricted:
