@@ -28,7 +28,7 @@ class Settings(Record, frozen=True):
     endpoint_ranges: tuple[str, ...] = ()  # as peerd/model/endpoint_ranges.py reads them
     service_exports: bool = True  # whether our own and our peers' ServiceExports have an effect
     has_namespaces: bool = False  # whether the source has a Namespace for each object, as an API server does
-    global_names: bool = True  # whether services have other names than their cluster-local one
+    global_names: bool = True  # whether services have other names than their ordinary one
     sends_digests: bool = True  # whether peers get the digests of our services' policies
 
 

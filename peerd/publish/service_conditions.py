@@ -169,7 +169,7 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
 
 
 def _main(names: Sequence[FederatedName]) -> FederatedName | None:
-    """Return the name that `Routed` describes. In mode addon, callers use the cluster-local one."""
+    """Return the name that `Routed` describes. In mode addon, callers use the ordinary one."""
     return _worst(name for name in names if name.is_local and name.mode.has_mirrors) or _worst(names)
 
 

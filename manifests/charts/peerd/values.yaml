@@ -83,7 +83,7 @@ aws:
   # IRSA, whose role goes into serviceAccount.annotations.
   existingSecret: ""
 
-# Rights on the Secrets of the system namespace. SECURITY.md says what a stolen token of peerd can do with each.
+# Rights on the Secrets of the system namespace. The threat model says what a stolen token of peerd can do with each.
 rights:
   # peerd creates Secret istio-ca-secret if there is no CA. auto: grant the right only if helm finds neither that Secret nor
   # cacerts. `helm template`, which Argo CD uses, finds nothing: write never there if you bring a CA. Or always.

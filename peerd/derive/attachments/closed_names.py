@@ -56,7 +56,7 @@ def closed_service(service: Service) -> Service:
 
 
 class ClosedNames:
-    """`names` has each closed `<namespace>/<host>`, and `local` only the cluster-local ones."""
+    """`names` has each closed `<namespace>/<host>`, and `local` only the ordinary ones."""
 
     def __init__(
         self,
@@ -129,7 +129,7 @@ class ClosedNames:
         return Closure(hosts, tuple(islice(problems, STATUS_NAMES.value)))
 
     def _gaps(self, ctx: Context, info: ServiceInfo, name: _Name) -> Iterator[_Gap]:
-        """Yield what calls by *name* would skip. Without global names, peers call the cluster-local one."""
+        """Yield what calls by *name* would skip. Without global names, peers call the ordinary one."""
         if self._has_global_names:
             yield from self._missed_policies(ctx, info, name)
         hosts = name.pattern if self._has_global_names else f"for other clusters, {info.service.hostname}"

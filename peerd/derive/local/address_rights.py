@@ -1,4 +1,4 @@
-"""Which right a namespace has to an address that it writes into one of its objects (SECURITY.md).
+"""Which right a namespace has to an address that it writes into one of its objects (threat-model.md).
 
 Kubernetes assigns the addresses of Pods, nodes and Services, so they come before anything that a user writes.
 Nothing proves who has an address outside the cluster. So only an operator can give a right to it.

@@ -24,7 +24,7 @@ from peerd.operate.plan.steps import Action, Later, Release, Shell, Upgrade, Wri
 from peerd.operate.trees import label
 from peerd.operate.uninstall import StillRunningError, Uninstall
 
-_NO_IMAGE = "--image: is missing; name peerd's image, such as registry.example.com/peerd:0.5.0"
+_NO_IMAGE = f"--image: is missing; name peerd's image, such as registry.example.com/peerd:{__version__}"
 _HOP = {"peering": {"eastwest": {"annotations": {LOCAL_HOP.name: "true"}}}}
 _NODE_PORTS = {"peering": {"eastwest": {"dataplaneServiceTypes": ["nodeport"]}}}
 _COST_OF_HOP = (
