@@ -57,6 +57,7 @@ class TrafficObject(Record, frozen=True):
     rules: tuple[RouteRule, ...] = ()
     leaves_ready_pods: bool = False  # it can move requests away from Pods that are ready
     subsets_by_place: tuple[str, ...] = ()  # the subsets that ask only where a Pod runs
+    subsets_by_network: tuple[str, ...] = ()
     chooses_cluster: bool = False  # it needs Envoy's own choice of an endpoint to hold
 
     @property
@@ -87,6 +88,9 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
             (target,),
             leaves_ready_pods=leaves,
             subsets_by_place=by_place,
+            subsets_by_network=tuple(
+                s.get("name", "") for s in subsets if keys.NETWORK in s.get("labels", ())
+            ),
             chooses_cluster=leaves or is_sticky or bool(by_place),
         )
     if kind == "VirtualService":

@@ -166,7 +166,7 @@ class AddonLimits:
         return needs_locality and not self._nearness.knows_callers(ctx)
 
     def _of_backend(self, ctx: Context, backend: Backend) -> Problem[str, str] | None:
-        """Return why a backend gets no remote endpoint, or None.
+        """Return why a backend lacks remote endpoints, or None.
 
         Peers send no Pod labels, so only a subset that asks for a cluster or a place can match their Pods.
         """
@@ -177,7 +177,12 @@ class AddonLimits:
         rules = self._names.traffic.of(ctx, info, backend.host)
         by_labels = backend.subset and all(backend.subset not in rule.subsets_by_place for rule in rules)
         if not by_labels and self._has_peers(ctx, info):
-            return None
+            by_network = any(backend.subset in rule.subsets_by_network for rule in rules)
+            return (
+                AddonProblem.SubsetMissesSidecars
+                if by_network and self._has_far_sidecars(ctx, info)
+                else None
+            )
         if self._routing.is_idle(ctx, backend.host):
             return AddonProblem.RouteHasNoEndpoint if backend.weight else None
         if by_labels:
@@ -187,6 +192,12 @@ class AddonLimits:
     def _has_peers(self, ctx: Context, info: ServiceInfo) -> bool:
         name = ctx.get(self._names.names, info.key)
         return name is not None and name.peers
+
+    def _has_far_sidecars(self, ctx: Context, info: ServiceInfo) -> bool:
+        """Return whether a peer in another network has Pods with a sidecar. Mirrors rename that network."""
+        links = (found.peer for found in ctx.find(self._names.definitions, info.key) if found.peer)
+        imports = (ctx.get(self._names.imports, (link, str(info.object))) for link in links)
+        return any(peer and peer.service.sidecars and not peer.origin.flat for peer in imports)
 
     def _are_near(self, ctx: Context, info: ServiceInfo, key: str) -> list[bool]:
         """Return, for each peer that has the name *key*, whether we call its Pods directly."""

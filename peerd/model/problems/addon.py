@@ -99,6 +99,10 @@ class AddonProblem(Area):
         "{route} leads to {backend}, which gets no endpoints of other clusters",
         "route to Services with the label istio.io/global=true, one for each version",
     )
+    SubsetMissesSidecars = Warn[str, str](
+        "{route} leads to {backend}, which selects by network, and so misses the sidecars of other networks",
+        "select by the label topology.istio.io/cluster instead",
+    )
     BackendStaysHere = Warn[str, str](
         "{route} leads to {backend}, which cannot fail over to another cluster",
         "that Service needs istio.io/global=true here and in another cluster; add it where it is missing",

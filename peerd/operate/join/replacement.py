@@ -20,6 +20,7 @@ _DIFFERENCES = {
     for each in (
         AddonProblem.ClustersShareNetwork,
         AddonProblem.RouteStaysHere,
+        AddonProblem.SubsetMissesSidecars,
         AddonProblem.WaypointsInSeries,
     )
 }

@@ -15,7 +15,7 @@ from peerd.publish.service_conditions import ROUTED, service_conditions
 from peerd.publish.steady_names import SteadyNames
 from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import UNSAFE
-from tests.support.rigs.addon import BY_RULE, GUARDED, ORDINARY, TWIN, mesh_of, ours, twin
+from tests.support.rigs.addon import BY_RULE, GUARDED, ORDINARY, TWIN, mesh_of, ours, twin, with_sidecars
 from tests.support.rigs.clusters import namespace, put
 from tests.support.rigs.routing import FAILING, GOOD, HOST, SERVICE, change, notes, pods, reviews, scale
 from tests.unit.derive.builders import GLOBAL
@@ -145,6 +145,21 @@ def test_an_ingress_route_to_a_subset_that_no_peer_fills_is_reported(label, read
         attached.attached("VirtualService", hosts=["www.example.com"], gateways=["public"], http=http),
     )
     assert mesh_of(ours(), *pods("east", ready), *objects, global_names=False).east.codes(SERVICE) == codes
+
+
+@pytest.mark.provokes("SubsetMissesSidecars")
+def test_a_subset_by_network_is_reported_where_it_misses_sidecars():
+    def is_reported(mesh, label):
+        subsets = [{"name": "far", "labels": {f"topology.istio.io/{label}": "west"}}]
+        http = [{"route": [{"destination": {"host": "reviews", "subset": "far"}}]}]
+        rule = attached.attached("DestinationRule", host="reviews", subsets=subsets)
+        mesh.east.apply(changes(rule, attached.attached("VirtualService", hosts=["reviews"], http=http)))
+        return "SubsetMissesSidecars" in mesh.east.codes(SERVICE)
+
+    assert is_reported(with_sidecars(), "network")
+    assert not is_reported(with_sidecars(), "cluster")
+    assert not is_reported(with_sidecars(flat=True), "network")
+    assert not is_reported(mesh_of(ours()), "network")
 
 
 def istiods(*, image="pilot:1.30.3", **has_flags):
