@@ -217,7 +217,12 @@ def forgets_ports(patch):
 
 @breaks(LIVENESS, in_scenario=past_bugs.ports_of_neighbours)
 def passes_on_what_it_is_told(patch):
-    patch.setattr(flat_exports, "_own_ports", lambda _workload, entry, _exported: entry.ports)
+    wrap(
+        patch,
+        flat_exports,
+        "ExportedName",
+        lambda make, *fields: msgspec.structs.replace(make(*fields), local=""),
+    )
 
 
 @breaks(LIVENESS, in_scenario=past_bugs.old_neighbour)
