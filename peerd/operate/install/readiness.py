@@ -113,10 +113,12 @@ def unready(trees: Sequence[Tree], names: set[str]) -> Iterator[Unready]:
 
 def _gateway(gateway: Tree, image: str, trees: Sequence[Tree]) -> Iterator[Unready]:
     """The gateway's Deployment comes from peerd, which after an upgrade must first put *image* there."""
+    # After a switch to node ports, the status still tells of the load balancer for a moment.
+    needs_balancer = gateway["metadata"]["annotations"].get(keys.SERVICE_TYPE.name) != "nodeport"
     accepted = _condition(gateway, "Accepted")
     if accepted.get("status") == "False":
         why = accepted.get("message", "is not accepted")
-        yield Unready(_name(gateway), why, lacks_balancer=_BALANCER_QUOTA in why)
+        yield Unready(_name(gateway), why, lacks_balancer=needs_balancer and _BALANCER_QUOTA in why)
         return
     deployments = [
         tree
@@ -130,7 +132,7 @@ def _gateway(gateway: Tree, image: str, trees: Sequence[Tree]) -> Iterator[Unrea
     elif found := list(unready_workload(deployments[0], trees)):
         yield from found
     elif not gateway.get("status", {}).get("addresses"):
-        yield Unready(_name(gateway), "has no address", lacks_balancer=True)
+        yield Unready(_name(gateway), "has no address", lacks_balancer=needs_balancer)
 
 
 def unready_workload(workload: Tree, trees: Sequence[Tree]) -> Iterator[Unready]:

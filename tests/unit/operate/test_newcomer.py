@@ -91,6 +91,13 @@ def test_a_missing_flag_and_no_load_balancer(meshes, monkeypatch, problem, wait)
     assert succeed(meshes, JOIN).endswith("There is nothing to do.\n"), "later runs keep the node ports"
 
 
+@pytest.mark.parametrize("problem", ["", QUOTA], ids=["pending", "quota"])
+def test_a_gateway_with_node_ports_is_not_told_to_use_them(problem):
+    trees = gateway_objects(GatewayFacts(problem=problem))
+    trees[0]["metadata"]["annotations"]["peering.solo.io/data-plane-service-type"] = "nodeport"
+    assert [found.lacks_balancer for found in readiness.unready(trees, {"peering"})] == [False]
+
+
 def test_node_ports_do_not_drop_a_restriction_of_the_load_balancer(meshes, tmp_path):
     apart(meshes)
     file = tmp_path / "values.yaml"
