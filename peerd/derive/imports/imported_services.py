@@ -15,7 +15,7 @@ from peerd.derive.given import Given
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.network_gateways import NetworkGateways, remote_network
-from peerd.derive.incremental.engine import Collection, Context, Engine, Input
+from peerd.derive.incremental.engine import Collection, Context, Engine, Input, Total
 from peerd.derive.names.alias_templates import TemplateValues, accept_aliases
 from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition
@@ -232,10 +232,11 @@ class Imports:
         self._links = Links(engine, gateways=gateways, views=given.inputs.views)
         self._admissions = admissions
         joined = (given.inputs.views, gateways.health, admissions)
-        # The number of a peer's endpoints on our network, and the capacity of those that are ready.
-        self.endpoints = engine.aggregate(
-            "endpoints of imports", (given.inputs.imported_workloads,), _imports_of
+        by_host = engine.aggregate(
+            "imported endpoints by host", (given.inputs.imported_workloads,), _hosts_of
         )
+        # The number of a peer's endpoints on our network, and the capacity of those that are ready.
+        self.endpoints = engine.derive_many("endpoints of imports", by_host, self._of_present_host)
         sources = engine.derive("sources of imports", gateways.remote, self._source, joined=joined)
         # Mirrors change in one batch: istiod pushes only after the last change, and states in between would
         # rewrite the entries of global names.
@@ -271,6 +272,15 @@ class Imports:
         return msgspec.structs.replace(
             source, origin=origin, bridges=is_admitted, service_health=link.services
         )
+
+    def _of_present_host(
+        self, ctx: Context, named: tuple[str, str], total: Total
+    ) -> dict[tuple[str, str], Total]:
+        """When a peer changes its domain, its endpoints name the old host for a while, and take no calls."""
+        peer, name = named
+        key = import_key(peer, ServicePorts(name, ()))
+        service = ctx.get(self._received, key)
+        return {key: total} if service is not None and service.global_host == name.partition("/")[2] else {}
 
     def _cost(self, _source: Source, key: tuple[str, str]) -> int:
         """On our own network, each endpoint of an import is a Workload that changes with the import."""
@@ -481,6 +491,6 @@ def import_key(peer: str, entry: ServicePorts) -> tuple[str, str]:
     return peer, f"{namespace}/{host.partition('.')[0]}"
 
 
-def _imports_of(key: tuple[str, str], endpoint: Workload) -> Iterable[tuple[tuple[str, str], int]]:
+def _hosts_of(key: tuple[str, str], endpoint: Workload) -> Iterable[tuple[tuple[str, str], int]]:
     ready = endpoint.weight if endpoint.status is WorkloadStatus.HEALTHY else 0
-    return [(import_key(key[0], entry), ready) for entry in endpoint.services]
+    return [((key[0], entry.service), ready) for entry in endpoint.services]

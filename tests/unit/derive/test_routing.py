@@ -1,9 +1,10 @@
 """Where the calls of a name go when clusters have faults, as a model of ztunnel sees it (decision D60)."""
 
 import pytest
+from msgspec.structs import replace
 
 from peerd.model.address import Locality
-from peerd.model.changes import PeerChange
+from peerd.model.changes import ImportedWorkloadChange, PeerChange
 from peerd.model.diagnostic import Level
 from peerd.model.federation import Freshness, PeerView
 from peerd.model.generated import GeneratedWorkloadEntry
@@ -263,4 +264,17 @@ def test_endpoints_in_a_network_that_the_peer_has_left_take_no_last_path_away(ne
     mesh.east.apply([remote_gateway("west", network, ADDRESSES["west"]), moved])
     assert mesh.shares() == {"north": 1}
     mesh.east.pull("west", west)
+    assert mesh.shares() == {"west": 1}
+
+
+def test_pods_in_a_domain_that_the_peer_has_left_take_no_last_path_away():
+    """A peer's services arrive before its Pods, which still name the old host."""
+    mesh, link = Mesh(flat=True), ObjectKey("istio-system", "west")
+    mesh.probed("north", FAILING)
+    present = mesh.peers["west"].flat_exports
+    for uid, pod in present.items():
+        old = replace(pod.services[0], service=NAME.replace(".mesh.", ".green."))
+        mesh.east.apply([ImportedWorkloadChange(link, uid, replace(pod, services=(old,)))])
+    assert mesh.shares() == {"north": 1}
+    mesh.east.apply([ImportedWorkloadChange(link, uid, pod) for uid, pod in present.items()])
     assert mesh.shares() == {"west": 1}
