@@ -15,6 +15,7 @@ from tests.simulation.streams import MAX_MESSAGE, Connection, Link, SimStream, a
 
 _CONNECT_SECONDS = 10.0  # seconds after which an unanswered connection attempt ends
 _PROBE_SECONDS = 5.0  # the same for a probe
+_SYN_SECONDS = 127.0  # until Linux gives up connecting. A knock has no timeout of its own
 _FLIGHTS = (1, 1, 1, 3)  # packets of SYN, SYN-ACK, ClientHello and the server's answer
 GATEWAYS = tuple(
     f"spiffe://cluster.local/ns/istio-system/sa/{account}" for account in ("eastwest", "west-istio-remote")
@@ -144,7 +145,7 @@ class Host:
 
     async def knock(self, ip, _port):
         is_lost = self.fabric.fault(self.name, ip) == "vanish"
-        await asyncio.sleep(_PROBE_SECONDS if is_lost else self.fabric.handshake_seconds(ip, _FLIGHTS[:2]))
+        await asyncio.sleep(_SYN_SECONDS if is_lost else self.fabric.handshake_seconds(ip, _FLIGHTS[:2]))
 
     async def enter(self, ip, port, _identity, *, new):
         connection = GatewayConnection(self, ip, port, is_new=new)
