@@ -154,6 +154,8 @@ class Replica:
         await self.loop.spawn(self.process, peerd.stop(1.0))
         await self._bury(silently=False)
         self.written_until = min(self.loop.time(), self.disk.troubled_since() - WRITE_LAG)
+        if self.written_until < self.loop.time():  # the last flush may have failed
+            self._allow_for_delays()
 
     async def crash(self, *, silently=False):
         """Kill the process.
@@ -173,7 +175,10 @@ class Replica:
         self.written_until = min(self.loop.time(), self.disk.troubled_since()) - WRITE_LAG
         if silently and self.disk.lose_power():
             self.written_until -= WRITTEN_BACK
-        # All writes are delayed while the process is paused or the disk is faulty.
+        self._allow_for_delays()
+
+    def _allow_for_delays(self):
+        """Move `written_until` back: writes wait while the process is paused or the disk is faulty."""
         for start, end in sorted([*self._pauses, *self.disk.troubled], reverse=True):
             if end + WRITE_LAG > self.written_until:
                 self.written_until = min(self.written_until, start - WRITE_LAG)
