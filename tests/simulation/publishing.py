@@ -54,7 +54,7 @@ class WriteChaos(Chaos):
     async def before(self, method, path):
         if method not in {"GET", "WATCH"} and not self.calm and self._random.random() < self.rate / 3:
             self.done.add("409")
-            return Response(409, status(409, "Conflict", "the object has been modified"))
+            return Response(409, status(409, "Conflict", "the object has been modified by chance"))
         return await super().before(method, path)
 
     def after(self, method, path, answer):
