@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 import time
@@ -142,6 +143,11 @@ class Cluster:
         selector = ",".join(map("=".join, workload["spec"]["selector"]["matchLabels"].items()))
         pods = self.items("pod", "--selector", selector, namespace=workload["metadata"]["namespace"])
         return [pod for pod in pods if pod["status"]["phase"] not in {"Succeeded", "Failed"}]
+
+    def metric(self, pod, name):
+        """Return a metric without labels from a Pod of peerd or istiod."""
+        path = f"/api/v1/namespaces/{SYSTEM}/pods/{pod['metadata']['name']}:15014/proxy/metrics"
+        return float(re.search(rf"^{name} (.+)$", self.kubectl("get", f"--raw={path}"), re.MULTILINE)[1])
 
     def roll_out(self, workload):
         """Replace all Pods as an upgrade does. Return when the last old Pod is gone."""

@@ -276,7 +276,7 @@ class Imports:
     def _of_present_host(
         self, ctx: Context, named: tuple[str, str], total: Total
     ) -> dict[tuple[str, str], Total]:
-        """When a peer changes its domain, its endpoints name the old host for a while, and take no calls."""
+        """Count only endpoints with the present host. After a change of domain, old ones take no calls."""
         peer, name = named
         key = import_key(peer, ServicePorts(name, ()))
         service = ctx.get(self._received, key)

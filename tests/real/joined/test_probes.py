@@ -27,9 +27,7 @@ def _calls(team, services, rate, door=""):
 
 
 def _metric(cluster, name):
-    pod = cluster.pods(cluster.peerd())[0]["metadata"]["name"]
-    page = cluster.kubectl("get", f"--raw=/api/v1/namespaces/{SYSTEM}/pods/{pod}:15014/proxy/metrics")
-    return float(re.search(rf"^{name} (.+)$", page, re.MULTILINE)[1])
+    return cluster.metric(cluster.pods(cluster.peerd())[0], name)
 
 
 def test_a_replica_at_rest_uses_little_cpu(many):

@@ -1,11 +1,10 @@
 """Plays the rounds of a game day, and collects what went wrong."""
 
-import re
 import time
 from collections import defaultdict
 from contextlib import ExitStack
 
-from tests.real.clusters import SYSTEM, at_once, until
+from tests.real.clusters import at_once, until
 from tests.real.joined.game_day.judge import Excuses, levels_off
 from tests.real.joined.game_day.stage import ROLLED, choosers, passes_waypoint
 from tests.real.joined.streams import listed
@@ -17,7 +16,7 @@ STATUS_WITHIN = 30
 _WATCHED_FOR = 6
 """Long enough for a call to fail."""
 _MOST_CALLS = 60
-"""A cluster with a fifth of the calls gets none of so many once in 650,000 times."""
+"""Enough calls to see each cluster. The chance to miss one with a share of 20 % is 1 in 650,000."""
 
 
 class Day:
@@ -61,7 +60,7 @@ class Day:
         failed = sum(len(some.failed()) for some in calls)
         print(f"\n{self._round} rounds, {sum(map(len, calls))} calls, {failed} failed")
         print(f"MiB in {self._spared} after each round: {listed(self._sizes)}")
-        if self._round >= 12:  # a shorter day is all warm-up
+        if self._round >= 12:  # in a shorter day, the programs are still filling their caches
             for pod, sizes in self._sizes.items():
                 if not levels_off(sizes):
                     self._report(f"the memory of {pod} still grows: {sizes}")
@@ -81,7 +80,7 @@ class Day:
         }
 
     def _compare_status(self, caller, events):
-        """Compare `Routed` with the next calls. A cluster that returns meanwhile is a new change."""
+        """Compare `Routed` with the next calls. If a cluster returns meanwhile, the status gets 30 s more."""
         began = time.monotonic()
         waiting = {
             cluster for cluster, excuses in self._excuses.items() if excuses.follows_from(began) > began
@@ -142,9 +141,5 @@ class Day:
     def _note_memory(self):
         cluster = self._spared
         for pod in (*cluster.pods(cluster.peerd()), *cluster.pods(istiod(cluster))):
-            name = pod["metadata"]["name"]
-            page = cluster.kubectl(
-                "get", f"--raw=/api/v1/namespaces/{SYSTEM}/pods/{name}:15014/proxy/metrics"
-            )
-            size = re.search(r"^process_resident_memory_bytes (.+)$", page, re.MULTILINE)[1]
-            self._sizes[name].append(round(float(size) / 2**20))
+            size = cluster.metric(pod, "process_resident_memory_bytes")
+            self._sizes[pod["metadata"]["name"]].append(round(size / 2**20))

@@ -31,10 +31,10 @@ class Kind(NamedTuple):
     make: Callable
     """Takes the team and a cluster. Returns a context manager that yields a `Fault`."""
     parts: str
-    """What it disturbs or needs in its cluster. Events that share a part do not meet."""
+    """What it disturbs or needs in its cluster. Events that share a part are never in one round."""
     roles: tuple[str, ...] = ROLES
     is_outage: bool = False
-    """Two outages do not meet, because a Service could lose both its clusters."""
+    """A round has at most one outage, because a Service could lose both its clusters."""
     takes_out: bool = False
     """While it lasts, the cluster must not answer other clusters' calls to `ROLLED`."""
     restarts_control_plane: bool = False

@@ -16,7 +16,7 @@ ROLLED = "rolled"
 GUARDED = "guarded"
 """Has Pods, a waypoint and a DENY in each cluster."""
 ABROAD = "abroad"
-"""Has these only in west and north."""
+"""Has Pods, a waypoint and a DENY only in west and north."""
 FAR = [f"far{number}" for number in range(97)]
 """These have Pods in west and north."""
 _AT_THE_DOOR = FAR[::12]
