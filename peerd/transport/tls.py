@@ -247,8 +247,8 @@ def refusal(
     if chain and not has_spiffe_id(chain[0]):
         return f"{reason}; trusted here: {ours}. It has no SPIFFE id, so it is not from a peer or a gateway"
     return (
-        f"{reason}; trusted here: {ours}. Give both clusters CAs that are signed by the same root"
-        " (`peerd certs cluster`), or let each trust the other's root (`peerd certs rotate --add-root`)"
+        f"{reason}; trusted here: {ours}. In mode addon, run `peerd join`. Otherwise give both clusters"
+        " the same root (`peerd certs cluster`), or each other's (`peerd certs rotate --add-root`)"
     )
 
 

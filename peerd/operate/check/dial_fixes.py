@@ -7,8 +7,10 @@ peer, and the peer's own state if its context is given.
 import shlex
 from contextlib import suppress
 
+from peerd.model.mode import RunMode
 from peerd.model.older_versions import dial_cause
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
+from peerd.operate.clusters import peerd_command
 from peerd.operate.links import Link
 from peerd.operate.pages import CONTROL_PLANE, DATA_PLANE, Dial
 from peerd.operate.trees import is_ready
@@ -72,8 +74,8 @@ class _FailedDial:
         if self._is_outdated() or self._dial.failed == DialStep.IDENTITY:
             return self._relink
         is_known_root = self._cause == Cause.UNKNOWN_ROOT and self._peer and self._here.trusts(self._peer)
-        if fix := _FIXES.get(Cause.WRONG_SERVER if is_known_root else self._cause):
-            return fix.format(peer=self._name, address=self._dial.address, relink=self._relink)
+        if fix := self._fix_of(Cause.WRONG_SERVER if is_known_root else self._cause):
+            return fix
         match self._dial.failed:
             case DialStep.NAME:
                 return f"check the DNS record of {self._dial.host}; if the name has changed: {self._relink}"
@@ -83,6 +85,16 @@ class _FailedDial:
                 return self._no_handshake()
             case _:
                 return self._no_answer()
+
+    def _fix_of(self, cause: str) -> str:
+        """Return the fix for a cause, or "" if the cause alone does not decide it."""
+        fix = _FIXES.get(cause, "").format(peer=self._name, address=self._dial.address, relink=self._relink)
+        if cause in {Cause.UNKNOWN_ROOT, Cause.OUR_ROOT_UNKNOWN} and self._here.mode is RunMode.ADDON:
+            if self._peer is None:
+                return f"run `peerd join` for both clusters; without `join`, {fix}"
+            if self._peer.mode is RunMode.ADDON:
+                return peerd_command("join", (self._here.context, self._peer.context))
+        return fix
 
     def _no_connection(self) -> str:
         place = f"{self._name}'s gateway at {self._dial.address}"
@@ -122,7 +134,7 @@ class _FailedDial:
                 f"{self._name}'s {program} is overloaded or frozen, or packets are lost; see its CPU and log"
             )
         if self._peer and self._peer.trusts(self._here) is False:
-            return _FIXES[Cause.OUR_ROOT_UNKNOWN].format(peer=self._name)
+            return self._fix_of(Cause.OUR_ROOT_UNKNOWN)
         return f"see the log of {self._name}'s {program} for the reason why it ends the connection"
 
     # -- evidence ----------------------------------------------------------------------------------------

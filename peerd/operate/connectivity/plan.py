@@ -118,4 +118,5 @@ def gaps(members: Sequence[Member], directions: Sequence[Direction]) -> Iterator
                         f" `peerd check {member.side.cluster.option}`"
                     )
         if not own and not any(each.target is member for each in directions):
-            yield f"{member.name}: is linked to none of the other clusters; run `peerd multicluster link`"
+            command = "join" if member.side.overview.mode.has_mirrors else "multicluster link"
+            yield f"{member.name}: is linked to none of the other clusters; run `peerd {command}`"

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 import msgspec
 import pytest
 
+from peerd.model.mode import RunMode
 from peerd.model.older_versions import dial_cause
 from peerd.operate.check import links
 from peerd.transport import dial as dialling
@@ -153,6 +154,17 @@ async def test_a_peer_that_hangs_up_is_told_to_trust_our_root_only_if_it_does_no
 )
 def test_the_other_failures_of_a_gateway(step, reason, expected):
     assert expected in fix(east_with(data=[dial(DATA, step, reason)]), check=links.data)
+
+
+@pytest.mark.parametrize("cause", [dialling.Cause.UNKNOWN_ROOT, dialling.Cause.OUR_ROOT_UNKNOWN])
+def test_joined_clusters_get_a_missing_root_from_join(cause, monkeypatch):
+    east, west = east_with([dial(CONTROL, "tls", "refused", cause=cause)]), west_under_another_root()
+    modes = {"east": RunMode.ADDON, "west": RunMode.ADDON}
+    monkeypatch.setattr(type(east), "mode", property(lambda facts: modes[facts.context]))
+    assert fix(east, west) == "peerd join --contexts east,west"
+    assert fix(east).startswith("run `peerd join` for both clusters")
+    modes["west"] = RunMode.STANDALONE
+    assert "join" not in fix(east, west)
 
 
 def test_an_outdated_link_is_the_cause_only_for_the_outdated_address():

@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 
+from peerd.model.mode import RunMode
 from peerd.operate.connectivity import report
 from peerd.operate.connectivity.calls import Calls
 from peerd.operate.connectivity.plan import gaps, linked_directions
@@ -174,7 +175,14 @@ def test_another_segment_is_called_by_its_own_domain_and_shares_no_name():
     ("members", "words"),
     [
         ([member("hub", "a", "b"), member("a"), member("b")], []),
-        ([member("a", "b"), member("b"), member("c", "d")], ["c: is linked to none of the other clusters"]),
+        (
+            [member("a", "b"), member("b"), member("c", "d")],
+            ["c: is linked to none of the other clusters; run `peerd multicluster link`"],
+        ),
+        (
+            [member("a", "b"), member("b"), member("c", mode=RunMode.ADDON)],
+            ["c: is linked to none of the other clusters; run `peerd join`"],
+        ),
         ([member("a", "b"), member("b", "")], ["b: the link istio-system/peer has never answered"]),
         ([member("a", "b", ""), member("b")], []),
     ],
