@@ -80,7 +80,7 @@ def bars_importer(refusal: str) -> bool:
 
 def renewal_takes_hours(message: str) -> bool:
     """The reason `Renewing` of a link stands for new certificates, and also for new Pods of a gateway."""
-    return "is False: calls work from" in message
+    return re.search("(is False:|;) calls work from", message) is not None
 
 
 def service_details(federated: str, routed: str, reachable: str) -> ServiceDetails:

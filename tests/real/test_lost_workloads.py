@@ -29,7 +29,7 @@ def asker(mesh):
 
 @pytest.fixture(autouse=True)
 def _through_gateways(mesh):
-    if _link(mesh)["message"].startswith("Pod to Pod"):
+    if "Pod to Pod" in _link(mesh)["message"]:
         pytest.skip("these faults are behind gateways; `make test-ztunnel` cuts a flat network")
 
 

@@ -6,8 +6,12 @@ from pathlib import Path as FilePath
 import pytest
 
 from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.federation import ListedDomain, Trust
 from peerd.model.kube.gateway import Gateway, GatewayAddressField, GatewayClass, GatewayClassSpec, GatewaySpec
 from peerd.model.kube.meta import ObjectMeta
+from peerd.model.older_versions import renewal_takes_hours
+from peerd.model.trust_domains import Party, find_refusal
+from peerd.operate.link import problem_of
 from peerd.peering.core.session import PeerState
 from peerd.publish import gateway_conditions as gw
 from peerd.publish.conditions import PROBLEM, conditions_tree, shorten, true
@@ -161,3 +165,10 @@ def test_reasons_are_valid_in_the_api():
 
 def test_a_gateway_that_was_not_checked_yet_is_not_called_invalid():
     assert short(conditions(None)[gw.ACCEPTED]) == "Unknown, Pending"
+
+
+def test_the_link_command_sees_in_the_status_that_a_renewal_takes_hours():
+    east = Party("east", "a.example", Trust(listed=(ListedDomain("b.example", renewed_at=2e9),), signs=True))
+    refusal = find_refusal(east, Party("west", "b.example", Trust()))
+    written = conditions(PeerFacts(PeerState.LIVE, synced=True), PathFacts(Path.RENEWING, str(refusal)))
+    assert renewal_takes_hours(problem_of({"status": {"conditions": conditions_tree(written.values(), 0)}}))
