@@ -20,9 +20,10 @@ class Health(IntEnum):
 
     GOOD = 0  # it answers, or nothing is known against it
     RECOVERING = 1  # it answers again, but not for long enough
-    STALE = 2  # no probe judges it, and the peer's control plane is silent or its waypoint is down
-    FAILING = 3
-    NO_ADDRESS = 4
+    STALE = 2  # no probe judges it, and the peer's control plane is silent
+    PAST_WAYPOINT = 3  # its waypoint is down, and only ours has a grant to reach its Pods
+    FAILING = 4
+    NO_ADDRESS = 5
 
 
 class ProbedLink(Record, frozen=True):

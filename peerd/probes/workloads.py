@@ -297,4 +297,4 @@ def _attempts(group: Group) -> int:
 
 
 def _services_of(endpoint: Workload | None) -> list[str]:
-    return [] if endpoint is None else [import_key("", entry)[1] for entry in endpoint.services]
+    return [] if endpoint is None else [import_key("", entry.service)[1] for entry in endpoint.services]

@@ -22,7 +22,7 @@ from peerd.derive.names.global_names import Definition
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
 from peerd.model import keys
-from peerd.model.address import IPFamilies, Locality, ServicePorts, Workload, WorkloadStatus
+from peerd.model.address import IPFamilies, Locality, Workload, WorkloadStatus
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import (
@@ -278,7 +278,7 @@ class Imports:
     ) -> dict[tuple[str, str], Total]:
         """Count only endpoints with the present host. After a change of domain, old ones take no calls."""
         peer, name = named
-        key = import_key(peer, ServicePorts(name, ()))
+        key = import_key(peer, name)
         service = ctx.get(self._received, key)
         return {key: total} if service is not None and service.global_host == name.partition("/")[2] else {}
 
@@ -322,7 +322,7 @@ class Imports:
             return imported
         return msgspec.structs.replace(
             imported,
-            origin=shared(msgspec.structs.replace(origin, service_health=Health.STALE)),
+            origin=shared(msgspec.structs.replace(origin, service_health=Health.PAST_WAYPOINT)),
             service=msgspec.structs.replace(service, capacity=(Capacity(network, Locality(), 1),)),
         )
 
@@ -485,9 +485,9 @@ def _is_of_trust_domain(identity: str, trust_domain: str) -> bool:
         return False
 
 
-def import_key(peer: str, entry: ServicePorts) -> tuple[str, str]:
-    """Return the key of the import that an endpoint of *peer* names in *entry*."""
-    namespace, _, host = entry.service.partition("/")
+def import_key(peer: str, name: str) -> tuple[str, str]:
+    """Return the key of the import from *peer* behind *name*, which is `<namespace>/<host>`."""
+    namespace, _, host = name.partition("/")
     return peer, f"{namespace}/{host.partition('.')[0]}"
 
 

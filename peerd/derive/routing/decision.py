@@ -39,6 +39,7 @@ local endpoints, because these always have the weight 1.
 _REASON_OF_HEALTH = {
     Health.RECOVERING: Reason.RECOVERING,
     Health.STALE: Reason.STALE,
+    Health.PAST_WAYPOINT: Reason.PAST_WAYPOINT,
     Health.FAILING: Reason.UNREACHABLE,
 }
 _USUAL = Route()
@@ -333,8 +334,6 @@ def _fault_of(imported: Import) -> Reason | None:
     origin = imported.origin
     if not imported.is_direct and origin.gateway_health < origin.service_health == Health.FAILING:
         return Reason.WORKLOADS_UNREACHABLE
-    if imported.service.protection.only_by_grant and imported.health is Health.STALE:
-        return Reason.PAST_WAYPOINT
     return _REASON_OF_HEALTH.get(imported.health)
 
 

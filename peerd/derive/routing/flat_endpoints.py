@@ -149,7 +149,7 @@ class FlatEndpoints:
         return Candidate(workload, claimant)
 
     def _find(self, ctx: Context, peer: str, entry: ServicePorts) -> _FlatService | None:
-        service = ctx.get(self._services, import_key(peer, entry))
+        service = ctx.get(self._services, import_key(peer, entry.service))
         return service if service is not None and service.key == entry.service else None
 
     def _narrow(self, ctx: Context, whole: _FlatService, pod: str) -> list[_FlatService]:

@@ -9,11 +9,12 @@ from peerd.model.federation import Capacity, FederatedService, count_healthy
 from peerd.model.routing import WHOLE, Health, Reason
 
 # The ranks, from best to worst.
-BEST, _RECOVERING, DRAINED, _STALE, FAILING, _DRAINED_AND_FAILING = _RANKS = range(6)
+BEST, _RECOVERING, DRAINED, _DOUBTFUL, FAILING, _DRAINED_AND_FAILING = _RANKS = range(6)
 _RANK_OF_HEALTH = {
     Health.GOOD: BEST,
     Health.RECOVERING: _RECOVERING,
-    Health.STALE: _STALE,
+    Health.STALE: _DOUBTFUL,
+    Health.PAST_WAYPOINT: _DOUBTFUL,
     Health.FAILING: FAILING,
 }
 
