@@ -13,6 +13,8 @@ from tests.real.operators import ROLES
 from tests.real.with_istiod import shop
 
 STATUS_WITHIN = 30
+_RETURN_WITHIN = 60 + 15
+"""The guarantee "Calls return", and the time for 15 calls of the slowest stream."""
 _WATCHED_FOR = 6
 """Long enough for a call to fail."""
 _MOST_CALLS = 60
@@ -50,7 +52,7 @@ class Day:
             at_once(lambda caller: self._compare_status(caller, starts), self._team.callers)
         finally:
             at_once(ExitStack.close, stacks.values())
-        self._streams.at_rest(180)
+        self._await_usual_calls()
         at_once(self._await_usual_status, self._team.callers)
         self._judge_calls(min(fault.began for fault in faults))
         self._note_memory()
@@ -111,6 +113,14 @@ class Day:
                 is_returning = all(clusters <= answering for clusters in said)
                 if not (is_returning and self._comes_to_say(caller, {title: answering})):
                     self._report(f"{title}: Routed names {said}, but there were {seen[title]}")
+
+    def _await_usual_calls(self):
+        began = time.monotonic()
+        self._streams.at_rest(180)
+        seconds = time.monotonic() - began
+        print(f"  calls were as usual {seconds:.0f} s after the repair")
+        if seconds > _RETURN_WITHIN:
+            self._report(f"calls needed {seconds:.0f} s to return")
 
     def _await_usual_status(self, caller):
         plans = self._streams.plans.items()
