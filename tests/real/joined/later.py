@@ -44,8 +44,13 @@ def ca_of(cluster, folder):
 
 
 def refresh_volumes(cluster):
-    """A kubelet updates the volumes of a changed Pod at once, and of others within two minutes."""
-    cluster.kubectl("annotate", "pods", "--all", "--overwrite", f"test={time.time()}", namespace=SYSTEM)
+    """A kubelet updates the volumes of a changed Pod at once, and of others within two minutes.
+
+    A stopping Pod is left out, because kubectl fails if it vanishes meanwhile.
+    """
+    pods = (pod["metadata"] for pod in cluster.items("pods", namespace=SYSTEM))
+    names = [pod["name"] for pod in pods if "deletionTimestamp" not in pod]
+    cluster.kubectl("annotate", "pods", *names, "--overwrite", f"test={time.time()}", namespace=SYSTEM)
 
 
 def renew_ca(team, cluster):

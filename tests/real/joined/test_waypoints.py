@@ -97,9 +97,10 @@ def test_an_ingress_keeps_the_waypoint_when_its_service_becomes_global(team):
 
 @pytest.mark.parametrize("role", ["east", "north"])
 def test_our_deny_holds_when_our_global_waypoint_dies(team, role):
-    """The other waypoints have the same name, and no DENY."""
+    """The other waypoints have the same name, and no DENY. All become global under the calls."""
     cluster, (deny, _, service) = getattr(team, role), guarded("ours")
     plans = {role: Stream(cluster, [ordinary("ours")], {DENIED}, "/admin", rate=20)}
+    at_once(lambda one: one.kubectl("label", "service", WAYPOINT, "istio.io/global-"), team.clusters)
     with cluster.applied(deny), applied_in(team.clusters, service), streaming(plans) as streams:
         began = time.monotonic()
         at_once(lambda one: one.kubectl("label", "service", WAYPOINT, "istio.io/global=true"), team.clusters)
