@@ -11,7 +11,7 @@ import pytest
 
 from tests.real import faults, sample
 from tests.real.calls import calling
-from tests.real.clusters import NAMESPACE, SYSTEM, until
+from tests.real.clusters import NAMESPACE, SYSTEM, conditions, until
 from tests.real.pods import named
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, SCOPE, ordinary
@@ -117,7 +117,7 @@ def test_who_reaches_whom(pair):
     def rows(*, is_bridged):
         all_meshed = ("ambient", "guarded", "sidecar")
         by_hbone = all_meshed if is_bridged else all_meshed[:2]
-        row("ztunnel", *all_meshed[:2])  # istiod gives it no way to accept the bridge's identity
+        row("ztunnel", *by_hbone)
         row("ingress", *all_meshed)
         row("sidecar", *(all_meshed if is_bridged else ["sidecar"]), pod="legacy")
         east.kubectl("label", "service", *kinds, f"istio.io/use-waypoint={shop.WAYPOINT}")
@@ -173,8 +173,10 @@ def test_calls_move_when_the_last_pod_here_goes_and_returns(pair, name, labels, 
             assert calls.answered_by(answering)
             shop.expect_routed(east, name, {call.answer for call in calls})
     print(f"\n{caller.calls()}")
+    # A waypoint's 503 is an answer, but not that of a cluster.
+    lost = [call for call in caller.calls() if call.answer not in {east.context, west.context}]
     # Except in the first case, peerd may have to act before calls can move.
-    assert len(caller.calls().failed()) <= (0 if name == "plain" else 10)
+    assert len(lost) <= (0 if name == "plain" else 10)
 
 
 def test_a_users_workload_entry_stays_in_its_service(pair):
@@ -236,11 +238,12 @@ def test_weights_export_to_and_a_drain_move_the_calls_of_an_ordinary_name(pair):
         east.kubectl("annotate", "service", "moved", f"peering.peerd.io/weights={east.id}=10,{west.id}=90")
         until(lambda: 170 <= _answers(east, host, 200)[west.context] <= 190, "west gets 90 %", seconds=60)
         east.kubectl("annotate", "service", "moved", "peering.peerd.io/weights-")
-        for chosen, answering in (("none", both[:1]), (east.id, both)):
-            west.kubectl(
-                "annotate", "service", "moved", f"peering.peerd.io/export-to={chosen}", "--overwrite"
-            )
-            _until_routed(east, "moved", answering)
+        west.kubectl("annotate", "service", "moved", "peering.peerd.io/export-to=none")
+        _until_answered(east, host, both[:1])
+        shop.in_status(east, "moved", rf"(?m)is served by clusters {east.id} \(this cluster\)$")
+        assert shop.ROUTED not in conditions(east.get("service", "moved"))  # no peer has the name now
+        west.kubectl("annotate", "service", "moved", f"peering.peerd.io/export-to={east.id}", "--overwrite")
+        _until_routed(east, "moved", both)
         try:
             _peerd("drain", west.id, f"--context={west}")
             _until_routed(east, "moved", both[:1])

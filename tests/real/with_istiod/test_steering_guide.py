@@ -25,6 +25,13 @@ def test_a_route_moves_a_tenth_and_the_policy_holds(pair):
         east.applied(*files, shop.pod("reviews", "east", app)),
         west.applied(*files, shop.pod("reviews", "west", app | {"cluster": "west"})),
     ):
+        for cluster in pair:
+            shop.ready(cluster, "reviews")
+        if east.mode == "addon":  # equal waypoints would also spread the other nine tenths
+            shop.expect_routed(east, "reviews", [east.context, west.context])
+            east.kubectl("annotate", "service", "reviews", f"peering.peerd.io/failover={west.id}")
+            shop.expect_routed(east, "reviews", [east.context])
+            until(lambda: answers(50)["west"] <= 10, "the waypoint stops spreading", seconds=60)
         until(lambda: set(answers(50)) == {"east", "west"}, "both clusters answer")
         seen = answers(500)
         print(f"\n{dict(seen)}")
