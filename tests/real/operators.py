@@ -4,12 +4,13 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import time
 from pathlib import Path
 
 import yaml
 
-from tests.support.rigs.documented import commands, run_in_bash
+from tests.support.rigs.documented import ROOT, commands, run_in_bash
 
 ROLES = ("east", "west", "north")
 NAMES = ROLES[:2]
@@ -47,6 +48,11 @@ class Operator:
             "PATH": f"{folder}/venv/bin:{tools}:{os.environ['PATH']}",
             "KUBECONFIG": str(tools / "config"),
         }
+
+    def use_checkout(self):
+        """Run the peerd of these tests, also if their virtual environment belongs to another work tree."""
+        (self.folder / "venv").symlink_to(sys.prefix)
+        self._environment["PYTHONPATH"] = str(ROOT)
 
     def run(self, text, code=0):
         """Run shell commands until one fails. Return their output."""

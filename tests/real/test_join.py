@@ -1,6 +1,5 @@
 """`peerd join` and `peerd leave` in meshes from Istio's own charts, with the commands of the guides."""
 
-import sys
 import time
 from contextlib import ExitStack, contextmanager
 from types import SimpleNamespace
@@ -29,7 +28,7 @@ CHECK = "peerd multicluster check --contexts east,west"
 @pytest.fixture
 def operator(empty, tmp_path, request):
     operator = Operator(tmp_path / "folder", empty, getattr(request, "param", istio.HELMS[0]))
-    (operator.folder / "venv").symlink_to(sys.prefix)
+    operator.use_checkout()
     (operator.folder / "small.yaml").write_text(ONE_REPLICA)
     return operator
 
