@@ -2,7 +2,7 @@
 
 from peerd.model.address import Service, Workload
 from peerd.model.resource import ADDRESS
-from tests.simulation.checks import Checks
+from tests.simulation.checks import Checks, watch_calls
 from tests.simulation.guarantees import ISOLATION, NO_PHANTOM_DELETE, NOTHING_TWICE, POLICIES_FIRST, RESTART
 
 _LOCAL_BOUND = 2.0  # seconds within which a ztunnel must get a local change, even if peers fail
@@ -12,6 +12,15 @@ class ClientChecks(Checks):
     def __init__(self, *run):
         super().__init__(*run)
         self._expected = []  # (time, cluster, Pod, whether the Pod is present)
+        self._published = {}  # by replica and address name: when its last change was published
+
+    def watch(self, replica, peerd, _guard):
+        def publishing(_revision, window, *_):
+            if replica.peerd is peerd:  # what a peerd loads before it is ready is no change
+                for change in window.published:
+                    self._published[replica.name, change.name] = replica.loop.time()
+
+        watch_calls(peerd.store.collection(ADDRESS), "publish", publishing)
 
     # -- responses ---------------------------------------------------------------------------------------
 
@@ -21,6 +30,7 @@ class ClientChecks(Checks):
         held = client.versions(ADDRESS)
         if client.connected_since < 0 and held and not client.on_demand:
             again = [each.name for each in response.resources if held.get(each.name) == each.version]
+            again = [name for name in again if not self._changed_during_resume(client, name)]
             self.check(NOTHING_TWICE, not again, f"{client.name} got known versions after a resume: {again}")
         if not self.armed:
             return
@@ -70,6 +80,10 @@ class ClientChecks(Checks):
         self.check(RESTART, fine, f"{client.name} got an update of {name}, which did not change")
 
     # -- what is not promised ----------------------------------------------------------------------------
+
+    def _changed_during_resume(self, client, name):
+        """Whether *name* changed after the client connected. peerd compares a client's versions only once."""
+        return self._published.get((client.at, name), -1.0) >= client.opened_at
 
     def _lagged(self, client):
         """Whether the client's peerd crashed before saving its last imports (decision D22)."""

@@ -39,7 +39,7 @@ class Validators:
 
     def watch(self, replica, peerd, guard):
         """Watch a new peerd without changing its behaviour. *guard* runs each check."""
-        for checks in (self.peers, self.events, self.work, self.disks):
+        for checks in (self.peers, self.clients, self.events, self.work, self.disks):
             checks.watch(replica, peerd, guard)
 
     def ended(self, replica):

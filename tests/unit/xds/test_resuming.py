@@ -77,6 +77,18 @@ def test_changes_during_a_comparison_of_versions_are_not_lost():
     assert response.removed == ("n1",)
 
 
+def test_only_a_resource_that_changes_after_the_comparison_is_sent_again():
+    held = {name: resource(name, b"1").version for name in ("same", "back")}
+    driver = Driver(ztunnel_store(), held={ADDRESS: held})
+    driver.publish(put("same", b"1"))
+    driver.open()
+    list(driver.server.compare())
+    driver.publish(put("back", b"1"))
+    _policies, response = driver.settle()
+    assert list(names(response)) == ["back"]
+    assert not response.removed
+
+
 _BODIES = st.dictionaries(st.sampled_from("abcdef"), st.sampled_from("12"))
 _CHANGES = st.lists(st.tuples(st.sampled_from("abcdef"), st.sampled_from(["", "1", "2", None])), max_size=4)
 
