@@ -141,6 +141,7 @@ class FederatedName(Record, frozen=True):
     bridge: Bridge | None = None
     mode: RunMode = RunMode.STANDALONE
     is_local: bool = False  # the host is the Service's ordinary name
+    ordinary_host: str = ""  # set while that name is shared too, but no peer exports the service
     # Clusters that export the service, but have no usable endpoint:
     idle_here: bool = False
     idle: tuple[str, ...] = ()  # other clusters, sorted; at most STATUS_NAMES of them
@@ -153,6 +154,7 @@ class FederatedName(Record, frozen=True):
     effect: Effect = Effect.NONE
     steered_by: str = ""  # the cluster whose annotations decide where calls go
     diverted_by: str = ""  # the routes, if our waypoint sends all requests to other services
+    idle_backends: bool = False  # none of these services has a ready endpoint
 
 
 class ServingCluster(Record, frozen=True, order=True):

@@ -152,11 +152,15 @@ def _others(diagnostics: Iterable[Diagnostic]) -> tuple[Condition, ...]:
     return problem(each for each in diagnostics if condition_of(each) == PROBLEM)
 
 
+def _hosts(names: Iterable[FederatedName]) -> tuple[str, ...]:
+    return tuple(sorted({host for name in names for host in (name.host, name.ordinary_host) if host}))
+
+
 def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
     name = _main(names) or names[0]
     details = ServiceDetails(
         cluster=cluster,
-        hosts=tuple(sorted({each.host for each in names})),
+        hosts=_hosts(names),
         exporters=max((each.clusters for each in names), key=len),
         routed_host=name.host if name.mode.has_mirrors else "",
         called=name.called,
@@ -191,7 +195,7 @@ def _federated(
 ) -> Condition:
     """A closed name is left out while another one is open. A problem of its own reports it."""
     shown = [name for name in names if _routed_reason(name) != CLOSED] or names
-    hosts = ", ".join(sorted({name.host for name in shown}))
+    hosts = ", ".join(_hosts(shown))
     most = max(shown, key=lambda name: (name.others, name.own))
     served = _served_by(hosts, most, cluster, stale)
     if not any(name.own for name in names):
@@ -221,7 +225,7 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
             ROUTED, reason, "; ".join([f"calls to {name.host} have no path that works", *causes, *rest])
         )
     if name.diverted_by and reason != CLOSED:
-        return true(ROUTED, "AsUsual", f"calls to {name.host} go to the backends of {name.diverted_by}")
+        return _diverted(name)
     if failing := sorted(other.host for other in names if other.effect is Effect.FAILING):
         causes.append(f"calls to {some(failing)} have no path that works")
     if reason == CLOSED:
@@ -229,6 +233,13 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     if not called:
         return false(ROUTED, reason, f"no cluster has a ready endpoint for {name.host}")
     return true(ROUTED, reason, "; ".join([f"calls to {name.host} go to {called}", *causes]))
+
+
+def _diverted(name: FederatedName) -> Condition:
+    if name.idle_backends:
+        text = f"no backend of {name.diverted_by} has a ready endpoint for {name.host}"
+        return false(ROUTED, "NoEndpoints", text)
+    return true(ROUTED, "AsUsual", f"calls to {name.host} go to the backends of {name.diverted_by}")
 
 
 def _routed_reason(name: FederatedName) -> str:

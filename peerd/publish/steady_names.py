@@ -59,7 +59,9 @@ class SteadyNames:
 
 def _lacks(name: FederatedName) -> set[object]:
     ours = [_OURS] if name.is_local and name.others and not name.here else []
-    return {*name.obstacles, *ours, *(each.cluster for each in name.unusual if each.route.reason.is_of_pods)}
+    backends = [name.diverted_by] if name.idle_backends else []
+    clusters = (to.cluster for to in name.unusual if to.route.reason.is_of_pods)
+    return {*name.obstacles, *ours, *backends, *clusters}
 
 
 def _rest(name: FederatedName) -> object:

@@ -112,7 +112,7 @@ class AddonLimits:
             )
         problems = keyed(self._of_labels(ctx, scoped))
         if scoped.reach.takeover:
-            problems |= keyed(self._of_ordinary_name(ctx, scoped.info))
+            problems |= keyed(self._of_ordinary_name(ctx, scoped.info)) | self._of_routes(ctx, scoped.info)
             if self._scope.is_global(ctx, scoped.info):
                 return problems
         if name is None or not self._has_global_names:
@@ -145,11 +145,16 @@ class AddonLimits:
             yield AddonProblem.DistributionIgnored(info.where, DISTRIBUTION.field, host, distribution)
         if not info.service.addresses and not all(self._are_near(ctx, info, info.key)):
             yield NameProblem.TakeoverHeadless(info.where, TAKEOVER.field, host, "network")
+
+    def _of_routes(self, ctx: Context, info: ServiceInfo) -> dict[str, Diagnostic]:
+        host, problems = info.service.hostname, dict[str, Diagnostic]()
         own = self._names.traffic.of(ctx, info, host)
         for route in dict.fromkeys((*own, *ctx.find(self._names.traffic.to_subsets, host))):
             for backend in route.backends:
                 if (route in own or backend.host == host) and (kind := self._of_backend(ctx, backend)):
-                    yield kind(info.where, ATTACHED_FIELD, str(route), str(backend))
+                    problem = kind(info.where, ATTACHED_FIELD, str(route), str(backend))
+                    problems |= keyed([problem], f"{route} {backend}")
+        return problems
 
     def _is_ignored(self, ctx: Context, info: ServiceInfo, distribution: str) -> bool:
         """Return whether mirrors cannot stand in for a distribution that istiod does not know.

@@ -5,6 +5,8 @@ from peerd.derive.exports.obstacles import Obstacles
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition
+from peerd.derive.names.istiod_scope import IstiodScope
+from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.problems import some_of
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.istiod_routes import IstiodRoutes
@@ -29,12 +31,16 @@ class NameStatus:
         self._routing = calls.routing
         self._mode = given.settings.mode
         self._hostnames = given.hostnames.table
+        self._by_host = given.hostnames.by_host
+        self._definitions = given.global_services.definitions
+        self._scoped = given.global_services.scoped
+        self._scope = IstiodScope(given)
         self._traffic = given.global_services.traffic
         self._unusual = calls.unusual.by_name if istiod is None else istiod.by_name
         self._obstacles = obstacles.table
         self.table = engine.derive(
             "status of names",
-            given.global_services.definitions,
+            self._definitions,
             self._status,
             joined=(self._unusual, calls.routing.plans, self._hostnames),
         )
@@ -46,7 +52,8 @@ class NameStatus:
         own = any(not each.peer and each.source == SERVICE for each in definitions)
         clusters = sorted({each.cluster for each in definitions if each.peer})
         routes, plan = ctx.same(self._unusual) or (), ctx.same(self._routing.plans)
-        is_serving = self._routing.own(ctx, service, key) is Reason.SERVING
+        state = self._routing.own(ctx, service, key)
+        is_serving = state is Reason.SERVING
         is_passed_over = any(not each.peer and not each.route.is_called for each in routes)
         left_out = {each.cluster for each in routes if each.peer and not each.route.is_called}
         called = [cluster for cluster in clusters if cluster not in left_out]
@@ -58,6 +65,9 @@ class NameStatus:
             (each for each in routes if each.route.reason is not Reason.SERVING or each.route.part),
             key=lambda each: (each.route.effect is Effect.NONE, not each.route.part, each.cluster),
         )
+        diverted_by, backends = self._diversion(ctx, first.host)
+        # While our waypoint is down, those of peers run their own routes.
+        uses_backends = bool(clusters and backends) and state is not Reason.WAYPOINT_DOWN
         return FederatedName(
             service=service,
             host=first.host,
@@ -68,6 +78,7 @@ class NameStatus:
             bridge=ctx.get(self._bridges, service) if own else None,
             mode=self._mode,
             is_local=first.host == self._local_host(first.name, first.namespace),
+            ordinary_host="" if clusters else self._ordinary_host(ctx, service),
             idle_here=own and not is_serving,
             idle=tuple(idle[: STATUS_NAMES.value]),
             more_idle=max(0, len(idle) - STATUS_NAMES.value),
@@ -77,14 +88,33 @@ class NameStatus:
             unusual=tuple(unusual[: STATUS_NAMES.value]),
             effect=effect_of(routes),
             steered_by="" if plan is None else plan.author,
-            diverted_by=self._diverted_by(ctx, first.host),
+            diverted_by=diverted_by,
+            idle_backends=uses_backends and all(self._is_idle(ctx, host) for host in backends),
         )
 
-    def _diverted_by(self, ctx: Context, host: str) -> str:
-        """Name the routes of a Service, if its waypoint sends no request to the Service's own endpoints."""
+    def _ordinary_host(self, ctx: Context, service: str) -> str:
+        """Return the ordinary name if istiod shares it. Without a peer, it may have no status of its own."""
+        scoped = ctx.get(self._scoped, service) if self._mode.has_mirrors and not is_narrow(service) else None
+        if scoped is None or not scoped.reach.takeover or not self._scope.is_global(ctx, scoped.info):
+            return ""
+        return scoped.info.service.hostname
+
+    def _diversion(self, ctx: Context, host: str) -> tuple[str, list[str]]:
+        """Name a Service's routes and their backends, if its waypoint sends all requests elsewhere."""
         info = ctx.same(self._hostnames)
         if not self._mode.has_mirrors or info is None or not info.service.has_waypoint:
-            return ""
+            return "", []
         routes = [route for route in self._traffic.of(ctx, info, host) if route.rules]
         backends = {to.host for route in routes for to in route.backends if to.weight}
-        return some_of(map(str, routes)) if backends and host not in backends else ""
+        return (
+            (some_of(map(str, routes)), sorted(backends)) if backends and host not in backends else ("", [])
+        )
+
+    def _is_idle(self, ctx: Context, host: str) -> bool:
+        """Return whether *host* is a Service without a ready endpoint, here and in all peers."""
+        for info in ctx.find(self._by_host, host):
+            routes = ctx.get(self._unusual, info.key) or ()
+            idle = {to.peer for to in routes if to.route.reason is Reason.NO_ENDPOINTS}
+            if any(found.peer and found.peer not in idle for found in ctx.find(self._definitions, info.key)):
+                return False
+        return self._routing.is_idle(ctx, host)

@@ -11,12 +11,12 @@ from peerd.model.changes import IstiodChange, UptakeChange
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode
 from peerd.model.routing import Affected, Probed, ProbedAddress
-from peerd.publish.service_conditions import ROUTED, service_conditions
+from peerd.publish.service_conditions import DETAILS, FEDERATED, ROUTED, service_conditions
 from peerd.publish.steady_names import SteadyNames
 from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import UNSAFE
 from tests.support.rigs.addon import BY_RULE, GUARDED, ORDINARY, TWIN, mesh_of, ours, twin, with_sidecars
-from tests.support.rigs.clusters import namespace, put
+from tests.support.rigs.clusters import namespace, put, service
 from tests.support.rigs.routing import FAILING, GOOD, HOST, SERVICE, change, notes, pods, reviews, scale
 from tests.unit.derive.builders import GLOBAL
 
@@ -127,6 +127,53 @@ def test_a_route_to_a_local_backend_is_reported_while_its_pods_are_ready():
     mesh.east.apply([twin(BY_RULE)])
     change(mesh, "west", twin(BY_RULE))
     assert "BackendStaysHere" not in mesh.east.codes(SERVICE)
+
+
+def diverted(*objects, **weights):
+    route = attached.route(attached.to(**weights))
+    return mesh_of(ours(GUARDED), *objects, *changes(*attached.waypoint(), route))
+
+
+def test_routed_is_false_while_no_backend_of_the_route_has_an_endpoint():
+    mesh = diverted(twin(BY_RULE), service("v2"), *pods("east"), twin=90, v2=10)
+    assert status(mesh).status == "True"
+    scale(mesh, "east", 0)
+    assert (status(mesh).status, status(mesh).reason) == ("False", "NoEndpoints")
+    assert "HTTPRoute shop/rule" in status(mesh).message
+    change(mesh, "west", twin(BY_RULE))
+    assert status(mesh).status == "True"
+    scale(mesh, "west", 0)
+    assert status(mesh).status == "False"
+
+
+def test_a_backend_outside_the_cluster_does_not_count_as_dead():
+    outside = service("v1", type="ExternalName", externalName="example.com")
+    assert status(diverted(outside, v1=1)).status == "True"
+
+
+def test_a_short_gap_in_the_backends_is_not_shown():
+    mesh, steady = diverted(twin(), service("v1"), *pods("east"), twin=1), SteadyNames()
+    steady.put("name", before := mesh.east.federation[f"shop/{ORDINARY}"])
+    mesh.east.apply(changes(attached.route(attached.to(v1=1))))
+    steady.update("name", mesh.east.federation[f"shop/{ORDINARY}"], now=0)
+    assert steady.shown["name"] == before
+    assert [name.idle_backends for name in steady.release(now=60)] == [True]
+
+
+def test_every_dead_backend_of_a_route_is_reported():
+    mesh = diverted(service("v1"), service("v2"), v1=90, v2=10)
+    dead = [found.message for found in mesh.east.diagnostics.values() if found.code == "RouteHasNoEndpoint"]
+    assert sorted(re.findall(r"(v\d)\.shop", " ".join(dead))) == ["v1", "v2"]
+
+
+@pytest.mark.parametrize(("labels", "hosts"), [(BY_RULE, [HOST, ORDINARY]), (GLOBAL, [HOST])])
+def test_the_status_lists_the_same_names_with_and_without_peers(labels, hosts):
+    mesh = mesh_of(ours(labels), *pods("east"))
+    for peer in mesh.peers:
+        change(mesh, peer, ours({}))
+        assert status(mesh, FEDERATED).message.startswith(f"{', '.join(hosts)} is served by")
+        assert msgspec.json.decode(status(mesh, DETAILS).message)["hosts"] == hosts
+    assert status(mesh, FEDERATED).reason == "OnlyHere"
 
 
 @pytest.mark.parametrize(
