@@ -3,7 +3,7 @@
 import json
 import time
 
-from tests.real.clusters import GATEWAYS, NAMESPACE, SYSTEM, at_once, until
+from tests.real.clusters import GATEWAYS, SYSTEM, at_once, until
 from tests.real.joined.streams import NAMES
 from tests.real.joined.team import generated
 from tests.real.with_istiod import shop
@@ -44,8 +44,8 @@ def create(team):
 
 
 def remove(team):
-    path = f"/api/v1/namespaces/{NAMESPACE}/services?labelSelector=many"
-    at_once(lambda cluster: cluster.kubectl("delete", f"--raw={path}"), team.clusters)
+    # One request for the whole collection can exceed the API server's limit of a minute.
+    at_once(lambda cluster: cluster.kubectl("delete", "services", "-l=many", "--wait=false"), team.clusters)
     team.east.kubectl("delete", "httproute", "many")
     until(lambda: all(len(generated(one)) < 100 for one in team.clusters), "peerd has tidied up", 600, 10)
     _limit_imports(team, "-")
