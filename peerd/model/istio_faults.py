@@ -70,8 +70,9 @@ FAULTS = (
     ),
     Fault(
         (1, 31),
-        "a new istiod can serve before it has read the mirrors, and then lacks the peers for a moment",
-        "do not restart istiod and peerd together",
+        "a new istiod can serve before it has read the mirrors, and calls to peers then fail for seconds",
+        "do not restart istiod and peerd together; with hundreds of global Services, give istiod more time"
+        " (docs/platform/sizing.md)",
         _ADDON,
     ),
 )

@@ -59,6 +59,15 @@ def test_the_plan_names_a_risk_only_where_it_exists(meshes, changes, more, text)
     assert text in meshes.run(f"{JOIN} --dry-run").output
 
 
+def test_a_restart_of_istiod_risks_calls_only_once_it_has_peers(meshes):
+    apart(meshes, "east", "west", "north")
+    risk = "those to other clusters can fail"
+    assert risk not in succeed(meshes, ALL)
+    output = succeed(meshes, "leave --lost north --peers east,west --dry-run")
+    assert risk in output
+    assert "none fails; proxies" not in output
+
+
 def ago(hours):
     return f"{datetime.now(UTC) - timedelta(hours=hours):%Y-%m-%dT%H:%M:%SZ}"
 
