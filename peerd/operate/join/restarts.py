@@ -80,7 +80,7 @@ async def effect_of_istiod(site: Site, flags: Flags) -> str:
                 f"those to WorkloadEntries on other networks, such as {key_of(far[0])}, FAIL, unless the"
                 " Service is global"
             )
-    if site.peerd or site.remote_secrets:  # every release stops waiting for a slow remote cluster
+    if site.peerd or site.remote_secrets:  # a new istiod may be ready before it has read its peers
         harms.append(
             "with hundreds of global Services, those to other clusters can fail for some seconds"
             " (docs/platform/sizing.md)"

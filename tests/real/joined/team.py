@@ -1,7 +1,6 @@
 """A team with three clusters that run Istio, and what it does with them."""
 
 import json
-import sys
 from pathlib import Path
 
 from tests.real import istio, sample
@@ -32,7 +31,7 @@ class Team:
         self.east, self.west, self.north = self.clusters = clusters
         self.callers = self.east, self.north
         self.operator = Operator(folder, clusters, istio.HELMS[0])
-        (folder / "venv").symlink_to(sys.prefix)
+        self.operator.use_checkout()
         (folder / "small.yaml").write_text(json.dumps(_VALUES))
 
     def prepare(self):

@@ -14,7 +14,7 @@ from tests.real.with_istiod import shop
 
 STATUS_WITHIN = 30
 _RETURN_WITHIN = 60 + 15
-"""The guarantee "Calls return", and the time for 15 calls of the slowest stream."""
+"""Calls must return within 60 s. The slowest stream needs 15 s more to show that."""
 _WATCHED_FOR = 6
 """Long enough for a call to fail."""
 _MOST_CALLS = 60
