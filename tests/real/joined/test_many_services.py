@@ -1,4 +1,4 @@
-"""500 global Services appear, and their calls leave a peer that is cut off."""
+"""500 global Services appear, and their calls move between peers."""
 
 import statistics
 import time
@@ -8,7 +8,7 @@ from contextlib import nullcontext
 import pytest
 
 from tests.real import faults, sample
-from tests.real.clusters import at_once, until
+from tests.real.clusters import NAMESPACE, at_once, until
 from tests.real.joined import many as services
 from tests.real.joined.many import (
     AT_THE_DOOR,
@@ -67,13 +67,45 @@ def names(many, request):
     return list(NAMES)
 
 
+def _calls_to_all(team, names):
+    east, *peers = team.clusters
+    at_the_door = in_all_ways(east, AT_THE_DOOR, peers, names)
+    return in_all_ways(east, SERVICES, peers, names) | {
+        title: plan for title, plan in at_the_door.items() if plan.door
+    }
+
+
+def test_no_call_fails_when_all_move_to_another_peer(team, names):
+    """Each name loses all its endpoints in one mirror, and gets new ones in the other."""
+    east, west, north = team.clusters
+
+    def steer(change):
+        east.kubectl("annotate", "--overwrite", "namespace", NAMESPACE, f"peering.peerd.io/failover{change}")
+
+    def move_to(peer):
+        def has_all():
+            latest = streams.calls(time.monotonic() - 10).values()
+            return all(calls.answering() == {peer.context} for calls in latest)
+
+        began = time.monotonic()
+        steer(f"={peer.id}")
+        until(has_all, f"only {peer} answers", 400, pause=2)
+        seconds = time.monotonic() - 10 - began
+        print(f"\n{peer} had all calls after {seconds:.0f} s; wrong: {listed(streams.wrong(began))}")
+
+    with streaming(_calls_to_all(team, names)) as streams, streams.step("the order of fail-over changes"):
+        try:
+            for peer in (west, north, west):
+                move_to(peer)
+        finally:
+            steer("-")
+
+
 @pytest.mark.parametrize("has_api", [True, False], ids=["with-api", "api-away"])
 def test_calls_leave_a_peer_that_is_cut_off(team, names, has_api):
     """The median of three faults counts. The peers take turns, because a repeated fault heals slowly."""
     east, west, north = team.clusters
-    plans = in_all_ways(east, SERVICES, [west, north], names, rate=5)
-    at_the_door = in_all_ways(east, AT_THE_DOOR, [west, north], names, rate=5)
-    plans |= {title: plan for title, plan in at_the_door.items() if plan.door}
+    plans = _calls_to_all(team, names)
     readers = [*east.pods(east.peerd()), *east.pods(istiod(east))]
     first, second = (west, north) if has_api else (north, west)
     last = defaultdict(list)
