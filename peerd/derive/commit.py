@@ -21,7 +21,7 @@ from peerd.model.gateway_config import (
 )
 from peerd.model.generated import Generated
 from peerd.model.hop import HopCallers, HopRelay, HopRoute, HopTarget
-from peerd.model.mirror import Mirror, Mirrored, MirrorKey
+from peerd.model.mirror import Mirror, Mirrored, MirrorKey, MirrorUse
 from peerd.model.record import Record
 from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService
 from peerd.model.trust_domains import Refusal
@@ -98,6 +98,8 @@ class Commit(Record, frozen=True):
     # By the link's key.
     mirrors: tuple[tuple[str, Mirror | None], ...] = ()
     mirrored: tuple[tuple[MirrorKey, Mirrored | None], ...] = ()
+    # By the key of the mirrored Service.
+    mirror_uses: tuple[tuple[MirrorKey, MirrorUse | None], ...] = ()
 
     # -- for our east-west gateways ----------------------------------------------------------------------
 

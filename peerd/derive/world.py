@@ -305,6 +305,7 @@ class World:
         mirrors = generation.for_addon()
         self._commit_as("mirrors", mirrors.networks.mirrors)
         self._commit_as("mirrored", *mirrors.tables)
+        self._commit_as("mirror_uses", mirrors.uses)
         istiod = IstiodRoutes(engine, given, calls, mirrors.shares, past)
         self._commit_objects(given, generation, NameStatus(engine, given, calls, obstacles, istiod))
         self._commit_as("hop_routes", IstiodHopRoutes(engine, given, calls, mirrors.shares, past).table)

@@ -14,6 +14,7 @@ from peerd.mirror.api import MirrorApi
 from peerd.mirror.keeper import Keeper
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.kubeconfigs import WAKE, mirror_name
+from peerd.mirror.overlap import Overlap
 from peerd.mirror.readers import Readers
 from peerd.mirror.secret import LINKS, RETRIED, TAKEN, TO_RESTART, MirrorSecret, Report
 from peerd.mirror.store import MirrorStore
@@ -59,6 +60,8 @@ class Mirrors:
         self._emit = emit
         self._told: dict[str, bool] | None = None
         self._store = MirrorStore()
+        self._overlap = Overlap()
+        self._storing = asyncio.Lock()
         self.readers = Readers(replica, config.system_namespace)
         self._keeper = Keeper(self.readers, clock)
         self.secret = MirrorSecret(server, mirror_secret(config.revision), self._secret_changed)
@@ -71,7 +74,9 @@ class Mirrors:
         self._is_leaving = False
 
     async def committed(self, commit: Commit) -> None:
-        await self._store.apply(commit.mirrored)
+        async with self._storing:
+            self._overlap.follow(commit.mirror_uses, now := self._clock.monotonic())
+            await self._store.apply(self._overlap.due(commit.mirrored, now))
         for link, mirror in commit.mirrors:
             if mirror is None:
                 self._mirrors.pop(link, None)
@@ -92,6 +97,7 @@ class Mirrors:
         self._tell_derivation()
         write: asyncio.Task[None] | None = None
         async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._end_overlaps())
             while not self._is_leaving:
                 if self._config.mirror_addr and self.secret.is_listed and (write is None or write.done()):
                     write = tasks.create_task(self._keep_secret())  # it looks first, and may then wait long
@@ -151,6 +157,12 @@ class Mirrors:
             error=self.secret.error,
             mirrors=tuple(mirrors),
         )
+
+    async def _end_overlaps(self) -> None:
+        while not self._is_leaving:
+            async with self._storing:
+                await self._store.apply(self._overlap.due((), self._clock.monotonic()))
+            await asyncio.sleep(_TICK)
 
     def _why_untaken(self, name: str) -> str:
         if not self._config.mirror_addr:

@@ -23,6 +23,13 @@ class Mirror(Record, frozen=True):
     is_avoided: bool = False
 
 
+class MirrorUse(Record, frozen=True):
+    """A peer that gets the calls of a name without Pods of ours, or that could get them."""
+
+    terms: tuple[object, ...]  # who may call its Pods, and how; only compared
+    is_called: bool
+
+
 class MirrorConfig(Record, frozen=True):
     """The mesh configuration. Without it, sidecars would expect the Pods' identities in `cluster.local`."""
 

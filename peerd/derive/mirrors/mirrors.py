@@ -26,6 +26,7 @@ from peerd.model.mirror import (
     MirrorNamespace,
     MirrorNode,
     MirrorPod,
+    MirrorUse,
     node_name,
 )
 
@@ -69,13 +70,13 @@ class MirrorContents:
             engine.derive_many("nodes of mirrors", places, _node),
             *objects,
         ]
+        self.uses = engine.derive_many("uses of mirrors", portions.table, _use)
         by_name = engine.index("portions by name", portions.table, lambda key, _portion: (key[0],))
         self.shares = engine.derive("shares in mirrors", by_name, self._shares)
         self.diagnostics = (networks.diagnostics, *portions.diagnostics)
 
     def _objects(self, ctx: Context, _key: tuple[str, str], portion: Portion) -> _Objects:
-        target, service = portion.target, portion.target.service
-        key = portion.cluster, "services", target.namespace, target.name
+        key, service = _service_key(portion), portion.target.service
         if not portion.is_direct:
             return {key: service, **FarPods(portion.shown, self._mesh.of(ctx).network).objects}
         ports = tuple(replace(port, target=port_name(port.number)) for port in service.ports)
@@ -117,6 +118,17 @@ class MirrorContents:
             portions = ()
         shares = ((self._settings.cluster_id, ours), *((p.cluster, p.served_weight) for p in portions))
         return tuple((cluster, weight) for cluster, weight in shares if weight)
+
+
+def _service_key(portion: Portion) -> MirrorKey:
+    return portion.cluster, "services", portion.target.namespace, portion.target.name
+
+
+def _use(_ctx: Context, _key: tuple[str, str], portion: Portion) -> dict[MirrorKey, MirrorUse]:
+    if not portion.may_overlap:
+        return {}
+    terms = portion.target, portion.identities, portion.ports, portion.bridged, portion.for_envoys
+    return {_service_key(portion): MirrorUse(terms, is_called=portion.weight > 0)}
 
 
 def _locality_of(key: MirrorKey, record: Mirrored) -> Iterable[tuple[tuple[str, Locality], int]]:

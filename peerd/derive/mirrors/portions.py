@@ -21,8 +21,10 @@ from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.record import Record, shared
+from peerd.model.routing import Reason
 
 _BEFORE_STANDBYS = 1000  # the weight in Envoys of the peers that get calls, while a standby has the weight 1
+_STILL_WORKS = Reason.DRAINED, Reason.RECOVERING, Reason.STANDBY, Reason.NO_WEIGHT
 
 
 class Portion(Record, frozen=True):
@@ -44,6 +46,7 @@ class Portion(Record, frozen=True):
     sidecar_weight: int = 0
     keeps_locality: bool = True  # an Envoy would prefer a near locality to a heavy one
     is_steady: bool = False  # as in HopName
+    may_overlap: bool = False  # we have no Pod, and the peer could take calls (peerd/mirror/overlap.py)
 
     @property
     def shown(self) -> "Portion":
@@ -78,6 +81,7 @@ class Portions:
         self._names = given.global_services
         self._hostnames = given.hostnames.table
         self._exports = calls.exports
+        self._routing = calls.routing
         self._plans = calls.routing.plans
         self._farther = calls.nearness.farther
         self._hop = calls.hop_names.table
@@ -96,10 +100,9 @@ class Portions:
         for workload in ctx.same(self._workloads) or ():
             members.setdefault(workload.cluster_id, []).append(workload)
         hop = ctx.same(self._hop)
+        imports = [imported for imported in self._names.imports_of(ctx, key) if _can_use(target, imported)]
         portions = [
-            _with_hop(_portion(target, imported, members.get(imported.origin.cluster, ())), hop)
-            for imported in self._names.imports_of(ctx, key)
-            if _can_use(target, imported)
+            _with_hop(_portion(target, to, members.get(to.origin.cluster, ())), hop) for to in imports
         ]
         ours, plan = self._exports.count_endpoints(ctx, key), ctx.same(self._plans)
         if target.is_detour:
@@ -122,9 +125,16 @@ class Portions:
                 envoy_weight=weights.get(portion.cluster, 0) * factor or int(portion.link in standbys),
                 sidecar_weight=sidecars.get(portion.cluster, 0),
                 keeps_locality=portion.keeps_locality and not (plan and (standbys or plan.weighted)),
+                may_overlap=not ours and self._could_take_calls(ctx, key, imported, portion),
             )
-            for portion in portions
+            for imported, portion in zip(imports, portions, strict=True)
         }
+
+    def _could_take_calls(self, ctx: Context, key: str, imported: Import, portion: Portion) -> bool:
+        if portion.workloads:
+            return True
+        route = self._routing.route(ctx, imported, key)
+        return not route.share and route.reason in _STILL_WORKS
 
     def _detects_outliers(self, ctx: Context) -> bool:
         info = ctx.same(self._hostnames)
