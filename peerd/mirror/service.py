@@ -74,9 +74,7 @@ class Mirrors:
         self._is_leaving = False
 
     async def committed(self, commit: Commit) -> None:
-        async with self._storing:
-            self._overlap.follow(commit.mirror_uses, now := self._clock.monotonic())
-            await self._store.apply(self._overlap.due(commit.mirrored, now))
+        await self._show(commit)
         for link, mirror in commit.mirrors:
             if mirror is None:
                 self._mirrors.pop(link, None)
@@ -158,10 +156,14 @@ class Mirrors:
             mirrors=tuple(mirrors),
         )
 
+    async def _show(self, commit: Commit) -> None:
+        async with self._storing:
+            due = await self._overlap.due(commit.mirror_uses, commit.mirrored, self._clock.monotonic())
+            await self._store.apply(due)
+
     async def _end_overlaps(self) -> None:
         while not self._is_leaving:
-            async with self._storing:
-                await self._store.apply(self._overlap.due((), self._clock.monotonic()))
+            await self._show(Commit(revision=0))
             await asyncio.sleep(_TICK)
 
     def _why_untaken(self, name: str) -> str:

@@ -1,5 +1,7 @@
 """A mirror shows istiod one peer as a small Kubernetes cluster (docs/internals/mirrors.md)."""
 
+from collections.abc import Hashable
+
 from peerd.model.address import AppProtocol, Locality
 from peerd.model.record import Record
 
@@ -26,8 +28,13 @@ class Mirror(Record, frozen=True):
 class MirrorUse(Record, frozen=True):
     """A peer that gets the calls of a name without Pods of ours, or that could get them."""
 
-    terms: tuple[object, ...]  # who may call its Pods, and how; only compared
     is_called: bool
+    terms: tuple[Hashable, ...]  # who may call it, and with which identities and ports
+    direct_pods: int  # its ready Pods, if callers dial their addresses
+
+    def covers(self, earlier: "MirrorUse") -> bool:
+        """Return whether the endpoints of an *earlier* use are still right."""
+        return self.direct_pods >= earlier.direct_pods and set(self.terms).issuperset(earlier.terms)
 
 
 class MirrorConfig(Record, frozen=True):

@@ -51,6 +51,7 @@ class MirrorContents:
         self._settings = given.settings
         self._mesh = given.mesh
         self._flags = given.inputs.istiod
+        self._direct = given.global_services.flat_endpoints
         self._exports = calls.exports
         self.networks = networks = MirrorNetworks(engine, given, calls)
         targets = Targets(engine, given, detours).table
@@ -70,7 +71,7 @@ class MirrorContents:
             engine.derive_many("nodes of mirrors", places, _node),
             *objects,
         ]
-        self.uses = engine.derive_many("uses of mirrors", portions.table, _use)
+        self.uses = engine.derive_many("uses of mirrors", portions.table, self._use)
         by_name = engine.index("portions by name", portions.table, lambda key, _portion: (key[0],))
         self.shares = engine.derive("shares in mirrors", by_name, self._shares)
         self.diagnostics = (networks.diagnostics, *portions.diagnostics)
@@ -81,6 +82,15 @@ class MirrorContents:
             return {key: service, **FarPods(portion.shown, self._mesh.of(ctx).network).objects}
         ports = tuple(replace(port, target=port_name(port.number)) for port in service.ports)
         return {key: replace(service, ports=ports)}
+
+    def _use(self, ctx: Context, _key: tuple[str, str], portion: Portion) -> dict[MirrorKey, MirrorUse]:
+        if not portion.may_overlap:
+            return {}
+        target = portion.target
+        terms = (target, portion.bridged, portion.for_envoys), *portion.identities, *sorted(portion.ports)
+        imported = portion.link, f"{target.namespace}/{target.name}"
+        pods = ctx.get(self._direct, imported) if portion.is_direct else None
+        return {_service_key(portion): MirrorUse(portion.weight > 0, terms, pods.amount if pods else 0)}
 
     def _namespace_of(self, key: MirrorKey, _record: Mirrored) -> Iterable[tuple[tuple[str, str], int]]:
         cluster, _, namespace, _ = key
@@ -122,13 +132,6 @@ class MirrorContents:
 
 def _service_key(portion: Portion) -> MirrorKey:
     return portion.cluster, "services", portion.target.namespace, portion.target.name
-
-
-def _use(_ctx: Context, _key: tuple[str, str], portion: Portion) -> dict[MirrorKey, MirrorUse]:
-    if not portion.may_overlap:
-        return {}
-    terms = portion.target, portion.identities, portion.ports, portion.bridged, portion.for_envoys
-    return {_service_key(portion): MirrorUse(terms, is_called=portion.weight > 0)}
 
 
 def _locality_of(key: MirrorKey, record: Mirrored) -> Iterable[tuple[tuple[str, Locality], int]]:

@@ -1,10 +1,12 @@
 """When all calls of a name move to another peer, istiod may read the two mirrors in either order."""
 
+import asyncio
+
 import pytest
 
 from peerd.mirror.overlap import Overlap
 from tests.support.rigs.addon import BY_RULE, GUARDED, ORDINARY, mesh_of, ours
-from tests.support.rigs.clusters import gone, service
+from tests.support.rigs.clusters import gone, pod, service
 from tests.support.rigs.routing import ADDRESSES, FAILING, HOST, RECOVERING, change, notes, scale, shop
 from tests.unit.derive.builders import waypoint
 
@@ -37,8 +39,7 @@ class Shown:
         return self.mesh.east.mirrored == self.wanted
 
     def _show(self, uses, changes):
-        self._overlap.follow(uses, self._now)
-        objects = self.mesh.east.mirrored | dict(self._overlap.due(changes, self._now))
+        objects = self.mesh.east.mirrored | dict(asyncio.run(self._overlap.due(uses, changes, self._now)))
         self.mesh.east.mirrored = {key: record for key, record in objects.items() if record is not None}
 
 
@@ -120,6 +121,14 @@ def test_nothing_waits_if_the_old_endpoints_could_do_harm(at_west, is_leaving, e
         assert not at_west.is_current()
     event(at_west.mesh)
     assert at_west.is_current()
+
+
+def test_a_leaving_peer_may_grow_but_no_caller_dials_a_pod_that_is_gone(at_west):
+    drain(at_west.mesh, "west")
+    change(at_west.mesh, "west", pod("more", "reviews", "10.7.0.1", account="other"))
+    assert at_west.called() == BOTH
+    change(at_west.mesh, "west", gone("Pod", "shop", "west-1"))
+    assert at_west.called() == ({"north"} if at_west.mesh.flat else BOTH)
 
 
 def test_a_peer_that_gets_the_calls_back_loses_nothing_later(at_west):
