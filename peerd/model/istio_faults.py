@@ -71,8 +71,7 @@ FAULTS = (
     Fault(
         (1, 31),
         "a new istiod can serve before it has read the mirrors, and calls to peers then fail for seconds",
-        "do not restart istiod and peerd together; with hundreds of global Services, give istiod more time"
-        " (docs/platform/sizing.md)",
+        "delay its readiness (docs/platform/sizing.md#give-a-new-istiod-time)",
         _ADDON,
     ),
 )

@@ -82,7 +82,7 @@ async def effect_of_istiod(site: Site, flags: Flags) -> str:
             )
     if site.peerd or site.remote_secrets:  # a new istiod may be ready before it has read its peers
         harms.append(
-            "with hundreds of global Services, those to other clusters can fail for some seconds"
+            "with many global Services, those to other clusters can fail for some seconds"
             " (docs/platform/sizing.md)"
         )
     return "; ".join(harms) or "none fails; proxies keep their configuration and reconnect"
@@ -134,7 +134,8 @@ def _plan_ztunnels(plan: Plan, site: Site) -> None:
     plan.add(
         site,
         "Restart the ztunnels, so that they get the roots (--no-restart avoids this)",
-        f"{CLOSES}. Each node needs room for a second ztunnel, or Kubernetes evicts other Pods",
+        f"{CLOSES}, and one that opens at that moment may be reset. Each node needs room for a second"
+        " ztunnel, or Kubernetes evicts other Pods",
         *(_restart(site, DAEMON_SET, tree, plan.changed_at(site)) for tree in site.istio.ztunnels),
         Wait(partial(_unfinished, site, DAEMON_SET, site.istio.ztunnels)),
         _done(site, "ztunnels", "gateways"),  # they need the roots too

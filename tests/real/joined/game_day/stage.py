@@ -2,14 +2,17 @@
 
 from contextlib import ExitStack, contextmanager
 
+from peerd.model.istio_faults import version_of_image
 from tests.real import sample
 from tests.real.clusters import at_once
 from tests.real.joined.many import until_all_answer
 from tests.real.joined.streams import DENIED, DOOR, Stream, contexts
-from tests.real.joined.team import SERVERS
+from tests.real.joined.team import SERVERS, istiod
 from tests.real.joined.waypoints import guarded, waypoints
+from tests.real.operators import ROLES
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import EVERYWHERE, ordinary
+from tests.support.rigs.documented import commands
 
 ROLLED = "rolled"
 """Has a Deployment in each cluster."""
@@ -33,6 +36,15 @@ def _objects(*, is_east):
         yield from (shop.service(name, EVERYWHERE, SERVERS) for name in FAR)
 
 
+def _give_istiod_time(team, role):
+    """Follow the advice that `peerd join` prints for Istio 1.30. The change stays."""
+    cluster = getattr(team, role)
+    if version_of_image(istiod(cluster)["spec"]["template"]["spec"]["containers"][0]["image"]) < (1, 31):
+        (patch,) = commands("docs/platform/sizing.md", "Give a new istiod time")
+        team.run(patch.replace("kubectl", f"kubectl --context {role}"))
+        cluster.settle(istiod(cluster))
+
+
 @contextmanager
 def staged(team):
     def install(cluster):
@@ -40,6 +52,7 @@ def staged(team):
         stack.callback(sample.install, cluster, 0, [])
         stack.enter_context(cluster.applied(*_objects(is_east=cluster is team.east)))
 
+    at_once(lambda role: _give_istiod_time(team, role), ROLES)
     with waypoints(team.clusters), ExitStack() as stack:
         at_once(install, team.clusters)
         until_all_answer(team.east, [name(service) for name in (ordinary, sample.host) for service in FAR])
