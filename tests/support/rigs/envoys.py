@@ -203,10 +203,13 @@ class StaticEnvoy:
             while True:
                 assert self._process.returncode is None, self.log.read_text()
                 try:
-                    _, writer = await asyncio.open_connection(f"{self.block}.1", 15021)
+                    reader, writer = await asyncio.open_connection(f"{self.block}.1", 15021)
                 except OSError:
                     await asyncio.sleep(0.02)
                 else:
+                    # The ports open one by one. A worker reacts only when all are open.
+                    writer.write_eof()
+                    await reader.read()
                     writer.close()
                     await writer.wait_closed()
                     return
