@@ -19,7 +19,7 @@ _Change = tuple[MirrorKey, Mirrored | None]
 
 
 class Overlap:
-    """Stands between derivation and the store. The key of a use is that of its mirrored Service."""
+    """Delays some changes on their way to the store. Each `MirrorUse` has the key of its Service."""
 
     def __init__(self) -> None:
         self._uses: dict[MirrorKey, MirrorUse] = {}
@@ -39,7 +39,7 @@ class Overlap:
             await work.pause()
         self._let_go(now)
         earlier: dict[MirrorKey, Mirrored | None] = {}
-        if not leaving <= self._leaving_since.keys():
+        if not leaving <= self._leaving_since.keys():  # an overlap has ended, so check all waiting changes
             earlier, self._waiting, self._kept = self._waiting, {}, set()
         clusters = {key[0] for key in self._leaving_since}
         for key, record in chain(earlier.items(), changes):
@@ -82,7 +82,7 @@ class Overlap:
         }
 
     def _must_stay(self, key: MirrorKey, record: Mirrored | None) -> list[MirrorKey]:
-        """Return the slice of a name that the peer leaves, with its Pods, or a place that these may need."""
+        """A leaving peer keeps its EndpointSlices and their Pods, and all its Namespaces and Nodes."""
         (cluster, plural, namespace, _), shown = key, self._slices.get(key)
         if shown is not None and (cluster, "services", namespace, shown.service) in self._leaving_since:
             return [key, *((cluster, "pods", to.namespace, to.pod) for to in shown.endpoints)]

@@ -71,7 +71,8 @@ FAULTS = (
     Fault(
         (1, 31),
         "a new istiod can serve before it has read the mirrors, and calls to peers then fail for seconds",
-        "delay its readiness (docs/platform/sizing.md#give-a-new-istiod-time)",
+        "do not restart istiod and peerd together, and delay istiod's readiness"
+        " (docs/platform/sizing.md#give-a-new-istiod-time)",
         _ADDON,
     ),
 )
