@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.real import sample
-from tests.real.clusters import GATEWAYS, NAMESPACE, SYSTEM, at_once, until
+from tests.real.clusters import GATEWAYS, NAMESPACE, SYSTEM, at_once, conditions, until
 from tests.real.pods import named, pod_spec
 
 CLIENT = "split-client"
@@ -106,11 +106,23 @@ def test_a_waypoint_of_istiod_applies_its_policy_to_another_cluster(pair):
     # The split cluster has no Pod of `onward`, so its waypoint must call the other cluster.
     onward = _service("onward", behind)
     onward["spec"]["selector"] = {"app": "nobody"}
-    calls = [(other, "behind", split), (split, "behind", split), (split, "onward", other)]
+    # istiod's proxies cannot call Pods of another trust domain. Then the status must say why.
+    is_trusted = split.trust_domain() == other.trust_domain()
+    calls = [
+        (split.context, other, "behind"),
+        (split.context, split, "behind"),
+        (other.context if is_trusted else "no healthy upstream", split, "onward"),
+    ]
+
+    def status_agrees():
+        routed = conditions(split.get("service", "onward"))["peering.peerd.io/Routed"]
+        return routed["status"] == str(is_trusted) and (is_trusted or "trust domain" in routed["message"])
+
     with (
         split.applied(waypoint, _service("behind", behind), onward),
         other.applied(_service("onward", GLOBAL)),
     ):
-        at_once(lambda call: _wait_for(call[2].context, *call[:2]), calls)
+        at_once(lambda call: _wait_for(*call), calls)
+        until(status_agrees, "the status of onward agrees with its calls", 30)
         with split.applied(policy):
-            at_once(lambda call: _wait_for("RBAC: access denied", *call[:2]), calls)
+            at_once(lambda call: _wait_for("RBAC: access denied", *call[1:]), calls)
