@@ -45,6 +45,8 @@ OBJECT_WRITE_SECONDS = 10.0
 """Seconds between two writes of one object, once the object has used up its burst of OBJECT_WRITES writes."""
 
 _HANDOVER_SECONDS = 5.0  # how long watches may still report writes of the previous holder of the permit
+# Kubernetes takes a status for a deleted Service as a new Service, and refuses that with 422.
+_SERVICE_IS_GONE = "is invalid: spec.ports: Required value"
 
 
 class Writer:
@@ -301,7 +303,7 @@ class Writer:
     def _failed(self, item: ManagedObject, error: ApiError | ApiUnreachableError | TimeoutError) -> None:
         ref = item.ref
         status = error.status if isinstance(error, ApiError) else 0
-        if ref.subresource and status == NOT_FOUND:
+        if ref.subresource and (status == NOT_FOUND or _SERVICE_IS_GONE in str(error)):
             # The object is gone. A watch reports a deletion, but not a brief loss of data in the API server.
             if item.manifest is None:
                 self._forget(item)

@@ -2,7 +2,9 @@
 
 import pytest
 
+from peerd.kube.base import Response
 from peerd.kube.objects import LiveObject
+from tests.support.fakes.fake_apiserver.faults import status
 from tests.support.rigs.writer_rig import STATUS, WriterRig, condition, conditions
 
 
@@ -123,6 +125,20 @@ async def test_the_status_of_a_deleted_object_is_tried_until_the_watch_reports_t
     rig.api.requests.clear()
     await rig.work(600)
     assert rig.api.requests == []
+
+
+@pytest.mark.parametrize(
+    ("cause", "notices"),
+    [
+        pytest.param("spec.ports: Required value", 0, id="deleted"),  # the answer of Kubernetes 1.34
+        pytest.param("status.conditions[0].reason: Required value", 1, id="invalid"),
+    ],
+)
+async def test_a_deleted_service_is_told_apart_from_an_invalid_status(rig, cause, notices):
+    rig.api.put("gateways", gateway())
+    rig.api.fail = [Response(422, status(422, "Invalid", f'Service "gone" is invalid: {cause}'))]
+    await rig.ensure(conditions(condition("True")))
+    assert len(rig.notices) == notices
 
 
 async def test_a_status_is_written_after_the_api_server_was_restored(rig):
