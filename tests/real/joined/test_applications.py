@@ -49,18 +49,17 @@ def _expect_answers(cluster, hosts, seconds=0):
 def shared(team):
     """Each application works in west, and only then gets its labels."""
     both = team.east, team.west
-    start, label = commands(GUIDE, "Share the primary")
     with ExitStack() as stack:
         for cluster in both:
             made = "secret/postgres", "service/postgres", "pod/primary", "pod/replica"
             stack.callback(cluster.kubectl, "delete", *made, "--ignore-not-found", "--now")
         stack.enter_context(team.west.applied(*applications.servers()))
-        _follow(team, start)
+        _follow(team, *commands(GUIDE, "Start a primary"))
         stack.enter_context(applied_in(both, applications.clients(), *applications.services()))
         stack.enter_context(waypoints(both))
         at_once(lambda cluster: shop.ready(cluster, CLIENTS), both)
         _expect_answers(team.west, ORDINARY, 180)
-        _follow(team, label)
+        _follow(team, *commands(GUIDE, "Share the primary"))
         at_once(lambda cluster: cluster.kubectl("label", "service", *SERVICES, "istio.io/global=true"), both)
         _expect_answers(team.east, ORDINARY, 120)
         at_once(lambda cluster: cluster.kubectl("label", "service", *SERVICES, f"{shop.SCOPE}=global"), both)
@@ -130,6 +129,21 @@ def _under_writes(team, folder):
 def test_each_client_works_at_its_first_try_in_both_clusters_by_both_names(shared):
     _expect_answers(shared.east, BOTH_NAMES)
     _expect_answers(shared.west, BOTH_NAMES)
+
+
+def test_the_database_sees_the_address_that_the_guide_names(shared):
+    def seen_as(service):
+        words = "psql", "--host={host}", "--username=postgres", "-Atc", "select host(inet_client_addr())"
+        ask = applications.command(shared.east, shop.ordinary(service), words)
+        return subprocess.check_output(ask, text=True).strip()
+
+    west, client = shared.west, shared.east.get("pod", CLIENTS)["status"]["podIP"]
+    gateway, waypoint = (
+        {pod["status"]["podIP"] for pod in west.pods(workload)}
+        for workload in (*west.gateways(), west.get("deployment", shop.WAYPOINT))
+    )
+    assert seen_as("postgres") in ({client} if shared.is_flat else gateway)
+    assert seen_as("postgres-guarded") in gateway | waypoint
 
 
 def test_probes_do_not_count_as_failed_logins(shared):

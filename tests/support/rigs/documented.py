@@ -65,6 +65,7 @@ RUN_BY = {
     ("docs/platform/migration.md", "Uninstall istiod"): "tests/e2e/test_installed.py",
     ("docs/apps/share-a-service.md", "Make a service global"): "tests/e2e/test_guides.py",
     ("docs/apps/share-a-service.md", "See the result"): "tests/e2e/test_guides.py",
+    ("docs/apps/databases.md", "Start a primary"): "tests/real/joined/test_applications.py",
     ("docs/apps/databases.md", "Share the primary"): "tests/real/joined/test_applications.py",
     ("docs/apps/databases.md", "Start a replica"): "tests/real/joined/test_applications.py",
     ("docs/apps/stateful-services.md", "The name of a cluster"): "tests/e2e/test_guides.py",
