@@ -142,7 +142,7 @@ def test_the_database_sees_the_address_that_the_guide_names(shared):
         {pod["status"]["podIP"] for pod in west.pods(workload)}
         for workload in (*west.gateways(), west.get("deployment", shop.WAYPOINT))
     )
-    assert seen_as("postgres") in ({client} if shared.is_flat else gateway)
+    assert seen_as("postgres-direct") in ({client} if shared.is_flat else gateway)
     assert seen_as("postgres-guarded") in gateway | waypoint
 
 
