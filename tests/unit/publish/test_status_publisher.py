@@ -70,8 +70,13 @@ class Rig:
         metadata = {"namespace": namespace, "name": "west", "generation": 1}
         self.api.put("gateways", {"metadata": metadata, "spec": spec})
 
-    def service(self, name="web"):
-        self.api.put("services", {"metadata": {"namespace": "shop", "name": name}, "spec": {}})
+    def service(self, name="web", namespace="shop"):
+        self.api.put("services", {"metadata": {"namespace": namespace, "name": name}, "spec": {}})
+
+    def global_service(self, name, namespace="shop"):
+        self.service(name, namespace)
+        key = f"{namespace}/{name}"
+        self.statuses.update_names([(key, msgspec.structs.replace(NAME, service=key))])
 
     def peer(self, state, **facts):
         self.peers[WEST] = PeerFacts(state, **facts)
@@ -421,14 +426,32 @@ async def test_each_of_many_new_services_gets_one_status_although_its_peers_arri
     assert not rig.statuses.pending
 
 
-async def test_a_tenant_that_keeps_making_services_delays_another_status_by_about_a_minute(rig):
+async def test_statuses_wait_until_a_minute_after_the_last_of_many_services(rig):
     await rig.start()
-    for second in range(FIRST_STATUS_S.value + 2):
-        for name in (f"s{second}-{n}" for n in range(10)):
-            rig.service(name)
-            rig.statuses.update_names([(name, msgspec.structs.replace(NAME, service=f"shop/{name}"))])
+    for second in range(100):
+        for n in range(4):
+            rig.global_service(f"s{second}-{n}")
         await rig.work(1)
-    assert FEDERATED in rig.conditions("services", "shop", "s0-0")
+    await rig.work(FIRST_STATUS_S.value - 2)
+    assert len(rig.api.writes) == 4, (
+        "only those of the first second, when nothing showed that more would come"
+    )
+    await rig.work(30)
+    assert len(rig.api.writes) == 400
+
+
+@pytest.mark.parametrize(("namespace", "minutes"), [("blog", 1), ("shop", 3)])
+async def test_a_tenant_that_keeps_making_services_delays_a_status_for_a_limited_time(
+    rig, namespace, minutes
+):
+    await rig.start()
+    for second in range(minutes * FIRST_STATUS_S.value + 2):
+        for n in range(6):
+            rig.global_service(f"s{second}-{n}")
+        if second == 0:
+            rig.global_service("first", namespace)
+        await rig.work(1)
+    assert FEDERATED in rig.conditions("services", namespace, "first")
 
 
 async def test_a_new_service_that_keeps_changing_still_gets_a_status(rig):
