@@ -3,7 +3,7 @@
 The source, the importer and the allocator submit changes. Derivation turns a batch into records, encoding
 turns the records into resources, and the store publishes the resources. Clients see a batch only when it is
 complete. The work yields to the event loop every few milliseconds. Changes that arrive meanwhile form the
-next batch (decision D3).
+next batch (decision D3). New Services may wait for a later one (new_services.py).
 """
 
 import asyncio
@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from itertools import chain, count
 
+from peerd.app.new_services import NewServices
 from peerd.derive.commit import Commit
 from peerd.derive.imports.network_gateways import trusted_namespaces
 from peerd.derive.world import World
@@ -21,7 +22,7 @@ from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, ResourceChange
-from peerd.transport.tasks import Slice
+from peerd.transport.tasks import Slice, is_set_within
 from peerd.xds.core.address import encode_address
 from peerd.xds.core.authorization import encode_policy
 from peerd.xds.core.store import ResourceStore
@@ -104,6 +105,7 @@ class Pipeline:
         self._idle.set()
         self._done = asyncio.Event()  # set after the next batch
         self._stored = 0  # the last revision of the store
+        self.new_services = NewServices()
         self.revisions = 0
         self.triggers: Counter[str] = Counter()
         """For each reason, the number of batches that changed resources. A batch can have several reasons."""
@@ -124,30 +126,32 @@ class Pipeline:
         await self._idle.wait()
 
     async def derived(self) -> None:
-        """Wait until derivation has processed the changes that are now in the queue."""
+        """Wait until derivation has processed the changes that are now in the queue, except new Services."""
         if self._queue:
             await self._done.wait()
 
     async def run(self) -> None:
         while True:
-            await self._wake.wait()
+            await is_set_within(self._wake, self.new_services.seconds_left(_now()))
             self._wake.clear()
             await self._run_batch()
             if not self._world.idle:  # a large change continues in the next batch
                 self._wake.set()
                 await asyncio.sleep(0)
-            elif not self._wake.is_set():
+            elif not (self._wake.is_set() or self.new_services.waiting):
                 self._idle.set()
 
     async def _run_batch(self) -> None:
         done, self._done = self._done, asyncio.Event()
-        reasons = _reasons(self._queue.values())
-        self._world.apply(self._queue.values())
-        self._queue = {}
+        changes, self._queue = self.new_services.begin(self._queue, _now()), {}
+        reasons = _reasons(changes)
+        self._world.apply(changes)
+        del changes  # derivation frees each change once it has read it
         work = Slice()
         while not self._world.work(work.is_over):
             await work.pause()
         commit = self._world.commit()
+        self.new_services.end(_now())
         if await self._store_resources(commit):
             self.triggers.update(reasons)
         self.revisions += 1
@@ -184,6 +188,10 @@ class Pipeline:
             return
         for name, address in commit.addresses:
             yield ResourceChange(ADDRESS, name, None if address is None else encode_address(address, name))
+
+
+def _now() -> float:
+    return asyncio.get_running_loop().time()
 
 
 def _reasons(changes: Iterable[Change]) -> set[str]:
