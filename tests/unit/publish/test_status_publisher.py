@@ -446,7 +446,7 @@ async def test_a_tenant_that_keeps_making_services_delays_a_status_for_a_limited
 ):
     await rig.start()
     for second in range(minutes * FIRST_STATUS_S.value + 2):
-        for n in range(6):
+        for n in range(10):
             rig.global_service(f"s{second}-{n}")
         if second == 0:
             rig.global_service("first", namespace)
