@@ -36,9 +36,9 @@ SLICE_MS = Limit("slice", 4, "ms",
     "Long work, such as derivation or encoding, pauses and goes on after other work.",
     "Streams and heartbeats must not wait for a large batch.")
 NEW_SERVICES_S = Limit("new_services_seconds", 2, "s",
-    "New Services wait no longer for their batch.",
-    "After a batch with new Services, further ones wait for ten times its duration, so that they share the"
-    " next one. Other changes do not wait.")
+    "peerd derives all new Services that are waiting.",
+    "After a batch with new Services, further new Services wait ten times as long as that batch took. So many"
+    " share one batch. Other changes do not wait.")
 GRADUAL_READERS = Limit("reweighted_services", 128, "services",
     "Further services get their new weight or gateway in the next batches. A service on this cluster's"
     " network counts once for each of its endpoints. Each local Pod with a new gateway also counts once.",
@@ -141,8 +141,8 @@ STATUS_REWRITES = Limit("status_rewrites", 20, "Services/s",
     "The statuses wait for 5 s, and then take turns.",
     "The loss of a peer changes the status of every Service, just when moving their calls needs the CPU.")
 FIRST_STATUS_S = Limit("first_status_seconds", 60, "s",
-    "A new Service gets its first status once that has not changed for so long, and no further Service has"
-    " appeared in its namespace. It waits at most three times as long.",
+    "A new Service gets its first status after this time without a change of the status, and without another"
+    " new Service in its namespace. In all, it waits at most three times as long.",
     "This time is 0.2 s for each Service that waits or has appeared in the last minute, and at least 1 s.")
 KUBE_WRITES = Limit("kube_writes", 50, "writes/s",
     "Further writes wait.",

@@ -1,7 +1,7 @@
 """Gathers new Services, so that a stream of them takes few batches.
 
-A batch with a new Service derives its Pods again, with all their other Services. Peers, gateways and their
-istiods then each have an update to apply. Nobody calls a Service that has only just appeared, so it can wait.
+For a new Service, peerd derives its Pods again, with all their other Services. Each such batch also sends an
+update to the gateways and the peers. No working call depends on a new Service yet, so it can wait.
 """
 
 from collections.abc import Container, Mapping
@@ -9,7 +9,7 @@ from collections.abc import Container, Mapping
 from peerd.limits import NEW_SERVICES_S, hit
 from peerd.model.changes import Change, ObjectChange
 
-_PAUSE = 10  # times the duration of the last batch with new Services
+_PAUSE = 10  # after a batch with new Services, the next ones wait this many times as long as it took
 
 
 class NewServices:
@@ -30,12 +30,15 @@ class NewServices:
         return max(0.0, self._due - now) if self.waiting else None
 
     def begin(self, queue: Mapping[object, Change], now: float) -> list[Change]:
-        """Return the changes to derive now. One of *queue* replaces a waiting one with the same key."""
+        """Return the changes to derive now. A change in *queue* replaces a waiting one with the same key."""
         changes = {**self.waiting, **queue}
-        new = {key: change for key, change in changes.items() if self._is_new(change)}
-        self.waiting = new if now < self._due else {}
-        self._began = now if new and not self.waiting else None
-        return [change for key, change in changes.items() if key not in self.waiting]
+        if now < self._due:
+            self.waiting = {key: change for key, change in changes.items() if self._is_new(change)}
+            self._began = None
+            return [change for key, change in changes.items() if key not in self.waiting]
+        self.waiting = {}
+        self._began = now if any(map(self._is_new, changes.values())) else None
+        return list(changes.values())
 
     def end(self, now: float) -> None:
         if self._began is not None:
