@@ -24,12 +24,14 @@ SECOND = HERE / "e8cff3d2"
 THIRD = HERE / "31d59e47"
 FOURTH = HERE / "e6ece763"
 FIFTH = HERE / "2061d1de"
+SIXTH = HERE / "106a1e52"
 RELEASES = {
     "2cf9844": json.loads((HERE / "released.json").read_text()),
     "e8cff3d2": json.loads((SECOND / "released.json").read_text()),
     "31d59e47": json.loads((THIRD / "released.json").read_text()),
     "e6ece763": json.loads((FOURTH / "released.json").read_text()),
     "2061d1de": json.loads((FIFTH / "released.json").read_text()),
+    "106a1e52": json.loads((SIXTH / "released.json").read_text()),
 }
 
 

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from peerd.model.keys import ENTRY_CLUSTER
-from tests.promises.addon_cluster import addon_mesh
-from tests.promises.samples import FIFTH, FOURTH
+from tests.promises.addon_cluster import addon_mesh, with_databases
+from tests.promises.samples import FIFTH, FOURTH, SIXTH, contains
 from tests.support.builders.generated_objects import NORTH, WEST
 from tests.support.reported import Reported
 from tests.support.rigs.addon import routed
@@ -147,8 +147,9 @@ def test_after_a_rollback_no_endpoint_of_a_global_name_must_be_deleted():
 
 
 @everywhere
-async def test_the_objects_of_the_first_release_with_mirrors_stay(network):
-    released = json.loads((FIFTH / "generated.json").read_text())[network]
+@pytest.mark.parametrize("folder", [FIFTH, SIXTH], ids=lambda folder: folder.name)
+async def test_the_objects_of_a_release_with_mirrors_stay(network, folder):
+    released = json.loads((folder / "generated.json").read_text())[network]
     replica = Replica(behind_ingress(network).east, released)
     before = set(replica.objects)
     await replica.work()
@@ -164,3 +165,13 @@ async def test_of_these_only_the_entries_that_no_envoy_can_call_go(network):
     await replica.work()
     unused = {key for key in before if key.startswith("WorkloadEntry/shop/autogen.") and ".ratings." in key}
     assert before - replica.objects.keys() == unused
+
+
+@pytest.mark.parametrize("name", ["autogen.shop.cache", "autogen.shop.orders"])
+async def test_the_service_entry_of_a_database_keeps_its_address_and_its_endpoints(name):
+    released = json.loads((SIXTH / "generated.json").read_text())["databases"]
+    (spec,) = (each["object"]["spec"] for each in released if each["object"]["metadata"]["name"] == name)
+    replica = Replica(with_databases(), released)
+    await replica.work()
+    assert spec["addresses"]
+    assert contains(replica.objects[f"ServiceEntry/shop/{name}"]["spec"], spec)

@@ -7,12 +7,13 @@ import msgspec
 import pytest
 
 from peerd.operate.join.journal import read_journal
-from tests.promises.samples import FIFTH, FOURTH, contains
+from tests.promises.samples import FIFTH, FOURTH, SIXTH, contains
 from tests.support.fakes.running_istio import SYSTEM, Meshes, ca_files, peerd, recorded, secret
+from tests.unit.operate.joining import apart, succeed
 
 JOINED = {
     f"{folder.name}: {situation}": secrets
-    for folder in (FOURTH, FIFTH)
+    for folder in (FOURTH, FIFTH, SIXTH)
     for situation, secrets in json.loads((folder / "join.json").read_text()).items()
 }
 
@@ -29,7 +30,7 @@ async def test_a_released_journal_is_read_completely(situation, monkeypatch):
     assert contains(msgspec.to_builtins(await read_journal(east, SYSTEM), order="sorted"), released)
 
 
-@pytest.mark.parametrize("release", [FOURTH.name, FIFTH.name])
+@pytest.mark.parametrize("release", [FOURTH.name, FIFTH.name, SIXTH.name])
 def test_leave_restores_the_remote_secrets_that_a_released_join_has_sealed(release, monkeypatch):
     meshes = Meshes(monkeypatch)
     east, west = (add_cluster(meshes, *stored) for stored in JOINED[f"{release}: remote secrets"].items())
@@ -39,3 +40,14 @@ def test_leave_restores_the_remote_secrets_that_a_released_join_has_sealed(relea
         restored = cluster.get("Secret", "remote")["data"][other]
         assert base64.b64decode(restored).decode() == f"kubeconfig of {other}"
         assert cluster.get("Deployment", "peerd") is None
+
+
+def test_join_applies_the_choices_of_a_released_join_that_was_interrupted(monkeypatch):
+    """Only the journals have the choices, because Helm has not run yet."""
+    meshes = Meshes(monkeypatch)
+    for cluster in apart(meshes):
+        (journal,) = JOINED[f"{SIXTH.name}: choices"][cluster.context]
+        cluster.api.put(journal)
+        succeed(meshes, f"join --context {cluster.context} --image peerd:1 --set-istiod-flags")
+    values = {name: cluster.releases for name, cluster in meshes.clusters.items()}
+    assert contains(values, json.loads((SIXTH / "join-values.json").read_text()))

@@ -30,6 +30,7 @@ from tests.promises.samples import (
     RELEASES,
     SECOND,
     SETTINGS,
+    SIXTH,
     THIRD,
     Restored,
     contains,
@@ -51,6 +52,7 @@ STATES = {
     "31d59e47": (THIRD / "state", {"share_view": "on", "count_traffic": "off", "heartbeat_seconds": 300}),
     "e6ece763": (FOURTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "2061d1de": (FIFTH / "state", {"share_view": "on", "count_traffic": "off"}),
+    "106a1e52": (SIXTH / "state", {"share_view": "on", "count_traffic": "off"}),
 }
 GENERATED = json.loads((SECOND / "generated.json").read_text())
 EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
@@ -131,13 +133,25 @@ async def test_a_stored_import_keeps_its_closed_names_and_its_waypoints_digest(e
     assert contains(protection, expected["protection"])
 
 
-@pytest.mark.parametrize("release", ["2061d1de"])
-async def test_a_state_directory_keeps_a_moved_pin(east):
+@pytest.mark.parametrize("release", ["2061d1de", "106a1e52"])
+async def test_a_state_directory_keeps_a_moved_pin(east, release):
     """Both clusters have renewed their CAs. The link still pins west's first one."""
-    expected = json.loads((FIFTH / "state" / "expected.json").read_text())
+    expected = json.loads((HERE / release / "state" / "expected.json").read_text())
     assert served(await east.ztunnel()) == expected["served"]
     (west,) = await east.page("/debug/peers")
     assert west["pinnedIssuers"][0] == expected["cas"]["west"][1]
+
+
+async def test_a_snapshot_is_restored_for_a_link_whose_pin_has_moved(tmp_path, certificates):
+    expected = json.loads((SIXTH / "state" / "expected.json").read_text())
+    east = Restored(SIXTH / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))
+    (east.state / "imports").unlink()
+    shutil.copy(SIXTH / "snapshot", tmp_path)
+    await east.start()
+    try:
+        assert served(await east.ztunnel()) == expected["served"]
+    finally:
+        await east.close()
 
 
 async def test_the_config_map_of_imports_keeps_every_field_of_its_services():

@@ -1,0 +1,32 @@
+"""A released peer's digests of policies, routes and DestinationRules still match ours.
+
+Otherwise waypoints would stop balancing across clusters during an upgrade.
+"""
+
+import base64
+import json
+
+import msgspec
+import pytest
+
+from peerd.peering.core.resources import decode_federated_service
+from tests.promises.samples import SIXTH, contains
+from tests.support.rigs.two_waypoints import calls_peer, gateway, learn, linked
+
+RELEASED = json.loads((SIXTH / "export.json").read_text())
+
+
+def released_export():
+    return decode_federated_service(base64.b64decode(RELEASED["payload"]))
+
+
+def test_a_released_export_is_read_completely():
+    assert contains(msgspec.to_builtins(released_export()), RELEASED["fields"])
+
+
+@pytest.mark.parametrize("ours", ["objects", "objects in another spelling"])
+def test_our_waypoint_and_a_released_one_with_the_same_rules_balance_across_both_clusters(ours):
+    east, west = linked(RELEASED[ours], RELEASED["objects"])
+    west.exports["shop/reviews"] = released_export()
+    learn(east, west)
+    assert (calls_peer(east), gateway(east)) == (True, "passes")
