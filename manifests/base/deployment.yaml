@@ -85,6 +85,7 @@ spec:
             path: /ready
             port: http-monitoring
           periodSeconds: 3
+          timeoutSeconds: 5
         livenessProbe:
           httpGet:
             path: /version
@@ -95,7 +96,7 @@ spec:
           failureThreshold: 6
         resources:
           requests:
-            cpu: 50m
+            cpu: 250m
             memory: 192Mi
           limits:
             memory: 768Mi

@@ -113,7 +113,8 @@ tests:
               summary: No replica of peerd is ready
               description: >-
                 For 5 minutes no replica of peerd was ready, or Prometheus could not read its metrics. ztunnels go on
-                with what they have. They learn of no new Pod or change, and get no new certificates.
+                with what they have. They learn of no new Pod or change, and get no new certificates. The east-west
+                gateway misses new Pods, so a rollout here ends the calls from other clusters.
               runbook_url: docs/reference/checks.md#pods
       - alertname: PeerdPeerDown
         eval_time: 2h
@@ -326,5 +327,29 @@ tests:
               summary: No replica of peerd is ready
               description: >-
                 For 5 minutes no replica of peerd was ready, or Prometheus could not read its metrics. ztunnels go on
-                with what they have. They learn of no new Pod or change, and get no new certificates.
+                with what they have. They learn of no new Pod or change, and get no new certificates. The east-west
+                gateway misses new Pods, so a rollout here ends the calls from other clusters.
               runbook_url: docs/reference/checks.md#pods
+
+  - name: only west gets calls while its peerd is silent
+    interval: 1m
+    input_series:
+      - {series: 'peerd_peer_state{instance="a",gateway="mesh/west",state="stale"}', values: 1x10}
+      - {series: 'peerd_peer_data_plane{instance="a",gateway="mesh/west"}', values: 1x10}
+      - {series: 'peerd_peer_state{instance="a",gateway="mesh/north",state="stale"}', values: 1x10}
+      - {series: 'peerd_peer_data_plane{instance="a",gateway="mesh/north"}', values: 0x10}
+      - {series: 'peerd_peer_state{instance="a",gateway="mesh/south",state="stale"}', values: 1x10}
+      - {series: 'peerd_peer_state{instance="b",gateway="mesh/south",state="live"}', values: 1x10}
+      - {series: 'peerd_peer_data_plane{instance="a",gateway="mesh/south"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: PeerdPeerGatewayOutdated, eval_time: 1m, exp_alerts: []}
+      - alertname: PeerdPeerGatewayOutdated
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {gateway: mesh/west, severity: warning}
+            exp_annotations:
+              summary: The peer of Gateway mesh/west gets calls while its peerd is silent
+              description: >-
+                Without its peerd, that cluster's east-west gateway misses new Pods. Pause rollouts there, because
+                calls to a Service fail once its Pods have been replaced.
+              runbook_url: docs/reference/guarantees.md#what-an-event-costs

@@ -24,7 +24,6 @@ NAMED = f"{REMOTE}-named"
 WESTS_ROOT = "root-for-tests"
 """A Secret in west with the key of its root, so that a later run can renew its CA."""
 _VALUES = {
-    "peerd": {"resources": {"requests": {"cpu": "100m"}}},
     "peering": {"eastwest": {"sidecars": True, "deployment": {"replicas": 1}}},
 }
 

@@ -14,7 +14,8 @@ groups:
           summary: No replica of peerd is ready
           description: >-
             For 5 minutes no replica of peerd was ready, or Prometheus could not read its metrics. ztunnels go on with
-            what they have. They learn of no new Pod or change, and get no new certificates.
+            what they have. They learn of no new Pod or change, and get no new certificates. The east-west gateway
+            misses new Pods, so a rollout here ends the calls from other clusters.
           runbook_url: docs/reference/checks.md#pods
 
       - alert: PeerdPeerDown
@@ -32,6 +33,20 @@ groups:
             {{ $value | humanizeTimestamp }}. Its services stay, and requests to them work if its gateway does. Changes
             in that cluster do not arrive.
           runbook_url: docs/reference/checks.md#peers
+
+      - alert: PeerdPeerGatewayOutdated
+        expr: |-
+          max by (cluster, gateway) (peerd_peer_data_plane) == 1
+          and max by (cluster, gateway) (peerd_peer_state{state="stale"})
+          unless max by (cluster, gateway) (peerd_peer_state{state=~"live|syncing"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The peer of Gateway {{ $labels.gateway }} gets calls while its peerd is silent
+          description: >-
+            Without its peerd, that cluster's east-west gateway misses new Pods. Pause rollouts there, because
+            calls to a Service fail once its Pods have been replaced.
+          runbook_url: docs/reference/guarantees.md#what-an-event-costs
 
       - alert: PeerdPeerStale
         expr: |-

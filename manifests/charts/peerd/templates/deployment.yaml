@@ -137,6 +137,8 @@ spec:
           readinessProbe:
             httpGet: {path: /ready, port: http-monitoring}
             periodSeconds: 3
+            # A fail-over keeps all replicas busy at once, and they must not leave their Service together.
+            timeoutSeconds: 5
           livenessProbe:
             # Checks only that the process responds. A restart would not help if the API server is down.
             httpGet: {path: /version, port: http-monitoring}
