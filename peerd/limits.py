@@ -140,6 +140,12 @@ PEER_OBJECTS = Limit("peer_objects", 65_000, "objects",
 STATUS_REWRITES = Limit("status_rewrites", 20, "Services/s",
     "The statuses wait for 5 s, and then take turns.",
     "The loss of a peer changes the status of every Service, just when moving their calls needs the CPU.")
+PROMPT_STATUSES = Limit("prompt_statuses", 100, "Services",
+    "The status of a Service follows only a fault that lasts for two minutes. The link shows it at once.",
+    "Counts our Services that a peer serves too. One short fault would rewrite each of them twice.")
+FAULT_REWRITES = Limit("fault_rewrites", 5, "Services/s",
+    "The statuses take turns. Services without any path come first.",
+    "Applies above `prompt_statuses`, when a fault has lasted, or has been over, for two minutes.")
 FIRST_STATUS_S = Limit("first_status_seconds", 60, "s",
     "A new Service gets its first status after this time without a change of the status, and without another"
     " new Service in its namespace. In all, it waits at most three times as long.",
@@ -171,6 +177,9 @@ EVENTS_WAITING = Limit("events_waiting", 1_000, "Events",
 PROBES = Limit("probes", 10, "probes/s",
     "Further probes only begin a TLS handshake, and so do not check the identity.",
     "A whole handshake with a peer's gateway takes milliseconds of CPU time.")
+COMPARED_PATHS = Limit("compared_paths", 200, "paths",
+    "A replica judges further failing gateways and services by its own probes alone.",
+    "In mode addon, replicas compare failed probes in annotations, which hold 256 KiB together.")
 PROBED_ADDRESSES = Limit("probed_addresses", 80, "addresses/s",
     "Each address is probed less often, so calls leave a dead cluster later.",
     "Up to 80 addresses are probed every second, and 2,000 every 25 s.")

@@ -113,15 +113,16 @@ class Components:
             peer_changed=self._peer_changed,
         )
         self._snapshots = self.federation.snapshots(permit, partial(self.problems.replace, "snapshot"))
-        self.mirrors = self._build_mirrors(permit)
         self.paths = PeerPaths(
             parts,
             self.federation,
+            replica=self.instance,
             owner=self.world.own_addresses.owner,
             probe_failover=config.follows_probes,
             emit=self.pipeline.submit,
             changed=self._path_changed,
         )
+        self.mirrors = self._build_mirrors(permit)
         if publishing is not None:
             publishing.follow(self.federation.table, self.paths.facts)
 
@@ -181,6 +182,7 @@ class Components:
             permit=permit,
             clock=self.parts.clock,
             of_link=self.federation.knowledge,
+            exchange_probes=self.paths.agreement.exchange,
             emit=self.pipeline.submit,
         )
 

@@ -42,6 +42,7 @@ from peerd.peering.core.importer import IMPORT_BATCH, Importer
 from peerd.peering.core.linking import Announced, allow_list
 from peerd.peering.core.members import CAPABILITY, VIEW_CAPABILITY
 from peerd.peering.core.messages import Hello
+from peerd.peering.core.session import PeerState
 from peerd.peering.core.validation import LocalCluster
 from peerd.peering.dialer import Dialer
 from peerd.peering.exports import ExportAnnouncer
@@ -302,6 +303,15 @@ class Federation:
             self._connections.dialer.update_hello(self.info.segment, self.info.network, self._introduction)
         self._connections.export(commit)
         self._configure_connections(commit.peers)
+
+    def follow_probes(self, answers: Callable[[ObjectKey], bool]) -> None:
+        """Keep a silent peer while it *answers* probes, unless one side refuses the other."""
+
+        def carries_calls(key: ObjectKey) -> bool:
+            row = self.table.row(key) if answers(key) else None
+            return row is not None and row.status.state is not PeerState.REFUSED
+
+        self._importer.carries_calls = carries_calls
 
     def learned(self, key: ObjectKey, answers: Answers) -> None:
         self._importer.histories.answered_data(key, answers)

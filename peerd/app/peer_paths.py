@@ -12,6 +12,7 @@ from peerd.model.routing import Affected, Probed, Reason
 from peerd.model.trust_domains import Refusal
 from peerd.observe.page.verdicts import Paths
 from peerd.peering.targets import resolve_host, resolver_of_announced
+from peerd.probes.agreement import ReplicaAgreement
 from peerd.probes.failed_tunnels import FailedTunnels, read_failures
 from peerd.probes.prober import Prober
 from peerd.publish.gateway_conditions import Path, PathFacts, with_affected
@@ -23,6 +24,7 @@ class PeerPaths:
     """Reads the gateways and Pods of peers from every commit. Probing starts when `run` is called.
 
     Args:
+        replica: the id of this process.
         owner: returns the local object that owns a given address, or an empty text if there is none.
         probe_failover: whether the results decide where calls go. If not, no workload is probed.
         emit: gives changes to derivation.
@@ -34,6 +36,7 @@ class PeerPaths:
         parts: Parts,
         federation: Federation,
         *,
+        replica: str,
         owner: Callable[[bytes], str],
         probe_failover: bool,
         emit: Callable[[Sequence[Change]], None],
@@ -57,6 +60,8 @@ class PeerPaths:
             resolve_announced=resolver_of_announced(resolve, owner),
             changed=self._probed,
         )
+        self.agreement = ReplicaAgreement(self._prober, replica)
+        federation.follow_probes(lambda key: self._prober.results(key).carries_calls)
 
     def committed(self, commit: Commit) -> None:
         self._network = commit.network
@@ -102,6 +107,7 @@ class PeerPaths:
 
     def _probed(self, key: ObjectKey) -> None:
         results = self._prober.results(key)
+        self.agreement.note_change(key)
         answers, probed = results.answers(), results.probed()
         if answers is not None:
             self._learned(key, answers)

@@ -28,17 +28,16 @@ from peerd.model.changes import ObjectChange
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Freshness
 from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
 from peerd.observe.debug import PublishingView
-from peerd.peering.core.session import PeerState
 from peerd.peering.peers import PeerTable
 from peerd.publish.conditions import problem
 from peerd.publish.events import NOTICE_REASONS, WARNING, Events, InvolvedObject, reason_of
 from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
 from peerd.publish.remote_secrets import RemoteSecrets
+from peerd.publish.service_conditions import MOVED
 from peerd.publish.status_publisher import PEERD_CONDITIONS, STATUS_KINDS, StatusPublisher
 from peerd.transport.tasks import is_set_within
 
@@ -47,9 +46,6 @@ log = structlog.get_logger("peerd.publishing")
 _FLUSH_SECONDS = 0.1  # how long changes are collected before they are written
 _CHECK_SECONDS = 1.0  # the time between two checks of time-dependent state
 _WEBHOOK_SECONDS = 60.0  # the time between two checks of istiod's webhook
-# A status shows a peer as stale after this much silence. After a restart, most peers answer sooner.
-_SILENCE_SECONDS = 5.0
-_SILENT = frozenset({PeerState.STALE, PeerState.REFUSED})
 
 
 class Publishing:
@@ -105,7 +101,6 @@ class Publishing:
         self._table: PeerTable | None = None
         self._path: Callable[[ObjectKey], PathFacts] = lambda _key: PathFacts()
         self._new_problems: dict[tuple[str, Diagnostic], None] = {}
-        self._silent: dict[ObjectKey, tuple[str, float]] = {}
         self._settled = False
         self._changed = asyncio.Event()
 
@@ -173,18 +168,11 @@ class Publishing:
 
     def peer_changed(self, key: ObjectKey) -> None:
         self._statuses.update_peer(key)
-        row = None if self._table is None else self._table.row(key)
-        if row is not None and row.counts.freshness is Freshness.STALE and row.status.state in _SILENT:
-            self._silent.setdefault(key, (row.cluster, self._clock.monotonic()))
-        else:
-            self._silent.pop(key, None)
         self._changed.set()
 
     def settle(self) -> None:
         """Start to write. Call this after derivation has processed all sources and stored imports."""
         self._settled = True
-        now = self._clock.monotonic()  # count silence from now, because no peer was dialled earlier
-        self._silent = {key: (cluster, now) for key, (cluster, _) in self._silent.items()}
         self._statuses.start()
         if self._gateways is not None:
             self._gateways.settle()
@@ -224,7 +212,6 @@ class Publishing:
             if await is_set_within(self._changed, _CHECK_SECONDS):
                 await asyncio.sleep(_FLUSH_SECONDS)
             self._changed.clear()
-            self._statuses.update_stale(self._stale())
             self._statuses.flush()
             self._record_problems()
 
@@ -297,6 +284,8 @@ class Publishing:
         self.events.record(about, WARNING, NOTICE_REASONS[notice.kind], notice.message)
 
     def _transition(self, transition: Transition) -> None:
+        if transition.after["reason"] == MOVED and self._statuses.is_large_mesh:
+            return  # the link has had an Event for this fault
         event = reason_of(transition)
         if event is not None:
             ref, live = transition.ref, self.writer.live(transition.ref)
@@ -319,11 +308,3 @@ class Publishing:
 
     def _path_facts(self, key: ObjectKey) -> PathFacts:
         return self._path(key)
-
-    def _stale(self) -> frozenset[str]:
-        """Return the clusters that are silent and not connected through any of their Gateways."""
-        before = self._clock.monotonic() - _SILENCE_SECONDS
-        silent = {cluster for cluster, since in self._silent.values() if cluster and since <= before}
-        if silent and self._table is not None:
-            silent -= {row.cluster for row in self._table.snapshot() if row.connected}
-        return frozenset(silent)

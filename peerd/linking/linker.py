@@ -61,7 +61,7 @@ class Linking:
 
     Args:
         allow: entries of the allow list; None if people link this cluster by hand.
-        expire_after: how long a cluster may be silent, as in `peering.peerd.io/expire-after`.
+        expire_after: how long a cluster may be silent, as in `peering.peerd.io/expire-after`; may be empty.
         namespaces: the allowed namespaces for links. A link goes into the namespace of the peer's gateway if
             that is allowed, and otherwise into the first of these namespaces.
         own: returns the identity of this peerd.
@@ -88,7 +88,8 @@ class Linking:
         self._settings = settings
         self._revision = settings.revision or _DEFAULT_REVISION
         self._allow = allow
-        self._expire_text, self._expire_after = expire_after, EXPIRE_AFTER.parse(expire_after)
+        self._expire_text = expire_after
+        self._expire_after = EXPIRE_AFTER.parse(expire_after) if expire_after else EXPIRE_AFTER.default
         self._federation = federation
         self.store = store
         self._namespaces = namespaces
@@ -223,6 +224,9 @@ class Linking:
         for row in rows:
             since, last, shown = self._since[row.key], row.counts.last_heartbeat, row.refused
             cluster = row.remote.cluster or row.cluster or names.get(row.key.name, "")
+            silent = now - max(last, since)
+            if last and row.remote.stays_while_reached and row.counts.freshness is not Freshness.EXPIRED:
+                silent = min(silent, self._expire_after - 1)  # the link stays as long as its imports
             yield CurrentLink(
                 cluster=cluster,
                 remote=row.remote,
@@ -230,7 +234,7 @@ class Linking:
                 takes_part=row.status.state is not PeerState.LIVE or _takes_part(row),
                 # If another replica or an earlier process made the link, assume that the peer has answered.
                 answered=last > 0 or cluster not in self._linked,
-                silent=now - max(last, since),
+                silent=silent,
                 # The Gateway records the proof only after the next write.
                 pending=row.remote.pending and not (last > 0 and row.traffic.issuer == row.remote.issuer),
                 refused=None if shown is None else (",".join(shown.uris), shown.issuer_key_sha256),

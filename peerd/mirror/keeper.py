@@ -71,6 +71,10 @@ class Keeper:
             elif readers.is_begun(entry):
                 self._due[entry.seat] = now + _OLD_PATIENCE
 
+    def skip(self, seconds: float) -> None:
+        """Give istiod more time after a pause of this process, in which it could not be served."""
+        self._due = {seat: due + seconds for seat, due in self._due.items()}
+
     def began(self, entry: Entry) -> None:
         """Note that an istiod has got its first list of *entry*, perhaps after it gave up waiting."""
         now = self._clock.monotonic()

@@ -59,6 +59,10 @@ class Readers:
             if min(counts) >= max(self.istiods, 1):
                 self._read[seat] = self._read.get(seat, (now, now))[0], now
 
+    def skip(self, seconds: float) -> None:
+        """Do not count a pause of this process as a gap in istiod's reading."""
+        self._read = {seat: (since + seconds, until + seconds) for seat, (since, until) in self._read.items()}
+
     def annotations(self) -> dict[str, str | None]:
         """Return the changes that bring this replica's report into the Secret."""
         if self._reports.get(self._key) == self._own:

@@ -19,12 +19,14 @@ from peerd.model.generated import FIELD_MANAGER
 from peerd.model.kube.meta import KubeRecord, ObjectKey
 from peerd.model.mirror_secret import MIRRORS_LABEL
 from peerd.model.record import Record
+from peerd.model.routing import ProbeNote
 
 log = structlog.get_logger("peerd.mirror")
 
 LABELS = {"istio/multiCluster": "true", MIRRORS_LABEL: "true"}
 # The annotations in which replicas leave notes for each other.
 REPORT = "mirrors.peerd.io/replica-"
+PROBES = "mirrors.peerd.io/probes-"
 LINKS = "mirrors.peerd.io/links"
 TAKEN = "mirrors.peerd.io/taken"
 RETRIED = "mirrors.peerd.io/retried"
@@ -64,6 +66,7 @@ class MirrorSecret(Handler):
         self.metadata = _Meta()
         self.entries: dict[str, Entry | None] = {}
         self.reports: dict[str, Report] = {}
+        self.probes: dict[str, ProbeNote] = {}  # by replica
         self.links: dict[str, str] = {}
         """The cluster behind each link, for a replica to which the peer has not said its name."""
         self.taken: dict[str, bool] = {}
@@ -72,6 +75,11 @@ class MirrorSecret(Handler):
     @property
     def exists(self) -> bool:
         return bool(self.metadata.resource_version)
+
+    @property
+    def is_current(self) -> bool:
+        """Whether changes of the Secret arrive."""
+        return not self._read_error
 
     @property
     def error(self) -> str:
@@ -124,11 +132,13 @@ class MirrorSecret(Handler):
     def _take(self, secret: _Secret) -> None:
         self.metadata = secret.metadata
         self.entries = {key: read_entry(key, text or b"") for key, text in secret.data.items()}
-        self.reports, self.links, self.taken = {}, {}, {}
+        self.reports, self.probes, self.links, self.taken = {}, {}, {}, {}
         for key, text in secret.metadata.annotations.items():
             with suppress(msgspec.DecodeError):  # its writer will miss it, and write it again
                 if key.startswith(REPORT):
                     self.reports[key] = msgspec.json.decode(text, type=Report)
+                elif key.startswith(PROBES):
+                    self.probes[key.removeprefix(PROBES)] = msgspec.json.decode(text, type=ProbeNote)
                 elif key == TAKEN:
                     self.taken = msgspec.json.decode(text, type=dict[str, bool])
                 elif key == LINKS:

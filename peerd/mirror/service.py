@@ -15,6 +15,7 @@ from peerd.mirror.keeper import Keeper
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.kubeconfigs import WAKE, mirror_name
 from peerd.mirror.overlap import Overlap
+from peerd.mirror.probe_notes import ExchangeNotes, ProbeNotes
 from peerd.mirror.readers import Readers
 from peerd.mirror.secret import LINKS, RETRIED, TAKEN, TO_RESTART, MirrorSecret, Report
 from peerd.mirror.store import MirrorStore
@@ -27,6 +28,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror import Mirror
 from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS, MirrorsView, MirrorView, mirror_secret
 from peerd.model.problems.istiod import IstiodProblem
+from peerd.model.routing import ProbeNote
 from peerd.transport.address import join_address, split_address
 
 log = structlog.get_logger("peerd.mirror")
@@ -52,6 +54,7 @@ class Mirrors:
         clock: Clock,
         of_link: Callable[[ObjectKey], Knowledge],
         emit: Callable[[Sequence[Change]], None] = lambda _changes: None,
+        exchange_probes: ExchangeNotes = lambda _notes, _now: ProbeNote(),
     ) -> None:
         self._config = config
         self._permit = permit
@@ -65,12 +68,13 @@ class Mirrors:
         self.readers = Readers(replica, config.system_namespace)
         self._keeper = Keeper(self.readers, clock)
         self.secret = MirrorSecret(server, mirror_secret(config.revision), self._secret_changed)
+        self._probe_notes = ProbeNotes(self.secret, replica, exchange_probes)
         self._api = MirrorApi(config.mirror_addr or ":0", self._store, self._knowledge, self._keeper.began)
         self._mirrors: dict[str, Mirror] = {}  # by link
         self._clusters: dict[str, str] = {}  # by link
         self._links: dict[str, list[str]] = {}  # by the mirror's name
         self._untaken_since: dict[str, float] = {}
-        self._retried_at = self._no_istiod_at = clock.monotonic()
+        self._retried_at = self._no_istiod_at = self._looked_at = clock.monotonic()
         self._is_leaving = False
 
     async def committed(self, commit: Commit) -> None:
@@ -127,7 +131,7 @@ class Mirrors:
         ):
             yield IstiodProblem.IstiodNeedsRestart(f"Pod/{namespace}/{pod}", "metadata.name", namespace)
         for name, since in self._untaken_since.items():
-            if self._clock.monotonic() - since > _UNREAD:
+            if self._looked_at - since > _UNREAD:
                 for link in self._links.get(name, ()):
                     cluster, cause = self._clusters[link], self._why_untaken(name)
                     yield IstiodProblem.MirrorNotRead(f"Gateway/{link}", "metadata.name", cluster, cause)
@@ -227,8 +231,18 @@ class Mirrors:
     def _peers(self) -> dict[str, Knowledge]:
         return {name: self._knowledge(name) for name in self._links}
 
+    def _skip_pause(self, now: float) -> None:
+        """Take the time in which this process did not run out of all waits for istiod."""
+        paused, self._looked_at = now - self._looked_at - 2 * _TICK, now
+        if paused > 0:
+            self.readers.skip(paused)
+            self._keeper.skip(paused)
+            self._untaken_since = {name: since + paused for name, since in self._untaken_since.items()}
+
     def _look(self) -> None:
         now, peers = self._clock.monotonic(), self._peers()
+        self._skip_pause(now)
+        self._probe_notes.update(now)
         readers = {
             entry.seat: counts
             for entry, counts in self._api.readers().items()
@@ -255,6 +269,7 @@ class Mirrors:
     async def _write(self) -> bool:
         self._look()
         annotations, data = self.readers.annotations(), self._keeper.wake()
+        annotations |= self._probe_notes.annotations(self._clock.monotonic())
         if self._permit.remaining() > 0:
             data = self._keeper.changes(self._peers()) | data
             if self._keeper.needs_restart_after(data):

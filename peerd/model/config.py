@@ -467,11 +467,13 @@ class ServeConfig(Record, frozen=True):
         str,
         Setting(
             "DURATION",
-            "An automatic link is removed when its cluster has been silent for this long.",
+            "An automatic link is removed when its cluster has been silent for this long. Without this"
+            " setting, it stays for 24h, and then for as long as the cluster answers probes.",
             "7d",
             form=forms.DURATION,
+            may_be_empty=True,
         ),
-    ] = "24h"
+    ] = ""
     share_view: Annotated[
         str,
         Setting(

@@ -362,6 +362,7 @@ class RemotePeer(Record, frozen=True):
     # any CA is accepted.
     issuer: str = ""
     expire_after: int = 86_400  # the peer expires after this many seconds without a heartbeat; 0: never
+    stays_while_reached: bool = False  # the user has not set that time, so its probes must fail too
     created: str = ""
     self_peer: bool = False  # the Gateway describes our own cluster, so we do not connect
     domains: frozenset[str] = frozenset({DEFAULT_DOMAIN})  # allowed domains of the peer's segment

@@ -145,7 +145,8 @@ ISSUER: Key[str | None] = Key(
 EXPIRE_AFTER = Key(
     "peering.peerd.io/expire-after", (LINK,), values.seconds, 86_400,
     "How long the services of a silent peer are kept, in `s`, `m`, `h` or `d`; `0` means for ever."
-    " Default: `24h`", example="10m", if_invalid="24h is used")
+    " Default: 24 hours, and then for as long as the peer answers probes",
+    example="10m", if_invalid="24h is used")
 IMPORT_NAMESPACES: Key[frozenset[str] | None] = Key(
     "peering.peerd.io/import-namespaces", (LINK,), values.set_of(forms.NAMESPACE), None,
     "Only the services in these namespaces are imported", example="shop,sales", if_invalid=_SKIPPED,

@@ -68,6 +68,13 @@ class Probed(Record, frozen=True):
     services: Mapping[str, Health] = {}  # those that are not good, by `<namespace>/<name>`
 
 
+class ProbeNote(Record, frozen=True, omit_defaults=True):
+    """What a replica tells the others of its probes. Each number is when the asking replica asked."""
+
+    missed: Mapping[str, float] = {}  # the paths that are not good here
+    reached: Mapping[str, float] = {}  # by `<replica> <path>`: those that it misses, and that answer here
+
+
 class Reason(StrEnum):
     """Why a cluster gets its share of a name's calls. The values appear in `/debug/names`."""
 

@@ -113,6 +113,18 @@ class Prober:
             if self._workloads.update(key, services_of[link], endpoints_of[link]) or results.is_empty:
                 self._updated(key)
 
+    def rely_on_replicas(self, key: ObjectKey, confirmed: set[str], missed: set[str]) -> None:
+        """Receive which paths of a link other replicas reach for us, and which they miss (agreement.py)."""
+        if key in self._links and self._links[key].rely_on_replicas(confirmed, missed):
+            log.info("probes_overruled", gateway=str(key), paths=sorted(confirmed))
+            self._changed(key)
+
+    def check_soon(self, key: ObjectKey, path: str) -> None:
+        """Check a service that another replica misses. All other paths are checked often anyway."""
+        results = self.results(key)
+        if (target := results.targets.get(path)) and target.kind is not None:
+            self._workloads.check_soon(results.groups[target.kind], target)
+
     def _updated(self, key: ObjectKey) -> None:
         if self._links[key].is_empty:
             del self._links[key]

@@ -22,19 +22,24 @@ class Address:
         self.records: dict[str, Checks] = {}
         self.unresolved = ""  # why the last look-up failed; the IP addresses of the one before it stay
         self.replaced = False  # it failed while another address of the same gateway answered
+        self.is_confirmed = False  # it is not good here, but at another replica
+
+    @property
+    def agreed_health(self) -> Health | None:
+        return Health.GOOD if self.is_confirmed else self.health
 
     @property
     def health(self) -> Health | None:
         if not self.records:
             return Health.FAILING if self.unresolved else None
-        return _best_of(self.records.values())
+        return _best_of([checks.health for checks in self.records.values()])
 
     @property
     def answers(self) -> bool:
         return any(each.answers for each in self.records.values())
 
     def result(self) -> ProbedAddress | None:
-        health = self.health
+        health = self.agreed_health
         if health is None:
             return None
         is_mixed = any(each.health not in {None, health} for each in self.records.values())
@@ -44,6 +49,9 @@ class Address:
 
     def failures(self) -> Iterator[str]:
         text = address_text(self.gateway)
+        if self.is_confirmed:
+            yield f"{text}: not all replicas of peerd reach it"
+            return
         if self.unresolved:
             yield f"{text}: {self.unresolved}"
         for ip, each in sorted(self.records.items()):
@@ -60,10 +68,47 @@ class LinkResults:
         self.targets: dict[str, Target] = {}
         self.endpoints: dict[str, Workload] = {}
         self.groups: dict[Kind, Group] = {}
+        # From the other replicas (agreement.py). A path is named by its address, its Kind or its service.
+        self._confirmed: Collection[str] = frozenset()
+        self._missed_elsewhere: Collection[str] = frozenset()
 
     @property
     def is_empty(self) -> bool:
         return not (self.addresses or self.targets or self.endpoints) and self.known == ProbedLink()
+
+    @property
+    def carries_calls(self) -> bool:
+        """Whether a workload of the peer answers, or else its gateway while no workload is probed."""
+        has_gateway = any(to.answers or to.is_confirmed for to in self.addresses.values())
+        healths = [(kind, self._health(group)) for kind, group in self.groups.items()]
+        known = [(kind, health) for kind, health in healths if health is not None]
+        if not known:
+            return has_gateway
+        return any(health is not Health.FAILING and (kind.is_direct or has_gateway) for kind, health in known)
+
+    def missed(self) -> Iterator[tuple[str, Health]]:
+        """Yield the paths that are not good by our own probes. A group stands for all its services."""
+        yield from ((text, to.health) for text, to in self.addresses.items() if to.health)
+        yield from ((kind.name, to.checks.health) for kind, to in self.groups.items() if to.checks.health)
+        for group in self.groups.values():
+            if not group.checks.health:
+                yield from group.faults()
+
+    def checks_of(self, path: str) -> Checks | None:
+        """Return our own checks of a path. For a host name, return those of an IP address that is good."""
+        if address := self.addresses.get(path):
+            return next((checks for checks in address.records.values() if checks.health is Health.GOOD), None)
+        if target := self.targets.get(path):
+            return None if target.kind is None or self.groups[target.kind].checks.health else target.checks
+        return next((group.checks for kind, group in self.groups.items() if kind.name == path), None)
+
+    def rely_on_replicas(self, confirmed: Collection[str], missed: Collection[str]) -> bool:
+        """Record which paths other replicas reach for us, and which they miss. Return whether that is new."""
+        is_new = (confirmed, missed) != (self._confirmed, self._missed_elsewhere)
+        self._confirmed, self._missed_elsewhere = confirmed, missed
+        for text, address in self.addresses.items():
+            address.is_confirmed = text in confirmed
+        return is_new
 
     def was_watched(self, time: float) -> bool:
         """Whether we have known the peer since *time*: its gateway was good, or its Pods were probed."""
@@ -100,10 +145,10 @@ class LinkResults:
     def probed(self) -> Probed | None:
         addresses = tuple(filter(None, (each.result() for each in self._sorted())))
         direct = self._groups(direct=True)
-        pods = _best(direct)
+        pods = self._best(direct)
         if pods not in {None, Health.GOOD} and all(len(each.namespaces()) == 1 for each in direct):
             pods = Health.GOOD  # one namespace does not speak for endpoints that cannot be probed
-        services = {name: health for group in self.groups.values() for name, health in group.faults()}
+        services = {name: health for group in self.groups.values() for name, health in self._faults(group)}
         probed = Probed(addresses, pods, services)
         return None if probed == Probed() else probed
 
@@ -125,14 +170,14 @@ class LinkResults:
         if facts.path not in {Path.REACHED, Path.RECOVERING}:
             return facts
         paths = {Health.FAILING: Path.WORKLOADS_UNREACHABLE, Health.RECOVERING: Path.RECOVERING}
-        path = paths.get(_best(groups) or Health.GOOD, facts.path)
-        return PathFacts(path, "; ".join([facts.message, *_failures(groups)]))
+        path = paths.get(self._best(groups) or Health.GOOD, facts.path)
+        return PathFacts(path, "; ".join([facts.message, *self._failures(groups)]))
 
     def flat_facts(self, network: str) -> PathFacts:
         """Return the facts of a peer on our own *network*."""
         groups = self._groups(direct=True)
-        health = _best(groups) if groups else Health.GOOD
-        message = "; ".join([f"Pod to Pod, on our own network {network}", *_failures(groups)])
+        health = self._best(groups) if groups else Health.GOOD
+        message = "; ".join([f"Pod to Pod, on our own network {network}", *self._failures(groups)])
         if health is None:
             return PathFacts(Path.PROBING, "not probed yet")
         if health is not Health.GOOD:
@@ -143,6 +188,38 @@ class LinkResults:
         is_missing = self.known.lacks_gateway or gateway.path in {Path.UNKNOWN, Path.UNREACHABLE}
         message += f"; waypoints and sidecars need its gateway: {gateway.message}"
         return PathFacts(Path.GATEWAY_NEEDED if is_missing else gateway.path, message)
+
+    def _is_blind(self, group: Group) -> bool:
+        """Return whether only other replicas can probe the services of a group."""
+        lacks_gateway = any(to.is_confirmed for to in self.addresses.values()) and not self.entrances()
+        return group.kind.name in self._confirmed or (lacks_gateway and not group.kind.is_direct)
+
+    def _health(self, group: Group) -> Health | None:
+        """Return the health of a group on which the replicas agree."""
+        if not self._is_blind(group):
+            return group.checks.health
+        return Health.FAILING if group.kind.name in self._missed_elsewhere else Health.GOOD
+
+    def _faults(self, group: Group) -> Iterable[tuple[str, Health]]:
+        """Return the services of a group that are good at no replica."""
+        if not self._is_blind(group):
+            return (
+                fault for fault in group.faults() if group.checks.health or fault[0] not in self._confirmed
+            )
+        all_fail, names = self._health(group) is Health.FAILING, (target.name for target in group.targets)
+        return ((name, Health.FAILING) for name in names if all_fail or name in self._missed_elsewhere)
+
+    def _best(self, groups: Iterable[Group]) -> Health | None:
+        return _best_of([self._health(group) for group in groups])
+
+    def _failures(self, groups: Iterable[Group]) -> list[str]:
+        return [
+            f"the {group.kind.value} do not answer on port 15008: {group.checks.failure}"
+            if self._health(group)
+            else f"not all replicas of peerd reach the {group.kind.value}"
+            for group in groups
+            if group.checks.failure
+        ]
 
     def _groups(self, *, direct: bool) -> list[Group]:
         return [self.groups[kind] for kind in Kind if kind in self.groups and kind.is_direct is direct]
@@ -155,10 +232,10 @@ class LinkResults:
         failures = [failure for each in addresses for failure in each.failures()]
         if len(failures) > _NAMED:
             failures[_NAMED:] = [f"{len(failures) - _NAMED} more"]
-        reached = [each for each in addresses if each.answers]
+        reached = [each for each in addresses if each.answers or each.is_confirmed]
         if reached:
             texts = ", ".join(address_text(each.gateway) for each in reached)
-            is_stable = any(each.health is Health.GOOD for each in reached)
+            is_stable = any(each.agreed_health is Health.GOOD for each in reached)
             message = "; ".join([f"{texts} answers as {reached[0].gateway.identity}", *failures])
             return PathFacts(Path.REACHED if is_stable else Path.RECOVERING, message)
         if any(each.health is None for each in addresses):
@@ -169,23 +246,10 @@ class LinkResults:
         return [self.addresses[text] for text in sorted(self.addresses)]
 
 
-def _best_of(checks: Collection[Checks]) -> Health | None:
-    """Return the best health. It is FAILING only if all *checks* have a result."""
-    known = [each.health for each in checks if each.health is not None]
-    best = min(known, default=None)
-    return None if best is Health.FAILING and len(known) < len(checks) else best
-
-
-def _best(groups: Iterable[Group]) -> Health | None:
-    return _best_of([each.checks for each in groups])
-
-
-def _failures(groups: Iterable[Group]) -> list[str]:
-    return [
-        f"the {each.kind.value} do not answer on port 15008: {each.checks.failure}"
-        for each in groups
-        if each.checks.failure
-    ]
+def _best_of(healths: Collection[Health | None]) -> Health | None:
+    """Return the best health. It is FAILING only if all are known."""
+    best = min((health for health in healths if health is not None), default=None)
+    return None if best is Health.FAILING and None in healths else best
 
 
 def _place(address: Address) -> HostPort:

@@ -127,6 +127,10 @@ class WorkloadProber:
             for target in group.shared:
                 self._enqueue(group, target)
 
+    def check_soon(self, group: Group, target: Target) -> None:
+        if target in group.shared:
+            self._enqueue(group, target, is_urgent=True)
+
     def _place(self, key: ObjectKey, link: LinkResults, target: Target) -> None:
         kind, is_shared = target.find_kind(), target.service is not None and target.service.is_shared
         if target.kind is not None and (target.kind is not kind or not is_shared):
@@ -218,9 +222,9 @@ class WorkloadProber:
 
     # -- each service by itself --------------------------------------------------------------------------
 
-    def _enqueue(self, group: Group, target: Target) -> None:
+    def _enqueue(self, group: Group, target: Target, *, is_urgent: bool = False) -> None:
         if group.checks.answers and target not in self._tasks:
-            chosen = self._queue_for(group, target)
+            chosen = self._urgent if is_urgent else self._queue_for(group, target)
             for queue in (self._urgent, self._routine, self._resting):
                 (queue.add if queue is chosen else queue.discard)(group, target)
             self._queued.set()

@@ -131,6 +131,8 @@ class ImportSnapshots:
                         return True
                     await asyncio.sleep(_TICK / 10)
         except TimeoutError:
+            if self._permit.remaining() <= 0:
+                return False  # as after a pause of this process; the next holder of the Lease saves
             error = StoreError(f"it was not written within {seconds:g} s", "peerd tries again")
         except StoreError as failure:
             error = failure

@@ -102,7 +102,7 @@ def automatic_link(
 ) -> dict[str, Any]:
     """A *pending* link has no HBONE listener, so that no istiod takes it for the gateway of a network."""
     marks = {GENERATED_LABEL: GENERATED_VALUE}
-    notes = {EXPIRE_AFTER.name: expire_after, LINK_REVISION: revision}
+    notes = ({EXPIRE_AFTER.name: expire_after} if expire_after else {}) | {LINK_REVISION: revision}
     tree = link(link_name(member.cluster), where, member, own, marks=marks, notes=notes)
     if pending:
         tree["spec"]["listeners"] = [

@@ -36,14 +36,17 @@ CONFLICT = "Conflict"
 NO_WAY = "NoWay"
 """The reason of a name whose calls fail because of a fault on the way to its endpoints."""
 
+MOVED = "Moved"
+BACKEND_CUT_OFF = "BackendCutOff"
 WAITING = "Waiting"
 CLOSED = "Closed"
 
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, DETAILS, CONFLICT)
 
-_ROUTED_REASONS = (NO_WAY, "NoEndpoints", "Moved", "AsUsual", CLOSED)  # the first that any name has is shown
+_ROUTED_REASONS = (NO_WAY, "NoEndpoints", MOVED, "AsUsual", CLOSED)  # the first that any name has is shown
 _CLOSING = {Reason.CLOSED, Reason.NO_GLOBAL_NAMES}
-_MARKED = REFUSALS | _CLOSING | {Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
+_FAULTS = {Reason.STALE, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
+_MARKED = REFUSALS | _CLOSING | _FAULTS
 _CONFLICT_REASONS = {
     "spec.ports": "PortConflict",
     "spec.trafficDistribution": "TrafficDistributionConflict",
@@ -59,7 +62,6 @@ def service_conditions(
     cluster: str,
     names: Sequence[FederatedName],
     diagnostics: Collection[Diagnostic],
-    stale: Collection[str],
     *,
     external: bool = False,
     is_new: bool = False,
@@ -70,14 +72,13 @@ def service_conditions(
         cluster: the id of this cluster.
         names: the global names of the Service.
         diagnostics: the problems of the Service.
-        stale: clusters that are marked as stale.
         external: whether the Service has the type ExternalName.
         is_new: whether the Service has only just got its names.
     """
     conditions: list[Condition] = []
     if names:
         conditions += [
-            _federated(cluster, names, diagnostics, stale, external=external),
+            _federated(cluster, names, diagnostics, external=external),
             _details(cluster, names),
         ]
     routed = _routed(names)
@@ -99,7 +100,6 @@ def export_conditions(
     cluster: str,
     names: Sequence[FederatedName],
     diagnostics: Collection[Diagnostic],
-    stale: Collection[str],
 ) -> tuple[Condition, ...]:
     """Return the conditions of a ServiceExport, as defined by the Multi-Cluster Services API."""
     valid = true("Valid", "Valid", "the Service can be exported")
@@ -111,7 +111,7 @@ def export_conditions(
     name = next((name for name in names if name.own and name.host.endswith(f".{DOMAIN}")), None)
     if name is None:
         return valid, false("Ready", "Pending", "the Service is not exported yet")
-    ready = true("Ready", "Exported", _served_by(name.host, name, cluster, stale))
+    ready = true("Ready", "Exported", _served_by(name.host, name, cluster))
     return valid, ready, _conflict(diagnostics), *_others(diagnostics)
 
 
@@ -124,10 +124,9 @@ def list_clusters(clusters: Iterable[str], total: int) -> str:
     return ", ".join(listed)
 
 
-def _served_by(hosts: str, name: FederatedName, cluster: str, stale: Collection[str]) -> str:
+def _served_by(hosts: str, name: FederatedName, cluster: str) -> str:
     """Only a cluster with a usable endpoint serves a name. The other exporters are listed apart."""
-    marks = dict.fromkeys((each for each in name.clusters if each in stale), "stale")
-    marks |= {each.cluster: each.route.reason for each in name.unusual if each.route.reason in _MARKED}
+    marks = {each.cluster: each.route.reason for each in name.unusual if each.route.reason in _MARKED}
     serving = [
         f"{each} ({marks[each]})" if each in marks else each
         for each in name.clusters
@@ -196,15 +195,14 @@ def _federated(
     cluster: str,
     names: Sequence[FederatedName],
     diagnostics: Iterable[Diagnostic],
-    stale: Collection[str],
     *,
     external: bool,
 ) -> Condition:
     """A closed name is left out while another one is open. A problem of its own reports it."""
     shown = [name for name in names if _routed_reason(name) != CLOSED] or names
     hosts = ", ".join(_hosts(shown))
-    most = max(shown, key=lambda name: (name.others, name.own))
-    served = _served_by(hosts, most, cluster, stale)
+    most = max(shown, key=lambda name: (name.others, name.own, name.effect is not Effect.NONE))
+    served = _served_by(hosts, most, cluster)
     if not any(name.own for name in names):
         fix = (
             "an ExternalName Service has no endpoints to share"
@@ -247,7 +245,7 @@ def _by_routes(name: FederatedName) -> Condition:
         text = f"no backend of {name.routes.diverted_by} has a ready endpoint for {name.host}"
         return false(ROUTED, "NoEndpoints", text)
     if name.routes.cut_off:
-        return false(ROUTED, "BackendCutOff", name.routes.cut_off)
+        return false(ROUTED, BACKEND_CUT_OFF, name.routes.cut_off)
     return true(ROUTED, "AsUsual", f"calls to {name.host} go to the backends of {name.routes.diverted_by}")
 
 
@@ -258,7 +256,7 @@ def _routed_reason(name: FederatedName) -> str:
         if any(to.route.reason is Reason.LEFT_OUT for to in name.unusual):
             return NO_WAY
         return CLOSED if any(each.route.reason in _CLOSING for each in name.unusual) else "NoEndpoints"
-    return "Moved" if name.effect is Effect.MOVED else "AsUsual"
+    return MOVED if name.effect is Effect.MOVED else "AsUsual"
 
 
 def _conflict(every: Iterable[Diagnostic]) -> Condition:

@@ -16,7 +16,7 @@ from peerd.kube.objects import LiveObject, Ref
 from peerd.kube.resources import GATEWAY, GATEWAY_CLASS, SERVICE, SERVICE_EXPORT
 from peerd.kube.turns import Turn, Turns, Urgency
 from peerd.kube.writer import Writer
-from peerd.limits import STATUS_REWRITES, hit
+from peerd.limits import PROMPT_STATUSES, STATUS_REWRITES, hit
 from peerd.model.clock import Clock
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName
@@ -26,12 +26,13 @@ from peerd.model.kube.meta import KubeObject, ObjectKey, StatusCondition
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
 from peerd.model.retry import TokenBucket
-from peerd.peering.core.session import PeerState
 from peerd.publish import gateway_conditions as gateways
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
 from peerd.publish.first_statuses import FirstStatuses
-from peerd.publish.gateway_conditions import GatewayFacts, Path, PathFacts, PeerFacts
+from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
+from peerd.publish.peer_faults import LastingFaults, ProbeFilter
 from peerd.publish.service_conditions import SERVICE_TYPES, export_conditions, service_conditions
+from peerd.publish.steady_links import SteadyLinks
 from peerd.publish.steady_names import SteadyNames
 
 _T = TypeVar("_T")
@@ -44,10 +45,6 @@ PEERD_CONDITIONS = frozenset(
 )
 """Condition types that only peerd writes. After a restart, they show which statuses peerd wrote."""
 
-# The shortest time between two writes of a condition when only the message changes, as after a failed dial.
-_MESSAGE_SECONDS = 60.0
-# After `start`, a link keeps its old conditions until peerd has a result for the peer, but at most this long.
-_START_SECONDS = 15.0
 # If many Services change together, their statuses wait this long. Moving their calls needs the CPU first.
 _FAILOVER_SECONDS = 5.0
 # The status of a Gateway is more than a report: istiod, peers and a new peerd act on it.
@@ -89,7 +86,8 @@ class StatusPublisher:
         self._names = SteadyNames()
         self._service_names: dict[str, dict[str, None]] = {}  # the keys of names, by service
         self._diagnostics: dict[str, dict[str, Diagnostic]] = {}  # by object
-        self._stale: frozenset[str] = frozenset()
+        self._probe_filter = ProbeFilter()
+        self._with_peers: set[ObjectKey] = set()  # the Services that a peer serves too
         # The published state.
         self._started: float | None = None
         self._changed: dict[tuple[str, ObjectKey], None] = {}
@@ -97,10 +95,9 @@ class StatusPublisher:
         self._rewrites = TokenBucket(STATUS_REWRITES.value, STATUS_REWRITES.value, clock.monotonic())
         self._resume_at: float | None = None  # set while more are outdated than one flush takes
         self._first = FirstStatuses()
+        self._faults = LastingFaults(clock.monotonic())
         self._published: set[Ref] = set()
-        # The conditions of links, each with the time when it was set.
-        self._conditions: dict[tuple[ObjectKey, str], tuple[Condition, float]] = {}
-        self._recheck: dict[ObjectKey, float] = {}  # when the status of each Gateway must be computed again
+        self._links = SteadyLinks(peer)
 
     # -- what is known -----------------------------------------------------------------------------------
 
@@ -111,32 +108,56 @@ class StatusPublisher:
         ref = _ref(kind, key)
         if value is not None:
             self._objects[kind][key] = value
+            self._count(key)
             self._mark(kind, key)
             if ref in self._published:
                 self._writer.observe(ref, _live_object(value))
             return
         self._objects[kind].pop(key, None)
         self._first.forget(ref)
+        self._count(key)
+        if kind == "Service":
+            self._faults.forget(key)
         if kind == "Gateway":
-            self._conditions = {each: last for each, last in self._conditions.items() if each[0] != key}
+            self._links.forget(key)
         if ref in self._published:
             self._published.discard(ref)
             self._writer.observe(ref, None)
             self._writer.ensure(ref, None)
 
     def update_names(self, changes: Iterable[tuple[str, FederatedName | None]]) -> None:
-        for key, name in changes:
+        for key, derived in changes:
             previous = self._names.shown.get(key)
+            name = self._probe_filter.apply(key, None if self._started is None else previous, derived)
             if previous is not None:
                 _remove(self._service_names, previous.service, key)
-                self._mark_service(previous.service)
             if self._started is None:
                 self._names.put(key, name)
             else:
                 self._names.update(key, name, self._clock.monotonic())
             if name is not None:
                 self._service_names.setdefault(name.service, {})[key] = None
-                self._mark_service(name.service)
+            for service in dict.fromkeys(state.service for state in (previous, name) if state):
+                self._name_changed(service, is_visible=name != previous)
+
+    def _name_changed(self, service: str, *, is_visible: bool) -> None:
+        key = ObjectKey.parse(service)
+        self._count(key)
+        if key in self._with_peers:
+            self._faults.note_change(key, self._clock.monotonic())
+        if is_visible:
+            self._mark_service(service)
+
+    def _count(self, service: ObjectKey) -> None:
+        """Keep `_with_peers` up to date for one Service."""
+        names = self._service_names.get(str(service), ()) if service in self._objects["Service"] else ()
+        has_peers = any(self._names.shown[key].others for key in names)
+        (self._with_peers.add if has_peers else self._with_peers.discard)(service)
+
+    @property
+    def is_large_mesh(self) -> bool:
+        """Whether the Services are too many to follow each fault of a peer."""
+        return len(self._with_peers) > PROMPT_STATUSES.value
 
     def update_diagnostics(
         self, key: str, previous: Iterable[Diagnostic], current: Iterable[Diagnostic]
@@ -154,13 +175,6 @@ class StatusPublisher:
         """Mark a Gateway, so that the next `flush` calls `peer` and `path` for it again."""
         self._mark("Gateway", key)
 
-    def update_stale(self, clusters: frozenset[str]) -> None:
-        changed = clusters ^ self._stale
-        self._stale = clusters
-        for name in self._names.shown.values() if changed else ():
-            if changed.intersection(name.clusters):
-                self._mark_service(name.service)
-
     def shows(self, diagnostic: Diagnostic) -> bool:
         """Return whether a condition shows the diagnostic. Other diagnostics become Events."""
         kind, _, name = diagnostic.object.partition("/")
@@ -173,7 +187,7 @@ class StatusPublisher:
 
     def start(self) -> None:
         """Allow `flush` to write. Call this when all objects that existed at the start are known."""
-        self._started = self._clock.monotonic()
+        self._started = self._links.started = self._clock.monotonic()
 
     @property
     def pending(self) -> int:
@@ -184,20 +198,15 @@ class StatusPublisher:
         if self._started is None:
             return
         now = self._clock.monotonic()
-        for key in [key for key, time in self._recheck.items() if time <= now]:
-            del self._recheck[key]
-            self._mark("Gateway", key)
-        for name in self._names.release(now):
-            self._mark_service(name.service)
-        for ref in self._first.settled(now):
-            self._outdated.add(ObjectKey(ref.namespace, ref.name), ref.namespace)
-        self._take_outdated(now)
+        self._mark_due(now)
         changed, self._changed = self._changed, {}
-        for kind, key in changed:
+        for kind, key in sorted(changed, key=lambda place: place[0] == "ServiceExport"):
             value = self._objects[kind].get(key)
             if value is None:
                 continue
             status = self._status(value, now)
+            if self._waits_for_fault(value, status, now):
+                continue
             ref = _ref(kind, key)
             turn = _OF_GATEWAY if isinstance(value, Gateway | GatewayClass) else _REPORT
             if ref not in self._published:
@@ -215,6 +224,32 @@ class StatusPublisher:
                 self._published.add(ref)
                 meta = {"name": key.name} | ({"namespace": key.namespace} if key.namespace else {})
                 self._writer.ensure(ref, {"metadata": meta, "status": status}, turn=turn)
+
+    def _mark_due(self, now: float) -> None:
+        """Mark the objects whose status has waited long enough."""
+        for key in self._links.release(now):
+            self._mark("Gateway", key)
+        for name in self._names.release(now):
+            self._mark_service(name.service)
+        for ref in self._first.settled(now):
+            self._outdated.add(ObjectKey(ref.namespace, ref.name), ref.namespace)
+        self._take_outdated(now)
+        for key in self._faults.release(now):
+            self._mark("Service", key)
+
+    def _waits_for_fault(self, value: KubeObject, status: dict[str, Any] | None, now: float) -> bool:
+        """Return whether *status* must wait until a fault has lasted. A ServiceExport follows its Service."""
+        wanted = status["conditions"] if status else ()
+        if isinstance(value, ServiceExport) and value.key in self._faults:
+            reasons = {(old.type, old.reason) for old in _conditions(value)}
+            return reasons == {(new["type"], new["reason"]) for new in wanted}
+        if not isinstance(value, Service):
+            return False
+        if not self.is_large_mesh:
+            self._faults.forget(value.key)
+        elif self._faults.must_wait(value.key, _conditions(value), wanted, now):
+            hit(PROMPT_STATUSES)
+        return value.key in self._faults
 
     def _take_outdated(self, now: float) -> None:
         if self._resume_at is None and len(self._outdated) > STATUS_REWRITES.value:
@@ -249,14 +284,13 @@ class StatusPublisher:
         names = [self._names.shown[key] for key in keys]
         if isinstance(value, ServiceExport):
             problems = self._diagnostics.get(f"ServiceExport/{name}", {}).values()
-            return export_conditions(self._cluster, names, problems, self._stale)
+            return export_conditions(self._cluster, names, problems)
         external = isinstance(value, Service) and value.spec.type == "ExternalName"
         problems = self._diagnostics.get(f"Service/{name}", {}).values()
         return service_conditions(
             self._cluster,
             names,
             problems,
-            self._stale,
             external=external,
             is_new=any(self._names.is_new(key) for key in keys),
         )
@@ -267,62 +301,12 @@ class StatusPublisher:
         conditions = gateways.remote_conditions(
             gateway, peer, self._path(key), diagnostics, peering=self._settings.peering
         )
-        steady = (self._steady(gateway, condition, now) for condition in conditions)
+        steady = (self._links.shown(gateway, condition, now) for condition in conditions)
         present = [condition for condition in steady if condition is not None]
         # Just after its start, peerd may write this status before it dials the peer. In that case, keep the
         # gateway addresses that the status already records, because other replicas still need them.
         record = recorded_entrances(gateway) if peer is None else peer.record
         return gateways.remote_status(gateway, present, with_istiod=self._with_istiod, record=record)
-
-    def _steady(self, gateway: Gateway, condition: Condition, now: float) -> Condition | None:
-        """Return the condition to publish.
-
-        Return the old condition if *condition* is premature, or if only the message has changed.
-        Return None if the Gateway should not get this condition yet.
-        """
-        key = gateway.key
-        live = next((each for each in gateway.status.conditions if each.type == condition.type), None)
-        # After a restart, Stale only means that peerd has not dialled yet. So do not publish Stale at that
-        # time, even if the Gateway has no older condition of this type.
-        if (live is not None or condition.reason == "Stale") and self._is_premature(key, condition, now):
-            self._recheck_at(key, now + 1.0)
-            return None if live is None else Condition(live.type, live.status, live.reason, live.message)
-        previous, since = self._conditions.get((key, condition.type), (None, now))
-        if previous == condition:
-            return condition
-        if (
-            previous is not None
-            and (previous.status, previous.reason) == (condition.status, condition.reason)
-            and now - since < _MESSAGE_SECONDS
-        ):
-            self._recheck_at(key, since + _MESSAGE_SECONDS)
-            return previous
-        # Backdate the first condition of each type, so that its message can be replaced without waiting.
-        self._conditions[key, condition.type] = (
-            condition,
-            now if previous is not None else now - _MESSAGE_SECONDS,
-        )
-        return condition
-
-    def _recheck_at(self, key: ObjectKey, time: float) -> None:
-        self._recheck[key] = min(self._recheck.get(key, time), time)
-
-    def _is_premature(self, key: ObjectKey, condition: Condition, now: float) -> bool:
-        """Return whether *condition* only says that this process has no result yet.
-
-        Another peerd process may already have written a result into the status.
-        """
-        if condition.reason == gateways.PENDING:
-            return True
-        if condition.type == DATA_PLANE:
-            return condition.reason == Path.PROBING.value[0]
-        if condition.type not in {CONNECTED, SUCCEEDED}:
-            return False
-        peer = self._peer(key)
-        if now - (self._started or 0.0) > _START_SECONDS or peer is None or peer.error:
-            return False
-        dialling = peer.state in {PeerState.CONNECTING, PeerState.STALE}
-        return dialling or (peer.state is PeerState.SYNCING and condition.type == SUCCEEDED)
 
     def _mark(self, kind: str, key: ObjectKey) -> None:
         self._changed[kind, key] = None

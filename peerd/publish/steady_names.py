@@ -2,7 +2,7 @@
 
 Between the old Pod and the new one, a Service may have no ready endpoint for a moment. Scaling to zero passes
 through several states. So bad news of this kind is published only after it has lasted a while. Good news, and
-faults of clusters, are published at once.
+faults of clusters, do not wait here (peer_faults.py).
 """
 
 from peerd.model.federation import FederatedName

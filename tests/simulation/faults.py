@@ -56,7 +56,10 @@ class Chaos:
 
         self._ending.append(asyncio.ensure_future(wait()))
 
-    async def heal(self):
+    async def heal(self, after=0.0):
+        """End all faults, once they have had *after* more seconds to end by themselves."""
+        if after and self._ending:
+            await asyncio.wait(self._ending, timeout=after)
         self._over.set()
         while self._ending:  # ending one fault can cause another
             ending, self._ending = self._ending, []

@@ -6,6 +6,7 @@ TLS. Each host shows the certificate that the CA of its cluster would have issue
 """
 
 import asyncio
+from collections import Counter
 
 from peerd.probes.base import GatewayError, ProbeError
 from peerd.transport.base import StatusCode, StreamClosed
@@ -42,6 +43,8 @@ class Fabric:
         self.blocked = {}  # by cluster: whether packets to its port 15008 "vanish", or it "refuse"s them
         self.unreached = set()  # pairs of a cluster and a Service whose Pods its gateway cannot reach
         self.lossy = {}  # by cluster: the one-way delay and the share of lost packets, for port 15008
+        self.queued = Counter()  # by cluster: the seconds by which overload delays a handshake there
+        self.blind = set()  # hosts whose packets to any port 15008 vanish
         self.connections = {}
         self.tampered = {}  # functions that change responses, by server and client (lies.py, upgrades.py)
         self.keepalive = {}  # for each host that sends HTTP/2 pings: seconds until it notices a dead peer
@@ -68,6 +71,8 @@ class Fabric:
 
     def fault(self, host, address):
         """Return what happens to a connection to port 15008: "vanish", "refuse", or "" if it works."""
+        if host in self.blind:
+            return "vanish"
         there = self.cluster_at(address)
         if address in self.silent or (there and (self.link(host, there).cut or self.link(there, host).cut)):
             return "vanish"
@@ -136,7 +141,9 @@ class Host:
                 if self.fabric.fault(self.name, ip) == "refuse":
                     break
             raise ProbeError("no answer")
-        await asyncio.sleep(self.fabric.handshake_seconds(ip))
+        await asyncio.sleep(
+            self.fabric.handshake_seconds(ip) + self.fabric.queued[self.fabric.cluster_at(ip)]
+        )
         if fault:
             raise ProbeError("nobody listens")
         return identities

@@ -9,6 +9,7 @@ from random import Random
 
 from peerd.identity import ca_create
 from tests.simulation import coverage
+from tests.simulation.addon import rest
 from tests.simulation.addon.world import AddonWorld
 from tests.simulation.faults import FAULTS, USERS, Chaos, NotNow, draw
 from tests.simulation.history import History
@@ -31,7 +32,7 @@ _PHASE_SECONDS = 150.0
 _BETWEEN = 7.0  # seconds between two events, on average
 _SIZES = (2,) * 8 + (3,) * 9 + (4,) * 3
 _LARGE = 0.015  # the share of seeds with 6 to 10 clusters
-_ADDON = 3  # one in so many seeds has clusters in mode addon
+_ADDON = 2  # one in so many seeds has clusters in mode addon
 _ASKED = 7  # and one in so many of those has `global-names: asked`
 _ADDON_PHASE_SECONDS = 55.0  # these clusters need more processor time
 _STEERING = 4  # one in so many seeds has annotations that steer calls
@@ -59,6 +60,7 @@ class Plan:
     steps: tuple[SeedStep, ...]
     addons: dict[str, int] = field(default_factory=dict)  # the number of istiods of each such cluster
     global_names: str = "on"  # of these clusters
+    lone_fault: str = ""  # it comes first and alone (addon/rest.py)
 
 
 @dataclass
@@ -82,7 +84,10 @@ def make_ca(root):
 def plan_of(seed):
     if seed % _ADDON:
         return standalone_plan(seed)
-    return replace(addon_plan(seed), global_names="asked" if seed % _ASKED == 1 else "on")
+    lone_fault = list(rest.BOUNDS)[seed // _ADDON % len(rest.BOUNDS)]
+    return replace(
+        addon_plan(seed), lone_fault=lone_fault, global_names="asked" if seed % _ASKED == 1 else "on"
+    )
 
 
 def addon_plan(seed):
@@ -177,6 +182,9 @@ async def _play(world, plan, without):
     if steers:
         steer(world, Random(f"{plan.seed}/steering"))
     await world.quiesce()
+    if plan.lone_fault:
+        lone = SeedStep(-1, 0, 0.0, plan.lone_fault)
+        await rest.check_rest(chaos, lone.name, lambda: _step(chaos, lone, Random(f"{plan.seed}/lone")))
     for phase in range(_PHASES):
         if steers and phase:
             steer(world, Random(f"{plan.seed}/steering/{phase}"))

@@ -78,7 +78,7 @@ def _run(job):
     seed, root, ca = job
     result = run_plan(plan_of(seed), root, ca)
     mesh, every = (restores, _RESTORED) if result.plan.addons else (linked, _LINKED)
-    if result.failure is None and seed % every == 0:
+    if result.failure is None and seed // 2 % every == 0:
         history, result.failure = mesh.run_mesh(*job)
         result.history.events += history.events
         result.history.checks += history.checks

@@ -16,9 +16,19 @@ from peerd.kube.base import ApiUnreachableError
 from peerd.mirror.keeper import Keeper
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.service import Mirrors
+from peerd.probes.agreement import ReplicaAgreement
+from peerd.publish.peer_faults import ProbeFilter
 from tests.simulation.addon import checks
 from tests.simulation.breaking import wrap
-from tests.simulation.guarantees import DEAD_PATHS, LIVENESS, NO_WRITE_NEEDED, NOT_ERASED, RIGHT_SERVICE
+from tests.simulation.guarantees import (
+    AGREEMENT,
+    DEAD_PATHS,
+    LIVENESS,
+    NO_WRITE_NEEDED,
+    NOT_ERASED,
+    REST,
+    RIGHT_SERVICE,
+)
 from tests.simulation.replica import Replica
 from tests.simulation.seeds import SeedStep, addon_plan, make_ca, run_plan
 
@@ -81,6 +91,23 @@ def test_a_broken_peerd_breaks_the_expected_guarantee(change, event, guarantee, 
     assert run_plan(failed.plan, tmp_path, ca).failure is None
 
 
+@pytest.mark.parametrize(
+    ("broken", "fault", "guarantee"),
+    [
+        ((ProbeFilter, "apply", lambda _self, _key, _shown, name: name), "partition", REST),
+        ((Mirrors, "_skip_pause", lambda *_: None), "slow peerd", REST),
+        ((ReplicaAgreement, "_answer", lambda *_: None), "replica without probes", AGREEMENT),
+    ],
+)
+def test_a_restless_peerd_is_noticed_after_a_single_fault(broken, fault, guarantee, tmp_path):
+    ca, plans = make_ca(tmp_path), (replace(addon_plan(n), steps=(), lone_fault=fault) for n in range(1, 30))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(*broken)
+        failed = next(result for plan in plans if (result := run_plan(plan, tmp_path, ca)).failure)
+    assert failed.failure.guarantee == guarantee
+    assert run_plan(failed.plan, tmp_path, ca).failure is None
+
+
 @pytest.mark.parametrize("has_imports", [False, True])
 def test_a_dead_peer_may_stay_only_while_the_new_replicas_know_no_other(has_imports, tmp_path, monkeypatch):
     """Both replicas are replaced while north is away. Then west, which also serves cart, is cut off."""
@@ -103,8 +130,19 @@ def test_a_dead_peer_may_stay_only_while_the_new_replicas_know_no_other(has_impo
 
 def test_istiod_has_time_to_notice_that_it_watches_a_dead_process(tmp_path, monkeypatch):
     """A replica loses power and is back in 3 s. West is cut off before istiod's next ping."""
+    steps = (
+        SeedStep(13, 0, 1.0, "power loss"),
+        SeedStep(14, 0, 10.0, "partition"),
+        SeedStep(15, 0, 25.0, "drop"),
+    )
     ca, plan = make_ca(tmp_path), addon_plan(52000269)
-    assert run_plan(plan, tmp_path, ca).failure is None
-
-    monkeypatch.setattr(checks, "_RECONNECTED", 0.0)
-    assert "cart of west, dead for" in run_plan(plan, tmp_path, ca).failure.problem
+    # istiod reaches either replica, by chance, and again after each drop.
+    drops = [SeedStep(number, 0, 3.0, "istiod drop") for number in range(12)]
+    plans = (
+        replace(plan, steps=(*drops[:count], SeedStep(12, 0, 60.0, "drop"), *steps)) for count in range(12)
+    )
+    with monkeypatch.context() as patch:
+        patch.setattr(checks, "_RECONNECTED", 0.0)
+        failed = next(result for plan in plans if (result := run_plan(plan, tmp_path, ca)).failure)
+    assert "of west, dead for" in failed.failure.problem
+    assert run_plan(failed.plan, tmp_path, ca).failure is None

@@ -178,6 +178,7 @@ class Users:
         if mirrored == peer:
             address, cluster = self.clusters[viewer].address, viewer if says_so else ""
             network = self.clusters[viewer].network if says_so else ""
+        expiry = str(self.truth.expiry[viewer, peer])
         gateway = objects.remote_gateway(
             gateway_key(peer).name,
             network,
@@ -185,7 +186,7 @@ class Users:
             address,
             labels={"topology.istio.io/cluster": cluster} if cluster else {},
             annotations={
-                "peering.peerd.io/expire-after": str(self.truth.expiry[viewer, peer]),
+                **({"peering.peerd.io/expire-after": expiry} if expiry else {}),
                 "solo.io/draining-weight": str(self.truth.draining.get((viewer, peer), "")),
             },
         )

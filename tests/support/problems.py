@@ -70,9 +70,9 @@ def _assert_shown(problem):
     obstacles = (problem,) if ReachProblem.has(problem) else ()
     name = FederatedName("shop/web", "web.shop.svc.clusterset.local", True, (), 0, obstacles=obstacles)
     if problem.object.startswith("Service/"):
-        status = service_conditions.service_conditions("east", [name], [problem], ())
+        status = service_conditions.service_conditions("east", [name], [problem])
     elif problem.object.startswith("ServiceExport/"):
-        status = service_conditions.export_conditions("east", [name], [problem], ())
+        status = service_conditions.export_conditions("east", [name], [problem])
     else:
         status = conditions.problem([problem])  # the condition of a link, and the Event of any other object
     assert f"[{problem.severity.value} {problem.code}]" in str(status)

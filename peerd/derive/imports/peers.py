@@ -76,6 +76,7 @@ def remote_peer(
         service_account=PEER_ACCOUNT.read(meta) or settings.peer_service_account,
         issuer=issuer,
         expire_after=EXPIRE_AFTER.read(meta),
+        stays_while_reached=not EXPIRE_AFTER.text(meta),
         created=meta.creation_timestamp,
         self_peer=settings.cluster_id == (cluster or sent_cluster),
         domains=domains,

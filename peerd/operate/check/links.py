@@ -192,9 +192,11 @@ def _kept(here: ClusterFacts, link: Link, row: PeerRow) -> str:
     if not row.services:
         return ""
     text = f"the {row.services} services of {link.peer} are kept"
-    after = EXPIRE_AFTER.read(BareMetadata(annotations=link.tree["metadata"].get("annotations") or {}))
+    meta = BareMetadata(annotations=link.tree["metadata"].get("annotations") or {})
+    after = EXPIRE_AFTER.read(meta)
     end = seconds_of(row.last_heartbeat) + after if after and row.last_heartbeat else 0.0
-    return f"{text} until {moment(end, here.now)}" if end else text
+    longer = "" if EXPIRE_AFTER.text(meta) or row.state == "refused" else ", and then while it answers probes"
+    return f"{text} until {moment(end, here.now)}{longer}" if end else text
 
 
 def _one_way(here: ClusterFacts, mesh: Mesh) -> Iterator[Finding]:

@@ -4,6 +4,9 @@ from peerd.model.federation import Freshness
 from peerd.model.record import Record
 from peerd.peering.core.messages import PeerProtocolError, decode_heartbeat, encode_heartbeat
 
+UNREACHED_SECONDS = 3600
+"""By default, a silent peer expires only when its probes have failed for this long too."""
+
 _ROUNDS = 120  # in each interval. Links share them, because waking up costs more than a heartbeat (D54)
 
 

@@ -23,7 +23,7 @@ from peerd.model.identity import PeerRefusedError
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.record import Record
 from peerd.model.resource import ADDRESS, FEDERATED_SERVICE, MEMBER, PEER_INFO, VIEW, DecodeError
-from peerd.peering.core.heartbeat import HeartbeatRules, freshness
+from peerd.peering.core.heartbeat import UNREACHED_SECONDS, HeartbeatRules, freshness
 from peerd.peering.core.histories import GatewayHistories, added, removed
 from peerd.peering.core.imports import (
     EncodedView,
@@ -64,6 +64,7 @@ class _Peer:
     imports: PeerImports = field(default_factory=PeerImports)
     info: PeerInfo | None = None
     last_heartbeat: float = 0.0
+    reached_at: float = 0.0  # when it last answered probes while it was silent
     freshness: Freshness = Freshness.STALE
     reported: Freshness | None = None  # the freshness that was last passed to derivation
     connections: int = 0
@@ -119,6 +120,8 @@ class Importer:
         self._editions = itertools.count(1)
         self.members_changed: Callable[[], None] = lambda: None
         """Called when a peer's list of announced clusters changes."""
+        self.carries_calls: Callable[[ObjectKey], bool] = lambda _key: False
+        """Returns whether probes show that calls to a peer work."""
         self.histories = GatewayHistories(self._send, self._storage)
 
     def set_network(self, network: str) -> None:
@@ -182,7 +185,7 @@ class Importer:
         peer = self._peers[key] = _Peer(remote, known_since=now, edition=next(self._editions))
         stored = self._restored.pop(key, None)
         rejected = self._load(peer, stored) if stored is not None else []
-        peer.freshness = freshness(peer.last_heartbeat, now, remote.expire_after, self._rules)
+        peer.freshness = self._freshness(peer, now)
         history = GatewayHistory() if stored is None else stored.history
         seen = self.histories.begin(remote, history, valid=peer.info is not None)
         self._send([self._view(peer), *seen, *peer.imports.changes(key), *rejected])
@@ -366,11 +369,23 @@ class Importer:
         expire_after = peer.remote.expire_after
         overdue = bool(expire_after) and now - peer.known_since >= expire_after
         peer.given_up = overdue and not peer.last_heartbeat
-        current = freshness(peer.last_heartbeat, now, expire_after, self._rules)
+        if peer.remote.stays_while_reached and self.carries_calls(key):
+            peer.reached_at = now
+        current = self._freshness(peer, now)
         if current is Freshness.EXPIRED and peer.connections and peer.freshness is not current:
             current = Freshness.STALE
         self._set_freshness(peer, current)
         return peer.freshness
+
+    def _freshness(self, peer: _Peer, now: float) -> Freshness:
+        """Judge a peer by its heartbeats and probes. After a restart, probes get their whole time again."""
+        is_kept = (
+            peer.remote.stays_while_reached
+            and len(peer.imports) > 0
+            and peer.freshness is not Freshness.EXPIRED
+            and now - max(peer.reached_at, peer.known_since) < UNREACHED_SECONDS
+        )
+        return freshness(peer.last_heartbeat, now, 0 if is_kept else peer.remote.expire_after, self._rules)
 
     def freshness(self, key: ObjectKey) -> Freshness:
         return self._peers[key].freshness
@@ -405,6 +420,7 @@ class Importer:
             last_heartbeat=peer.last_heartbeat,
             origin=peer.origin,
             history=self.histories.of(key),
+            expired=peer.freshness is Freshness.EXPIRED or peer.given_up,
         )
 
     def counts(self, key: ObjectKey) -> ImportCounts:

@@ -183,6 +183,7 @@ class HeldPeer(Record, frozen=True):
     last_heartbeat: float
     origin: Origin | None
     history: GatewayHistory
+    expired: bool = False
 
 
 def change_of(peer: ObjectKey, name: str, record: ImportedRecord | None) -> Change | None:

@@ -48,11 +48,11 @@ class Entry(Record, frozen=True):
     def key(self) -> ObjectKey:
         return ObjectKey(self.namespace, self.name)
 
-    def is_for(self, link: RemotePeer | None, now: float) -> bool:
+    def is_for(self, link: RemotePeer | None, now: float, *, may_answer: bool = True) -> bool:
         """Return whether *link* may use this entry: it is the same Gateway, and the entry has not expired."""
         if link is None or link.self_peer or link.created != self.created:
             return False
-        return not link.expire_after or now - self.last_heartbeat < link.expire_after
+        return not _has_expired(link, now - self.last_heartbeat, may_answer=may_answer)
 
     def stored(self, now: float) -> StoredPeer:
         """Return the imports, which are not checked yet. Raises DecodeError."""
@@ -130,7 +130,9 @@ class Planner:
             peer, old = self._held(key), before.get(key)
             if peer is None:
                 continue
-            entry = old if old is not None and old.is_for(peer.remote, now) else None
+            entry = (
+                old if old is not None and old.is_for(peer.remote, now, may_answer=not peer.expired) else None
+            )
             if _replaces(peer, entry, now):
                 entry = yield from self._entry(peer, room)
             elif entry is None:
@@ -172,12 +174,16 @@ class Planner:
         )
 
 
+def _has_expired(link: RemotePeer, silence: float, *, may_answer: bool) -> bool:
+    """Return whether imports are too old. *may_answer*: the peer's probes are not known to have failed."""
+    return 0 < link.expire_after <= silence and not (link.stays_while_reached and may_answer)
+
+
 def _replaces(peer: HeldPeer, entry: Entry | None, now: float) -> bool:
     """Return whether this replica knows the peer at least as well as the replica that wrote *entry*."""
-    expire_after = peer.remote.expire_after
     if not peer.whole or not peer.last_heartbeat:
         return False
-    if expire_after and now - peer.last_heartbeat >= expire_after:
+    if _has_expired(peer.remote, now - peer.last_heartbeat, may_answer=not peer.expired):
         return False
     if entry is None or entry.last_heartbeat > now + _LONGEST_LAG or (peer.synced and peer.connected):
         return True

@@ -134,7 +134,7 @@ def faults(mesh, callers, situation):
     if situation.subset:
         dead = {site.name for site, health in mesh.health.items() if health is Health.FAILING}
         conditions = service_conditions(
-            EAST.name, [mesh.east.federation[f"{draft.name}/{draft.host('app')}"]], (), ()
+            EAST.name, [mesh.east.federation[f"{draft.name}/{draft.host('app')}"]], ()
         )
         routed, real = (
             next(found for found in conditions if found.type == ROUTED),

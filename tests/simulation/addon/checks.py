@@ -3,6 +3,7 @@
 A *route* is a cluster, its peer, a Service's name, and whether it is the detour of the global name.
 """
 
+from collections import Counter
 from typing import NamedTuple
 
 from peerd.derive.names.generated_names import DETOUR_PREFIX
@@ -18,6 +19,9 @@ from tests.simulation.user_actions import NAMES
 LONG_EXPIRY = 86_400
 _RECONNECTED = 150.0  # seconds: client-go may wait a minute for its watch, and another for a list
 _UNNOTICED = 45.0  # seconds without a heartbeat until a replica gives up its connection
+_PASSED_ON = 2.0  # seconds until a replica without probes has heard from the other that a path is dead
+_BELIEVED = 75.0  # seconds for which it goes on without hearing from the other
+_BACKOFF = 30.0  # seconds until a watch is back after an error
 
 
 class Route(NamedTuple):
@@ -32,6 +36,9 @@ class IstiodChecks(Checks):
         super().__init__(world.history, world.truth, world.replicas)
         self._world = world
         self._held = {}  # by istiod: the routes that have endpoints
+        self.moves = Counter()  # by the istiod's name and the route: how often it came or went
+        self._unheard_at = {}  # by cluster: when its replicas last could not exchange notes
+        self._relied = {}  # by cluster and peer: a replica relied on the other's probes when the path died
         self._paths = {}  # by cluster and peer: the fault for each replica, and since when
         self._dead_at = {}  # by cluster and peer: when the path last had a fault
         self._allowed, self._wanted = set(), set()
@@ -48,6 +55,11 @@ class IstiodChecks(Checks):
         self._spanning, self._withdrawn = set(), set()
         self._shaken = {link for link, at in self._dead_at.items() if now - at < PODS_LEFT_WITHIN}
         self.follow_users()
+
+    def routes(self, cluster):
+        """Return the routes that any istiod of a cluster has."""
+        istiods = (istiod for istiod in self._world.istiods.values() if istiod.cluster is cluster)
+        return sorted({route for istiod in istiods for route in self._held.get(istiod, ())})
 
     def leftovers(self):
         """Yield the endpoints that must still go, even if they get no calls."""
@@ -120,13 +132,18 @@ class IstiodChecks(Checks):
             faults = {world.fabric.fault(replica.name, peer.address) for replica in here.replicas}
             if link not in self._paths or self._paths[link][0] != faults:
                 self._paths[link] = faults, now
-            if faults != {""}:
+            is_faulty = faults != {""} or world.fabric.queued[peer.name] > 1
+            if is_faulty:
                 self._dead_at[link] = now
+            if "" in faults:
+                self._relied[link] = any(_relies_on_other(replica, peer.name) for replica in here.replicas)
+            if not all(map(_exchanges_notes, here.replicas)):
+                self._unheard_at[here.name] = now
             may_expire = self.truth.expiry[link] < LONG_EXPIRY and not all(
                 replica.running and replica.peer_state(peer.name) is PeerState.LIVE
                 for replica in here.replicas
             )
-            if faults != {""} or may_expire or self._is_edited(*link):
+            if is_faulty or may_expire or self._is_edited(*link):
                 self._shaken.add(link)
 
     def _is_edited(self, here, peer):
@@ -142,6 +159,7 @@ class IstiodChecks(Checks):
             }
         )
         if held != before:
+            self.moves.update((istiod.name, _text(route)) for route in sorted({*held} ^ {*before}))
             self.history.note(istiod.name, f"has {', '.join(map(_text, held)) or 'no endpoint'}")
         for route in before:
             if self.armed and route in self._wanted - self._withdrawn and route[:2] not in self._shaken:
@@ -180,6 +198,9 @@ class IstiodChecks(Checks):
         if "" in faults or self._is_edited(here, peer) or self.truth.touched_since(here, name, self.quiet_at):
             return
         limit = PODS_LEFT_WITHIN if self._is_flat(here, peer) else max(map(LEFT_WITHIN.get, faults))
+        if self._relied.get((here, peer)):
+            is_heard = self._unheard_at.get(here, 0.0) < since - _BACKOFF
+            limit += _PASSED_ON if is_heard else _BELIEVED
         seconds = now - max(since, self._served_since(istiod, peer, now))
         if seconds > 0 and self._has_other_path(istiod, route):
             guarantee = NO_WRITE_NEEDED if istiod.cluster.api.is_down else DEAD_PATHS
@@ -231,6 +252,15 @@ def _lacks(replica, route):
     key = str(gateway_key(route.peer)), f"shop/{route.name}"
     imported = replica.peerd.world.global_services.imports.values.get(key)
     return imported is None or not count_healthy(imported.service.capacity)
+
+
+def _relies_on_other(replica, peer):
+    return bool(replica.peerd and replica.peerd.paths._prober.results(gateway_key(peer))._confirmed)
+
+
+def _exchanges_notes(replica):
+    path = replica.api_path
+    return _probes(replica) and path.calm and not path.is_cut and not replica.cluster.api.is_down
 
 
 def _probes(replica):

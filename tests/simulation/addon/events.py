@@ -1,11 +1,14 @@
 """The faults and user actions of a world with mode addon (../faults.py)."""
 
+import asyncio
 from functools import partial
 
 from peerd.kube.resources import IMPORTS_CONFIG_MAP
 from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS
+from peerd.transport.tasks import cancel_all
 from tests.simulation import faults
 from tests.simulation.addon.checks import LONG_EXPIRY
+from tests.simulation.addon.overload import limit_gateways
 from tests.simulation.faults import NotNow, add_event, some
 from tests.simulation.network_faults import cut_for_a_while, dead_gateway
 from tests.simulation.process_faults import start_later
@@ -89,6 +92,58 @@ async def replica_without_peer(chaos, random):
     name = random.choice(cluster.replicas).name
     ways = [(other.name, name) for other in peer.replicas]
     cut_for_a_while(chaos, random, ways, f"nothing passes from {peer.name} to the replica {name}")
+
+
+@fault
+async def replica_without_probes(chaos, random):
+    """Its links work, and so do all calls."""
+    name, blind = random.choice(random.choice(chaos.world.addons).replicas).name, chaos.world.fabric.blind
+    if blind:
+        raise NotNow
+    seconds = 25.0 + _a_while(random)
+    blind.add(name)
+    chaos.note(name, f"its probes vanish for {seconds:.0f} s")
+    chaos.later(seconds, blind.clear)
+
+
+@fault
+async def slow_peerd(chaos, random):
+    """One or both replicas run only for a part of the time."""
+    loop, seconds = chaos.world.loop, random.choice((20.0, 110.0))
+    runs, pauses = random.choice(((0.1, 0.9), (2.5, 2.5), (1.0, 6.0)))
+
+    async def starve(replica):
+        while replica.running:
+            process = replica.process
+            loop.pause(process)
+            try:
+                await asyncio.sleep(pauses)
+            finally:
+                if process.paused:
+                    loop.resume(process)
+                    replica.disturbed_at = loop.time()
+            await asyncio.sleep(runs)
+
+    for replica in random.sample(random.choice(chaos.world.addons).replicas, random.choice((1, 2))):
+        chaos.note(replica.name, f"runs for {runs} s and pauses for {pauses} s, for {seconds:.0f} s")
+        _for_a_while(chaos, seconds, starve(replica))
+
+
+@fault
+async def gateways_with_a_limit(chaos, random):
+    """One peer is away for 4 s, and the other may be unable to carry its calls."""
+    (cluster, peer), fabric = _link(chaos, random), chaos.world.fabric
+    if fabric.blocked or fabric.queued:
+        raise NotNow
+    reserve = random.choice((1.2, 1.4, 2.5))
+    fabric.blocked[peer.name] = "vanish"
+    chaos.note("network", f"gateways carry {reserve} times their load; that of {peer.name} is away for 4 s")
+    chaos.later(4.0, partial(fabric.blocked.__delitem__, peer.name))
+    _for_a_while(chaos, 120.0, limit_gateways(chaos.world, cluster, reserve))
+
+
+def _for_a_while(chaos, seconds, work):
+    chaos.later(seconds, partial(cancel_all, asyncio.ensure_future(work)))
 
 
 @fault

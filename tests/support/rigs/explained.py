@@ -147,7 +147,7 @@ class Mesh:
                 continue
             services.add(key := "{namespace}/{name}".format_map(tree["metadata"]))
             names = [each for each in cluster.federation.values() if each.service == key]
-            conditions = map(msgspec.to_builtins, service_conditions(name, names, {}, ()))
+            conditions = map(msgspec.to_builtins, service_conditions(name, names, {}))
             yield tree | {"status": {"conditions": list(conditions)}}
         for entry in cluster.generated.values():
             if isinstance(entry, GeneratedServiceEntry):

@@ -82,7 +82,7 @@ class Mesh:
         return {getattr(place, "hostname", None) or ip_text(place.address) for place in places}
 
     def conditions(self):
-        conditions = service_conditions("east", [self.east.federation[NAME]], {}, ())
+        conditions = service_conditions("east", [self.east.federation[NAME]], {})
         return {each.type: (f"{each.status}, {each.reason}", each.message) for each in conditions}
 
     def shown(self):

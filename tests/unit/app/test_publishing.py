@@ -106,17 +106,14 @@ async def test_a_problem_of_an_object_without_our_status_is_an_event():
 
 
 @virtual
-async def test_a_stale_peer_is_named_on_the_services_it_serves():
+async def test_a_stale_peer_that_keeps_its_calls_is_reported_only_on_its_link():
     async with running() as rig:
-        rig.change_peer(PeerState.STALE, Freshness.STALE)
-        await asyncio.sleep(3)
-        assert "(stale)" not in str(rig.server.objects("Service"))
         await asyncio.sleep(5)
-        assert "west (stale)" in str(rig.server.objects("Service"))
+        before = str(rig.server.objects("Service"))
+        rig.change_peer(PeerState.STALE, Freshness.STALE)
+        await asyncio.sleep(30)
         assert rig.connected == "False, Stale"
-        rig.change_peer(PeerState.LIVE)
-        await asyncio.sleep(15)
-        assert "(stale)" not in str(rig.server.objects("Service"))
+        assert str(rig.server.objects("Service")) == before
 
 
 @virtual

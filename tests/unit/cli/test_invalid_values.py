@@ -9,7 +9,7 @@ from peerd.model.config import SETTINGS
 from peerd.model.forms import ConfigError
 
 MAY_BE_EMPTY = {
-    *("assume-ztunnel-features", "endpoint-ranges"),
+    *("assume-ztunnel-features", "endpoint-ranges", "linking-expire-after"),
     *("kube-context", "trust-domain", "revision", "network", "gateway-image", "prometheus-url"),
     *("gateway-namespaces", "trusted-gateway-namespaces", "peer-trust-domains"),
 }

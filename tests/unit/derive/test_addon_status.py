@@ -37,7 +37,7 @@ everywhere = pytest.mark.parametrize("flat", [False, True], ids=["gateways", "fl
 
 def status(mesh, kind=ROUTED):
     names = [name for name in mesh.east.federation.values() if name.service == "shop/reviews"]
-    return next(found for found in service_conditions("east", names, (), ()) if found.type == kind)
+    return next(found for found in service_conditions("east", names, ()) if found.type == kind)
 
 
 def called(mesh, host=ORDINARY):

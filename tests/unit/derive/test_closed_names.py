@@ -228,7 +228,7 @@ def test_our_closed_name_does_not_lead_to_other_clusters_either(mode):
     east, _ = clusters(reviews(behind="none"), east=[*waypoint(), reviews(), policy(TO_SERVICE)], mode=mode)
     assert not east.workloads_of(f"shop/{HOST}")
     assert not any(isinstance(each, GeneratedWorkloadEntry) for each in east.generated.values())
-    shown = service_conditions("east", list(east.federation.values()), problems(east), ())
+    shown = service_conditions("east", list(east.federation.values()), problems(east))
     assert {each.type for each in shown if each.reason == "Closed"} == {REACHABLE, ROUTED}
 
 
@@ -242,14 +242,14 @@ def test_a_peer_cannot_turn_the_port_at_our_waypoint_into_plain_tcp():
 def test_it_is_no_error_while_the_ordinary_name_spans_clusters():
     east, west = clusters(reviews("global-only"), policy(TO_SERVICE))
     assert (ways(east, west), codes(west)) == ({False}, ["AddedNameClosed"])
-    shown = service_conditions("east", list(east.federation.values()), (), ())
+    shown = service_conditions("east", list(east.federation.values()), ())
     assert [each.reason for each in shown if each.type == ROUTED] == ["AsUsual"]
 
 
 def test_a_closed_global_name_does_not_make_the_open_name_look_unserved():
     both = [*waypoint(), reviews("global-only"), SERVER, policy(TO_SERVICE)]
     east, _ = clusters(*both, east=both)
-    federated, *_ = service_conditions("east", list(east.federation.values()), (), ())
+    federated, *_ = service_conditions("east", list(east.federation.values()), ())
     assert federated.message.startswith(f"{ORDINARY} is served by clusters")
     assert "closed" not in federated.message
 

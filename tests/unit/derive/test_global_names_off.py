@@ -42,7 +42,7 @@ def test_only_the_cluster_local_name_exists_and_it_reaches_peers(flat):
     change(mesh, "west", service("only-there", GLOBAL))
     assert mesh.percent() == {"east": 33, "west": 33, "north": 33}
     assert mesh.east.world.served_names.keys() == [f"shop/{ORDINARY}"]
-    conditions = service_conditions("east", [*mesh.east.federation.values()], (), ())
+    conditions = service_conditions("east", [*mesh.east.federation.values()], ())
     assert {FEDERATED, REACHABLE, ROUTED} <= {found.type for found in conditions if found.status == "True"}
     assert not mesh.east.generated
     assert HOST not in str(conditions)

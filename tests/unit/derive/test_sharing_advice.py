@@ -38,7 +38,7 @@ def reached(mesh, host=ORDINARY):
 def advised(mesh):
     """Return the labels that any condition of our Service asks for."""
     names = [name for name in mesh.east.federation.values() if name.service == "shop/reviews"]
-    conditions = service_conditions("east", names, list(mesh.east.problems(SERVICE)), ())
+    conditions = service_conditions("east", names, list(mesh.east.problems(SERVICE)))
     text = " ".join(condition.message for condition in conditions)
     return dict(re.findall(r"label (?:it|the Service) (\S+)=([\w-]+)", text))
 

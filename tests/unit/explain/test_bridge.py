@@ -52,6 +52,6 @@ def test_explain_follows_a_call_over_the_bridge(callers, objects, expected, text
 )
 def test_the_status_names_the_identity_that_policies_see(callers, status, reason, text):
     names = list(mesh(callers, GATEWAY).clusters["west"].federation.values())
-    (found,) = (each for each in service_conditions("west", names, {}, ()) if each.type == REACHABLE)
+    (found,) = (each for each in service_conditions("west", names, {}) if each.type == REACHABLE)
     assert (found.status, found.reason) == (status, reason)
     assert text in found.message

@@ -109,7 +109,7 @@ def test_node_ports_do_not_drop_a_restriction_of_the_load_balancer(meshes, tmp_p
 def east_of(mesh, labels, mode="addon"):
     """Return the facts of a derived cluster."""
     names = [name for name in mesh.east.federation.values() if name.service == "shop/reviews"]
-    conditions = msgspec.to_builtins(service_conditions("east", names, {}, ()))
+    conditions = msgspec.to_builtins(service_conditions("east", names, {}))
     status = {"conditions": [condition | {"lastTransitionTime": facts.HOURS_AGO} for condition in conditions]}
     peerd = facts.replica("east", "west", overview=facts.overview("east", mode=mode))
     reviews = kube_objects.service("reviews", labels) | {"status": status}

@@ -80,7 +80,7 @@ async def test_a_name_that_cannot_be_closed_is_an_error_of_its_service(cause):
     await replica.change(change, "PATCH", "DELETE")
     assert replica.errors() == [Reported("NameStillOpen", HOST)]
     problems = [*replica.errors(), *replica.east.diagnostics.values()]
-    status = str(service_conditions("east", list(replica.east.federation.values()), problems, ()))
+    status = str(service_conditions("east", list(replica.east.federation.values()), problems))
     assert "still takes calls" in status
     assert "is closed" not in status
     replica.methods = ()

@@ -12,6 +12,7 @@ from peerd.model.federation import FederatedName
 from peerd.model.older_versions import service_details
 from peerd.model.problems.catalogue import AREAS, PROBLEMS
 from peerd.model.problems.exports import ReachProblem
+from peerd.model.routing import ClusterRoute, Reason, Route
 from peerd.publish.conditions import PROBLEM
 from peerd.publish.events import TRANSITION_REASONS
 from peerd.publish.service_conditions import (
@@ -37,9 +38,9 @@ def made(code, field, message):
     return [Diagnostic("Service/shop/web", field, message, "mend it", PROBLEMS[code].severity, code=code)]
 
 
-def conditions(*names, diagnostics=None, stale=(), **options):
+def conditions(*names, diagnostics=None, **options):
     """Return ("<status>, <reason>", message) for each condition type."""
-    listed = service_conditions("east", names, diagnostics or {}, stale, **options)
+    listed = service_conditions("east", names, diagnostics or {}, **options)
     return {each.type: (f"{each.status}, {each.reason}", each.message) for each in listed}
 
 
@@ -48,7 +49,8 @@ def test_an_ordinary_service_has_no_condition():
 
 
 def test_clusters_are_named_with_ours_first_and_stale_ones_marked():
-    by_type = conditions(name("north", "west"), stale={"west"})
+    avoided = ClusterRoute("west", "ns/west", Route(Reason.STALE, 0))
+    by_type = conditions(name("north", "west", unusual=(avoided,)))
     clusters = "east (this cluster), north, west (stale)"
     assert by_type[FEDERATED] == ("True, Exported", f"{HOST} is served by clusters {clusters}")
     assert by_type[CONFLICT][0] == "False, NoConflicts"
@@ -114,7 +116,7 @@ def test_conflicts_have_the_reasons_of_the_multi_cluster_services_api():
 )
 def test_only_clusters_with_endpoints_are_said_to_serve(idle, rest):
     assert conditions(name("north", "west", **idle))[FEDERATED][1] == f"{HOST} is served by {rest}"
-    _, ready, _ = export_conditions("east", [name("north", "west", host=EXPORTED, **idle)], {}, ())
+    _, ready, _ = export_conditions("east", [name("north", "west", host=EXPORTED, **idle)], {})
     assert ready.message == f"{EXPORTED} is served by {rest}"
 
 
@@ -164,5 +166,5 @@ READY = VALID | {"Ready": "True, Exported"}
 )
 def test_a_service_export_has_the_conditions_of_the_standard(hosts, problem, expected):
     diagnostics = made(problem, "spec.clusterIP", "m") if problem else []
-    listed = export_conditions("east", [name("west", host=host) for host in hosts], diagnostics, ())
+    listed = export_conditions("east", [name("west", host=host) for host in hosts], diagnostics)
     assert {each.type: f"{each.status}, {each.reason}" for each in listed} == expected

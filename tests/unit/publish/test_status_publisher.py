@@ -1,122 +1,24 @@
 """When the status of Gateways, GatewayClasses and Services is written and removed."""
 
-import random
-
 import msgspec
 import pytest
 
-from peerd.kube.client import KubeClient
-from peerd.kube.writer import Writer
 from peerd.limits import FIRST_STATUS_S, STATUS_REWRITES
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.federation import DataPlaneAddress, FederatedName, GatewayRecord
-from peerd.model.kube.core import Service
-from peerd.model.kube.gateway import Gateway, GatewayClass
-from peerd.model.kube.meta import ObjectKey
-from peerd.model.mesh import Settings
-from peerd.model.mode import RunMode
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.routing import ClusterRoute, Effect, Reason, Route
 from peerd.peering.core.session import PeerState
 from peerd.publish.gateway_conditions import CONNECTED, DATA_PLANE, SUCCEEDED, Path, PathFacts, PeerFacts
 from peerd.publish.service_conditions import FEDERATED, REACHABLE, ROUTED
-from peerd.publish.status_publisher import PEERD_CONDITIONS, StatusPublisher
-from tests.support.fakes.fake_objects import FakeObjects
-from tests.support.fakes.stepping import SteppedTime
+from tests.support.rigs.statuses import KEY, NAME, WEST, StatusRig
 
-WEST = ObjectKey("ns", "west")
-TYPES = {"gateways": Gateway, "gatewayclasses": GatewayClass, "services": Service}
-NAME = FederatedName("shop/web", "web.shop.mesh.internal", True, (), 0)
-KEY = "shop/web.shop.mesh.internal"
 PROBLEM = "peering.peerd.io/Problem"
-
-
-class Rig:
-    def __init__(self, server=None, *, with_istiod=False):
-        self.api = server or FakeObjects()
-        self.clock = SteppedTime()
-        self.peers = {WEST: PeerFacts(PeerState.LIVE, synced=True, cluster="west")}
-        self.path = PathFacts(Path.REACHED, "it answers")
-        self.writer = Writer(
-            KubeClient(self.api),
-            clock=self.clock,
-            source=random.Random(1),
-            owns=PEERD_CONDITIONS.__contains__,
-        )
-        mode = RunMode.BESIDE if with_istiod else RunMode.STANDALONE
-        self.statuses = StatusPublisher(
-            self.writer,
-            clock=self.clock,
-            peer=self.peers.get,
-            path=lambda _key: self.path,
-            settings=Settings(cluster_id="east", mode=mode, trusted_gateway_namespaces=("ns",)),
-        )
-        self.api.changed = self.seen
-
-    def seen(self, plural, namespace, name, tree):
-        type_ = TYPES[plural]
-        obj = None if tree is None else msgspec.convert(tree, type_)
-        self.statuses.update_object(type_.__name__, ObjectKey(namespace, name), obj)
-
-    def restarted(self):
-        again = Rig(self.api)
-        for key, tree in list(self.api.objects.items()):
-            again.seen(*key, tree)
-        self.api.requests.clear()
-        return again
-
-    def gateway(self, namespace="ns", class_name="istio-remote"):
-        spec = {"gatewayClassName": class_name, "addresses": [{"type": "IPAddress", "value": "192.0.2.1"}]}
-        metadata = {"namespace": namespace, "name": "west", "generation": 1}
-        self.api.put("gateways", {"metadata": metadata, "spec": spec})
-
-    def service(self, name="web", namespace="shop"):
-        self.api.put("services", {"metadata": {"namespace": namespace, "name": name}, "spec": {}})
-
-    def global_service(self, name, namespace="shop"):
-        self.service(name, namespace)
-        key = f"{namespace}/{name}"
-        self.statuses.update_names([(key, msgspec.structs.replace(NAME, service=key))])
-
-    def peer(self, state, **facts):
-        self.peers[WEST] = PeerFacts(state, **facts)
-        self.statuses.update_peer(WEST)
-
-    async def start(self, seconds=1):
-        """The first status of a Service waits for a second."""
-        self.statuses.start()
-        await self.work(seconds)
-
-    async def work(self, seconds=0):
-        for second in range(seconds + 1):
-            self.statuses.flush()
-            while await self.writer.work() == 0:
-                pass
-            if second < seconds:
-                await self.clock.advance(1)
-
-    def status(self, plural="gateways", namespace="ns", name="west"):
-        return self.api.get(plural, namespace, name).get("status", {})
-
-    def messages(self, *place):
-        return {each["type"]: each["message"] for each in self.status(*place)["conditions"]}
-
-    def conditions(self, *place):
-        listed = self.status(*place).get("conditions", [])
-        return {each["type"]: f"{each['status']}, {each['reason']}" for each in listed}
-
-    @property
-    def west(self):
-        return self.conditions()
-
-    @property
-    def web(self):
-        return self.conditions("services", "shop", "web")
 
 
 @pytest.fixture
 def rig():
-    return Rig()
+    return StatusRig()
 
 
 async def test_nothing_is_written_before_everything_is_known(rig):
@@ -230,20 +132,6 @@ async def test_conditions_are_removed_from_a_service_that_is_no_longer_global(ri
     assert rig.web == {}
 
 
-async def test_stale_clusters_are_named_on_the_services_they_serve(rig):
-    rig.service()
-    rig.service("other")
-    other = FederatedName("shop/other", "other.shop.mesh.internal", True, (), 0)
-    served = msgspec.structs.replace(NAME, clusters=("west",), others=1)
-    rig.statuses.update_names([(KEY, served), (f"shop/{other.host}", other)])
-    await rig.start()
-    rig.api.requests.clear()
-    rig.statuses.update_stale(frozenset({"west"}))
-    await rig.work(5)
-    assert [each[3] for each in rig.api.writes] == ["web"]
-    assert "west (stale)" in rig.messages("services", "shop", "web")[FEDERATED]
-
-
 async def test_a_problem_is_shown_in_the_status_of_services_and_our_gateways(rig):
     """Other objects get Events."""
 
@@ -271,7 +159,7 @@ async def test_a_problem_is_shown_in_the_status_of_services_and_our_gateways(rig
 
 async def test_beside_istiod_its_conditions_are_not_written():
     """istiod owns the class istio-remote, the addresses, and the conditions Accepted and Programmed (D33)."""
-    rig = Rig(with_istiod=True)
+    rig = StatusRig(with_istiod=True)
     rig.gateway()
     controllers = {
         "istio-remote": "istio.io/unmanaged-gateway",
@@ -314,7 +202,7 @@ async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(
     class_name, with_istiod, condition
 ):
     """In mode beside, istiod owns a link's `Accepted` condition, so `PeerConnected` names the setting."""
-    rig = Rig(with_istiod=with_istiod)
+    rig = StatusRig(with_istiod=with_istiod)
     rig.gateway("tenant", class_name)
     await rig.start()
     place = ("gateways", "tenant", "west")
@@ -399,7 +287,10 @@ async def test_one_change_of_a_peer_rewrites_its_link_at_once_and_its_services_l
     rig.statuses.update_names(names.items())
     await rig.start(30)
     rig.api.requests.clear()
-    rig.statuses.update_stale(frozenset({"west"}))
+    stale = (ClusterRoute("west", "ns/west", Route(Reason.STALE, 0)),)
+    rig.statuses.update_names(
+        (key, msgspec.structs.replace(name, unusual=stale)) for key, name in names.items()
+    )
     rig.peer(PeerState.STALE, synced=True, error="no answer")
     await rig.work(4)
     assert [write[1] for write in rig.api.writes] == ["gateways"]

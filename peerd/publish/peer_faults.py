@@ -1,0 +1,177 @@
+"""Keeps the fault of one peer from rewriting the status of every Service.
+
+The link reports the fault at once. Each write to a Service reaches etcd, istiod, kube-proxy and DNS, just
+when these have the most to do. So a Service is written only if its calls have moved (`ProbeFilter`), and in a
+large mesh only if that lasts (`LastingFaults`).
+"""
+
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple
+
+from msgspec import convert
+from msgspec.structs import replace
+
+from peerd.limits import FAULT_REWRITES, STATUS_NAMES, hit
+from peerd.model.federation import FederatedName
+from peerd.model.kube.meta import ObjectKey, StatusCondition
+from peerd.model.retry import TokenBucket
+from peerd.model.routing import ClusterRoute, Reason, effect_of
+from peerd.publish.conditions import PROBLEM, Condition
+from peerd.publish.service_conditions import (
+    BACKEND_CUT_OFF,
+    DETAILS,
+    FEDERATED,
+    MOVED,
+    NO_WAY,
+    REACHABLE,
+    ROUTED,
+    SERVICE_TYPES,
+)
+
+LASTING_SECONDS = 120.0
+"""In a large mesh, a Service shows a fault, or its end, once its routes have not changed for this long."""
+LONGEST_SECONDS = 600.0
+"""It shows a peer that keeps flapping after this time."""
+
+_FAILING = frozenset({Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE})
+_PROBED = _FAILING | {Reason.RECOVERING}
+_STANDING_BY = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT, Reason.SMALL_SHARE})
+
+
+class ProbeFilter:
+    """Hides from the status of names each result of a probe that moves no call."""
+
+    def __init__(self) -> None:
+        self._recovered: set[str] = set()  # the names that have shown a recovery which is not stable yet
+
+    def apply(
+        self, key: str, shown: FederatedName | None, name: FederatedName | None
+    ) -> FederatedName | None:
+        """Return what to show of *name*, whose status so far says *shown*.
+
+        A last path gets its calls whether it fails or not. Its first recovery shows at once. After a relapse,
+        it counts as failing until it is stable.
+        """
+        if name is None or not any(to.route.reason in _PROBED for to in name.unusual):
+            self._recovered.discard(key)
+            return name
+        if len(name.unusual) >= STATUS_NAMES.value:
+            return name  # the list is cut, so it cannot tell whether calls have moved
+        if shown is not None and (shown.here, shown.called) == (name.here, name.called):
+            before = {to.peer: to for to in shown.unusual}
+            kept = (self._kept(key, before.get(to.peer), to) for to in name.unusual)
+            if set(_without_recoveries(kept)) == set(shown.unusual):
+                return replace(name, unusual=shown.unusual, effect=shown.effect)
+        unusual = _without_recoveries(name.unusual)
+        if unusual == name.unusual:
+            return name
+        self._recovered.add(key)
+        return replace(name, unusual=unusual, effect=effect_of(unusual))
+
+    def _kept(self, key: str, old: ClusterRoute | None, new: ClusterRoute) -> ClusterRoute:
+        """Return the *old* route of a peer if the *new* one differs only in what probes say."""
+        if old is None or new.route.reason not in _PROBED:
+            return new
+        if not new.route.is_called:
+            return old if old.route.reason in _FAILING | _STANDING_BY else new
+        still_fails = new.route.reason in _FAILING or key in self._recovered
+        return (
+            old if old.route.reason in _FAILING and still_fails and old.route.part == new.route.part else new
+        )
+
+
+def _without_recoveries(routes: Iterable[ClusterRoute]) -> tuple[ClusterRoute, ...]:
+    """Show a recovering peer that already gets calls as serving, so that the end of its wait is no change."""
+    shown = []
+    for to in routes:
+        if to.route.reason is not Reason.RECOVERING or not to.route.is_called:
+            shown.append(to)
+        elif to.route.part:
+            shown.append(replace(to, route=replace(to.route, reason=Reason.SERVING, last=False)))
+    return tuple(shown)
+
+
+class _HeldStatus(NamedTuple):
+    since: float
+    has_path: bool  # both before and after the change
+
+
+class LastingFaults:
+    """Holds back the statuses that differ only by a fault or its end. Times are monotonic.
+
+    It compares with what the API server has, so a replica that starts during a fault waits too.
+    """
+
+    def __init__(self, now: float) -> None:
+        self._held: dict[ObjectKey, _HeldStatus] = {}
+        self._changed_at: dict[ObjectKey, float] = {}
+        self._released: set[ObjectKey] = set()
+        self._rate = TokenBucket(FAULT_REWRITES.value, FAULT_REWRITES.value, now)
+
+    def __contains__(self, service: ObjectKey) -> bool:
+        return service in self._held
+
+    def note_change(self, service: ObjectKey, now: float) -> None:
+        """Record that the routes of a Service have changed, even if its status would not show that."""
+        self._changed_at[service] = now
+
+    def must_wait(
+        self,
+        service: ObjectKey,
+        written: Iterable[StatusCondition],
+        wanted: Iterable[Mapping[str, Any]],
+        now: float,
+    ) -> bool:
+        """Return whether the *written* conditions stay for now. If so, `release` names the Service later."""
+        old, new = _by_type(written), _by_type(convert(wanted, list[StatusCondition]))
+        if service in self._released or not _differ_by_fault(old, new):
+            self.forget(service)
+            return False
+        since = self._held[service].since if service in self._held else now
+        self._held[service] = _HeldStatus(since, old[ROUTED].status == new[ROUTED].status == "True")
+        return True
+
+    def forget(self, service: ObjectKey) -> None:
+        self._held.pop(service, None)
+        self._changed_at.pop(service, None)
+        self._released.discard(service)
+
+    def release(self, now: float) -> list[ObjectKey]:
+        """Return the Services whose turn has come. Those without a path are the first."""
+        due = (
+            service
+            for service, held in self._held.items()
+            if now - self._changed_at.get(service, held.since) >= LASTING_SECONDS
+            or now - held.since >= LONGEST_SECONDS
+        )
+        released = []
+        for service in sorted(due, key=lambda service: self._held[service].has_path):
+            if self._rate.wait(now):
+                hit(FAULT_REWRITES)
+                break
+            self._rate.take(now)
+            released.append(service)
+        self._released.update(released)
+        return released
+
+
+def _by_type(conditions: Iterable[StatusCondition]) -> dict[str, Condition]:
+    """Return peerd's own conditions of a Service."""
+    return {
+        one.type: Condition(one.type, one.status, one.reason, one.message)
+        for one in conditions
+        if one.type in {*SERVICE_TYPES, PROBLEM}
+    }
+
+
+def _differ_by_fault(old: Mapping[str, Condition], new: Mapping[str, Condition]) -> bool:
+    """Return whether one of two statuses shows a fault, and only the conditions that follow faults differ."""
+    if old == new or old.keys() != new.keys() or ROUTED not in new:
+        return False
+    reasons = {kind: {old[kind].reason, new[kind].reason} for kind in new if old[kind] != new[kind]}
+    return (
+        not {MOVED, NO_WAY, BACKEND_CUT_OFF}.isdisjoint((old[ROUTED].reason, new[ROUTED].reason))
+        and reasons.keys() <= {ROUTED, DETAILS, FEDERATED, REACHABLE}
+        and len(reasons.get(FEDERATED, ())) <= 1
+        and NO_WAY in reasons.get(REACHABLE, {NO_WAY})
+    )

@@ -1,0 +1,80 @@
+"""A calm mesh for fixed histories: east runs in mode addon, as the README installs it."""
+
+from collections import Counter
+from contextlib import asynccontextmanager
+from unittest import mock
+
+from tests.simulation.addon.rest import writes
+from tests.simulation.addon.world import AddonWorld
+from tests.simulation.logs import watched_logs
+from tests.simulation.replica import gateway_key
+from tests.simulation.simulate import scratch
+from tests.simulation.truth import TAKEOVER
+from tests.support.rigs import clusters as objects
+from tests.support.rigs.addon import BY_RULE, HTTP
+
+
+class SteadyMesh:
+    def __init__(self, world):
+        self.world, self.fabric, self.wait = world, world.fabric, world.pass_time
+        self.east, self.istiod = world.clusters["east"], world.istiods["istiod-east-1"]
+        self._counted = 0
+
+    def writes(self):
+        """Return east's writes since the last call, by plural."""
+        found, self._counted = writes(self.east, self._counted), len(self.east.api.requests)
+        return Counter(plural for plural, _ in found.elements())
+
+    def called(self, peer):
+        """Return the Services for which istiod has an endpoint of *peer*."""
+        return {name for name, _ in self.istiod.remotes[peer].endpoints()}
+
+    def routed(self):
+        """Count the Services by the reason of their condition `Routed`."""
+        return Counter(_reason(tree, "Routed") for tree in self.east.api.objects("Service").values())
+
+    def link(self, peer, condition="PeerDataPlaneProgrammed"):
+        return _reason(self.east.api.objects("Gateway")["istio-system", gateway_key(peer).name], condition)
+
+    def reader_and_other(self, peer):
+        """Return the replica at which istiod reads the mirror of *peer*, and then the other one."""
+        at = self.istiod.remotes[peer].kinds["pods"].at
+        return sorted(self.east.replicas, key=lambda replica: replica.name != at)
+
+    async def cut(self, peer, seconds):
+        self.fabric.blocked[peer] = "vanish"
+        await self.wait(seconds)
+        del self.fabric.blocked[peer]
+
+
+def _reason(tree, ending):
+    return next(found["reason"] for found in tree["status"]["conditions"] if found["type"].endswith(ending))
+
+
+@asynccontextmanager
+async def steady_mesh(services, *, is_flat=False, expire_after=""):
+    """*services* has the Pods of s0, s1 and so on, by cluster. The checks of seeds are off."""
+    replicas = {cluster: 1 for pods in services for cluster in pods} | {"east": 2}
+    with scratch() as place:
+        networks = dict.fromkeys(replicas if is_flat else (), "flat")
+        world = AddonWorld("1", *place, replicas, {"east": 1}, networks=networks, global_names="asked")
+        world.validators = mock.Mock()
+        for number, pods in enumerate(services):
+            name, address = f"s{number}", f"10.96.{1 + number // 250}.{1 + number % 250}"
+            for cluster, count in pods.items():
+                world.put_service(cluster, name, TAKEOVER)
+                world.clusters[cluster].apply(
+                    objects.service(name, BY_RULE, ports=(HTTP,), clusterIP=address)
+                )
+                world.scale(cluster, name, count)
+        for peer in sorted(replicas.keys() - {"east"}):
+            world.link("east", peer, expire_after)
+        with watched_logs(world.fail, world.expects_error):
+            try:
+                await world.start()
+                await world.pass_time(150)
+                mesh = SteadyMesh(world)
+                mesh.writes()
+                yield mesh
+            finally:
+                await world.close()

@@ -1,0 +1,115 @@
+"""What the fault of a peer writes to Services and to its link."""
+
+from collections import Counter
+
+import pytest
+from msgspec.structs import replace
+
+from peerd.limits import FAULT_REWRITES, PROMPT_STATUSES
+from peerd.model.diagnostic import Diagnostic, Level
+from peerd.model.routing import ClusterRoute, Reason, Route
+from peerd.publish.conditions import DATA_PLANE, PROBLEM
+from peerd.publish.gateway_conditions import Path, PathFacts
+from peerd.publish.service_conditions import ROUTED
+from tests.support.rigs.statuses import NAME, WEST, StatusRig
+
+WELL, STANDBY = Route(), Route(Reason.STANDBY, 0)
+DEAD, SILENT = Route(Reason.UNREACHABLE, 0), Route(Reason.WORKLOADS_UNREACHABLE, 0)
+BACK = Route(Reason.RECOVERING, 0)
+LAST_DEAD, LAST_BACK = Route(Reason.UNREACHABLE, last=True), Route(Reason.RECOVERING, last=True)
+
+
+def route(rig, numbers, to_west, *, here=True):
+    unusual = () if to_west == WELL else (ClusterRoute("west", "ns/west", to_west),)
+    name = replace(NAME, clusters=("west",), others=1, here=here, unusual=unusual, effect=to_west.effect)
+    name = replace(name, called=("west",) if to_west.is_called else ())
+    rig.statuses.update_names((f"s{n}", replace(name, service=f"shop/s{n}")) for n in numbers)
+
+
+async def started(count, to_west=WELL, **options):
+    rig = StatusRig()
+    for number in range(count):
+        rig.service(f"s{number}")
+    route(rig, range(count), to_west, **options)
+    await rig.start(60)
+    rig.api.requests.clear()
+    return rig
+
+
+def routed(rig, count):
+    return Counter(rig.conditions("services", "shop", f"s{n}")[ROUTED] for n in range(count))
+
+
+@pytest.mark.parametrize(
+    ("usual", "flap", "writes"),
+    [(WELL, [DEAD, SILENT, BACK], 2), (STANDBY, [DEAD, BACK], 0), (WELL, [LAST_DEAD, LAST_BACK], 4)],
+    ids=["avoided", "standby", "last path"],
+)
+async def test_a_flapping_peer_is_not_written_again_while_no_call_moves(usual, flap, writes):
+    here = not flap[0].last
+    rig = await started(1, usual, here=here)
+    for state in [*flap * 10, usual]:
+        route(rig, [0], state, here=here)
+        await rig.work(10)
+    assert (len(rig.api.writes), routed(rig, 1)) == (writes, {"True, AsUsual": 1})
+
+
+@pytest.mark.parametrize(("count", "writes"), [(100, 100), (PROMPT_STATUSES.value + 1, 0)])
+async def test_only_up_to_100_services_follow_a_short_fault(count, writes):
+    rig = await started(count)
+    route(rig, range(count), DEAD)
+    await rig.work(12)
+    assert len(rig.api.writes) == writes
+    route(rig, range(count), WELL)
+    await rig.work(200)
+    assert len(rig.api.writes) == 2 * writes
+
+
+async def test_a_lasting_fault_is_written_slowly_and_first_where_no_path_is_left():
+    rig = await started(120)
+    route(rig, range(110), DEAD)
+    route(rig, range(110, 120), LAST_DEAD, here=False)
+    await rig.work(122)
+    assert routed(rig, 120) == {"False, NoWay": 10, "True, Moved": FAULT_REWRITES.value, "True, AsUsual": 105}
+    await rig.work(30)
+    assert routed(rig, 120) == {"False, NoWay": 10, "True, Moved": 110}
+
+
+async def test_a_large_mesh_shows_a_peer_that_never_stops_flapping():
+    rig = await started(101)
+    for state in [DEAD, BACK] * 11:
+        route(rig, range(101), state)
+        await rig.work(30)
+    assert (len(rig.api.writes), routed(rig, 101)) == (101, {"True, Moved": 101})
+
+
+async def test_a_replica_that_starts_during_the_fault_waits_too():
+    rig = (await started(101)).restarted()
+    route(rig, range(101), DEAD)
+    await rig.start(100)
+    assert not rig.api.writes
+    await rig.work(50)
+    assert routed(rig, 101) == {"True, Moved": 101}
+
+
+async def test_a_problem_of_the_service_itself_does_not_wait_for_the_fault():
+    rig = await started(101)
+    route(rig, range(101), DEAD)
+    await rig.work(20)
+    rig.statuses.update_diagnostics(
+        "a", (), [Diagnostic("Service/shop/s7", "spec", "is odd", "", Level.ERROR)]
+    )
+    await rig.work(1)
+    assert PROBLEM in rig.conditions("services", "shop", "s7")
+
+
+async def test_a_flapping_link_shows_each_failure_at_once_and_is_written_twice_a_minute():
+    rig = StatusRig()
+    rig.gateway()
+    await rig.start()
+    for path in [*[Path.UNREACHABLE, Path.RECOVERING] * 30, Path.REACHED]:
+        rig.path = PathFacts(path)
+        rig.statuses.update_peer(WEST)
+        await rig.work(5)
+        assert path is Path.RECOVERING or rig.west[DATA_PLANE].endswith(path.value[0])
+    assert len(rig.api.writes) <= 5 + 2 * 5
