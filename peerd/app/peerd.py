@@ -11,6 +11,7 @@ from peerd.app.components import Components
 from peerd.app.intake import LineageCheck
 from peerd.app.listeners import address_error, check_clash
 from peerd.app.parts import Parts
+from peerd.app.port_override import PortOverrideCheck
 from peerd.app.snapshot import take_snapshot
 from peerd.app.views import Views, debug_type
 from peerd.identity.authentication import loopback
@@ -50,6 +51,7 @@ class Peerd(Components):
     def __init__(self, config: ServeConfig, parts: Parts) -> None:
         super().__init__(config, parts, partial(debug_type, self))
         self._views = Views(self)
+        self._port_override = PortOverrideCheck(config, self.pipeline.submit)
         self._servers: list[Server] = []
         self._tasks: list[asyncio.Task[None]] = []
         self._errors: asyncio.Queue[BaseException] = asyncio.Queue()  # the errors of failed tasks
@@ -187,7 +189,7 @@ class Peerd(Components):
         removed_peers = self.federation.removed_peers(self.pipeline.submit)
         self._run(removed_peers.run())
         if self.mirrors is not None:
-            self.objects.pod_followers.append(self.mirrors.readers.apply)
+            self.objects.pod_followers += [self.mirrors.readers.apply, self._port_override.apply]
         self.objects.pod_followers += [
             self.identity.pods.apply,
             self.identity.proxy_ages.apply,
@@ -255,13 +257,15 @@ class Peerd(Components):
         self.problems.replace("start", ())
 
     async def _serve_mirrors(self) -> None:
-        """Nothing up to here may wait for istiod, because a starting istiod waits for the mirrors."""
+        """Serve the mirrors. Nothing up to here may wait for a starting istiod, which waits for them."""
         if self.mirrors is None or self.own_cluster is None:
             return
         if address := self.config.mirror_addr:
             self._not_ready = "the Secret of the mirrors, or istiod's flags, have not been read yet"
             await self.mirrors.secret.tried.wait()
             await self.own_cluster.flags_known.wait()
+            self._run(self._port_override.run())
+            await self._port_override.first_answer()
             await self.derived()
             log.info(
                 "serving_mirrors", mirror_addr=await self._listen("--mirror-addr", address, self.mirrors)

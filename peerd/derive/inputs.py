@@ -44,6 +44,7 @@ from peerd.model.changes import (
     IstiodChange,
     ObjectChange,
     PeerChange,
+    PortOverrideChange,
     ProbeChange,
     RenewalChange,
     TakeoverChange,
@@ -66,6 +67,7 @@ from peerd.model.kube.istio import (
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.kube.multicluster import ServiceExport
 from peerd.model.mesh import Settings
+from peerd.model.mirror import PortOverride
 from peerd.model.record import shared
 from peerd.model.routing import Probed
 
@@ -120,6 +122,8 @@ class Inputs:
         self.istiod: Input[str, IstiodFlags] = engine.input("flags of istiod")
         self.istiod.common = True
         self.taken: Input[str, dict[str, bool]] = engine.input("mirrors that istiod has taken")
+        self.port_override: Input[str, PortOverride] = engine.input("port that Envoys dial")
+        self.port_override.common = True
         self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
         self.own_issuer: Input[str, str] = engine.input("issuer of this cluster")
         self.renewed: Input[KnownCluster, tuple[str, ...]] = engine.input("successors of pinned CAs")
@@ -177,10 +181,13 @@ class Inputs:
         | ProbeChange
         | FailedTunnelsChange
         | UptakeChange
+        | PortOverrideChange
         | RenewalChange,
     ) -> Iterator[_Put]:
         if isinstance(change, UptakeChange):
             yield self.taken, ONLY, change.taken
+        elif isinstance(change, PortOverrideChange):
+            yield self.port_override, ONLY, change.override
         elif isinstance(change, RenewalChange):
             yield self.renewed, change.pin, change.issuers
         elif isinstance(change, PeerChange):

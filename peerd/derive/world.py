@@ -31,6 +31,7 @@ from peerd.derive.differences.digests import Digests
 from peerd.derive.differences.groups import Groups
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
+from peerd.derive.exports.endpoint_digests import with_endpoint_digests
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.export_bypasses import ExportBypasses
 from peerd.derive.exports.flat_exports import FlatExports
@@ -113,8 +114,10 @@ class World:
         obstacles = Obstacles(self.engine, given, exports, calls.routing.ranks.has)
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics, exports.outside.diagnostics)
-        offers = self._choose_probes(given, calls.drained.offers)
+        suspects = self._choose_probes(given)
+        offers = suspects.add_to(self.engine, calls.drained.offers)
         if settings.mode.has_mirrors:
+            offers = with_endpoint_digests(self.engine, given, exports, suspects.gateway_pods, offers)
             self.served_names = self._with_mirrors(given, calls, offers, obstacles)
         else:
             self.served_names = self._without_mirrors(given, calls, offers, obstacles)
@@ -282,15 +285,15 @@ class World:
         self._report(*calls.steering.diagnostics, *calls.routing.diagnostics, calls.conflicts.diagnostics)
         return calls
 
-    def _choose_probes(self, given: GivenWorkloads, offers: _Offers) -> _Offers:
-        """Return *offers*, with a mark on those that peers should probe."""
+    def _choose_probes(self, given: GivenWorkloads) -> Suspects:
+        """Commit what we probe, and return what peers should probe."""
         targets = ProbeTargets(self.engine, given, accepted=self.flat.owned)
         self._commit_as("probed_links", targets.links)
         self._commit_as("probed_services", targets.services)
         self._commit_as("probed_endpoints", targets.endpoints)
         suspects = Suspects(self.engine, given)
         self._commit_as("gateway_pods", suspects.gateway_pods)
-        return suspects.add_to(self.engine, offers)
+        return suspects
 
     def _with_mirrors(
         self, given: GivenWorkloads, calls: Calls, offers: _Offers, obstacles: Obstacles

@@ -120,13 +120,14 @@ def _slice(namespace: str, record: MirrorSlice) -> _Tree:
 
     Other Pods have no uid here, because istiod would compute them again at each change of the slice.
     """
-    beyond = {endpoint.namespace for endpoint in record.endpoints if record.for_ztunnels} - {namespace}
+    of_ztunnels = (to for to in record.endpoints if record.for_ztunnels and not to.only_for_envoys)
+    beyond = {to for to in of_ztunnels if to.namespace != namespace}
     endpoints = [
         {
             "addresses": [endpoint.address],
             "conditions": {"ready": True},
             "targetRef": {"kind": "Pod", "namespace": endpoint.namespace, "name": endpoint.pod}
-            | ({"uid": f"{endpoint.namespace}/{endpoint.pod}"} if endpoint.namespace in beyond else {}),
+            | ({"uid": f"{endpoint.namespace}/{endpoint.pod}"} if endpoint in beyond else {}),
         }
         for endpoint in record.endpoints
     ]
@@ -150,9 +151,11 @@ def _gateway(gateway: MirrorGateway) -> _Tree:
     if gateway.callers == SIDECARS:
         listener |= {"protocol": "TLS", "tls": {"mode": "Passthrough"}}
         labels["networking.istio.io/gatewayPort"] = str(gateway.port)
+    more = range(gateway.port + 1, gateway.port + gateway.listeners)
+    listeners = [listener, *(listener | {"name": f"mesh-{port}", "port": port} for port in more)]
     tree: _Tree = {
         "metadata": {"labels": labels, "annotations": {keys.GATEWAY_ACCOUNT.name: gateway.account}},
-        "spec": {"gatewayClassName": ISTIOS_EAST_WEST_CLASS, "listeners": [listener]},
+        "spec": {"gatewayClassName": ISTIOS_EAST_WEST_CLASS, "listeners": listeners},
         "status": {},
     }
     tree["status" if gateway.callers == ZTUNNELS else "spec"]["addresses"] = addresses

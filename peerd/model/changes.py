@@ -10,6 +10,7 @@ from peerd.model.audience import KnownCluster
 from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
 from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import KubeObject, ObjectKey
+from peerd.model.mirror import PortOverride
 from peerd.model.record import Record
 from peerd.model.routing import Probed
 
@@ -94,6 +95,12 @@ class IstiodChange(Record, frozen=True):
     flags: IstiodFlags
 
 
+class PortOverrideChange(Record, frozen=True):
+    """The running istiods have answered which port of a gateway their Envoys dial."""
+
+    override: PortOverride
+
+
 class UptakeChange(Record, frozen=True):
     """`taken` has each cluster whose mirror an istiod has read, and whether all istiods follow it."""
 
@@ -127,6 +134,7 @@ Change = (
     | TakeoverChange
     | IstiodChange
     | UptakeChange
+    | PortOverrideChange
     | TrustChange
     | RenewalChange
 )

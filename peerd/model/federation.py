@@ -68,7 +68,7 @@ class NamedPod(Record, frozen=True):
 
 
 class FederatedService(Record, frozen=True):
-    """The summary of one exported global service. The summary does not change when a Pod is replaced."""
+    """The summary of one exported global service. A replaced Pod changes at most `endpoints_digest`."""
 
     name: str
     namespace: str
@@ -105,6 +105,12 @@ class FederatedService(Record, frozen=True):
     no_global_names: bool = False
     names_unasked: bool = False  # only a rule of the mesh shares it, such as `istio.io/global`
     suspect: bool = False  # the exporter's gateway has failed to reach it lately, so it is worth a probe
+    endpoints_digest: int = 0  # of the ready Pods that carry its requests; 0: the exporter does not say
+
+    @property
+    def may_serve_http(self) -> bool:
+        """Whether Envoys may read HTTP on one of the ports, and so reuse their connections."""
+        return any(port.app_protocol not in {AppProtocol.TCP, AppProtocol.TLS} for port in self.ports)
 
     @property
     def main_host(self) -> str:

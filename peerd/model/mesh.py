@@ -92,6 +92,17 @@ class LocalityLbSetting(KubeRecord, frozen=True):
 
     enabled: bool = True
     distribute: tuple[Distribution, ...] = ()
+    failover_priority: tuple[str, ...] = ()
+
+    @property
+    def prefers_own_zone(self) -> bool:
+        """Whether Envoys with outlier detection take the nearest endpoints first."""
+        return self.enabled and not self.distribute
+
+    @property
+    def names_network(self) -> bool:
+        """Whether it prefers a network by its name."""
+        return any(label.startswith("topology.istio.io/network=") for label in self.failover_priority)
 
 
 class MeshConfig(KubeRecord, frozen=True):

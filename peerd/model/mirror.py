@@ -104,6 +104,7 @@ class MirrorEndpoint(Record, frozen=True):
     address: str
     namespace: str
     pod: str
+    only_for_envoys: bool = False
 
 
 class MirrorSlice(Record, frozen=True):
@@ -124,6 +125,14 @@ class MirrorGateway(Record, frozen=True):
     port: int
     account: str
     callers: str  # ZTUNNELS, ENVOYS or SIDECARS
+    listeners: int = 1  # on `port` and the ports after it. Each is an endpoint for Envoys
+
+
+class PortOverride(Record, frozen=True):
+    """Whether all istiods make Envoys dial port 15008 of a gateway, whatever port it lists."""
+
+    obstacle: str = ""  # why peerd cannot rely on that
+    dials_listed_port: bool = False  # an istiod has shown the opposite
 
 
 ZTUNNELS, ENVOYS, SIDECARS = "ztunnels", "envoys", "sidecars"

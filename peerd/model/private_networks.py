@@ -10,6 +10,7 @@ class PrivateNetwork(StrEnum):
     SWITCHED = "peerd-healthy."
     HOP = "peerd-hop."
     SIDECARS = "peerd-sidecars."
+    SPREAD = "peerd-spread."
 
 
 def is_private_network(name: str) -> bool:

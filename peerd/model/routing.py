@@ -1,8 +1,9 @@
 """What probes find out about the paths to a peer, and where the calls of a global name go (decision D60)."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from enum import IntEnum, StrEnum
 
+from peerd.model.printable import some
 from peerd.model.record import Record
 
 WHOLE = 10_000
@@ -192,6 +193,7 @@ class Route(Record, frozen=True):
     # Its part of all new connections of the name, from 0 to 1, if the annotations of the service set it.
     # With 0 and a `share`, its endpoints are in place, but get calls only if no other endpoint can.
     part: float | None = None
+    missing_ports: tuple[int, ...] = ()  # it stands by for ztunnels, because it lacks these ports of ours
 
     def weight(self, capacity: int) -> int:
         """Return the weight of *capacity* endpoints: at least 1, unless the share is 0."""
@@ -211,6 +213,8 @@ class Route(Record, frozen=True):
     @property
     def text(self) -> str:
         """The end of a sentence that begins with the cluster's name."""
+        if self.missing_ports:
+            return f"stands by for ztunnels, because it {lacks_ports_text(self.missing_ports)}"
         if not self.part:
             return self.reason.text
         gets = f"gets {self.percent:g} %"
@@ -224,6 +228,11 @@ class Route(Record, frozen=True):
 
 
 USUAL = Route()
+
+
+def lacks_ports_text(ports: Sequence[int]) -> str:
+    """Return words such as "lacks port 9090"."""
+    return f"lacks port{'s' if len(ports) > 1 else ''} {some([str(port) for port in ports])}"
 
 
 class ClusterRoute(Record, frozen=True):

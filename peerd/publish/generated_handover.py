@@ -12,11 +12,11 @@ An endpoint that nothing replaces waits for nothing: it is dead, or its name is 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 
-from peerd.derive.mirrors.networks import private_network, switched_network
 from peerd.derive.names.generated_names import detour_name
 from peerd.model.generated import DETOUR_PREFIX, Generated, GeneratedWorkloadEntry
 from peerd.model.keys import AUTO_ALLOCATE, ENTRY_LABEL
 from peerd.model.mirror import Mirrored, MirrorKey, MirrorSlice
+from peerd.model.private_networks import is_private_network
 from peerd.publish.generated_facts import Facts
 
 # How the keys and names of the objects begin.
@@ -61,8 +61,7 @@ class Handover:
     def is_behind_link(self, key: str) -> bool:
         """Whether a peerd without mirrors wrote the entry. Ours has the same name, but needs the mirror."""
         live = self._live[key]
-        ours = {"", private_network(live.cluster), switched_network(live.cluster)}
-        return self.untaken is not None and live.network not in ours
+        return self.untaken is not None and bool(live.network) and not is_private_network(live.network)
 
     def only_selects(self, key: str) -> bool:
         """Whether the object defines no name, and only leads a mirrored Service to its endpoints."""

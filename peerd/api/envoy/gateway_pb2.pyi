@@ -890,12 +890,14 @@ class Cluster(_message.Message):
     AUTO: Cluster.DnsLookupFamily
     V4_PREFERRED: Cluster.DnsLookupFamily
     class OriginalDstLbConfig(_message.Message):
-        __slots__ = ("use_http_header", "http_header_name")
+        __slots__ = ("use_http_header", "http_header_name", "upstream_port_override")
         USE_HTTP_HEADER_FIELD_NUMBER: _ClassVar[int]
         HTTP_HEADER_NAME_FIELD_NUMBER: _ClassVar[int]
+        UPSTREAM_PORT_OVERRIDE_FIELD_NUMBER: _ClassVar[int]
         use_http_header: bool
         http_header_name: str
-        def __init__(self, use_http_header: _Optional[bool] = ..., http_header_name: _Optional[str] = ...) -> None: ...
+        upstream_port_override: _wrappers_pb2.UInt32Value
+        def __init__(self, use_http_header: _Optional[bool] = ..., http_header_name: _Optional[str] = ..., upstream_port_override: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
     class EdsClusterConfig(_message.Message):
         __slots__ = ("eds_config", "service_name")
         EDS_CONFIG_FIELD_NUMBER: _ClassVar[int]

@@ -41,7 +41,11 @@ class EnvoyCalls:
         self._named = engine.distinct("hosts that Envoys may call", sources, lambda hosts: hosts)
 
     def may_call(self, ctx: Context, host: str) -> bool:
-        return any(ctx.get(self._named, named) is not None for named in (host, _ANY))
+        """Return whether an object names *host*, or hides which hosts it calls."""
+        return self.is_named(ctx, host) or self.is_named(ctx, _ANY)
+
+    def is_named(self, ctx: Context, host: str) -> bool:
+        return ctx.get(self._named, host) is not None
 
 
 def _of_istiods(_ctx: Context, _key: str, flags: IstiodFlags) -> tuple[str, ...] | None:

@@ -87,6 +87,11 @@ class TrafficObject(Record, frozen=True):
     digest: int = 0  # equal for objects that do the same to a request; 0 if it does nothing
     has_ingress: bool = False  # a gateway runs it
     delegates: bool = False  # some of its rules are in other objects, which `digest` does not cover
+    detects_outliers: bool = False
+    prefers_own_zone: bool | None = None  # with outlier detection. None: the mesh's setting decides
+    distributes: bool = False  # it gives localities fixed shares
+    names_network: bool = False  # it selects or prefers a network by its name
+    renews_connections: bool = False  # it limits the requests on one connection
 
     @property
     def backends(self) -> tuple[Backend, ...]:
@@ -118,7 +123,7 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
             if (labels := subset.get("labels", {})).keys() <= set(_PLACES)
         }
         written = [each.get("loadBalancer", {}).get("localityLbSetting", {}) for each in policies]
-        settings = msgspec.convert(written, list[LocalityLbSetting])
+        settings = msgspec.convert([each for each in written if each], list[LocalityLbSetting])
         by_zone = any("zoneAwareLbSetting" in each.get("loadBalancer", ()) for each in policies)
         is_sticky = _hashes(spec) or any(_hashes(s) for s in subsets if s.get("name", "") in by_place)
         return TrafficObject(
@@ -130,6 +135,12 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
             areas=(*by_place.values(), *(to for each in settings for to in distributed_to(each))),
             chooses_cluster=leaves or by_zone or is_sticky or bool(by_place),
             is_sticky=is_sticky,
+            detects_outliers=any("outlierDetection" in each for each in policies),
+            prefers_own_zone=any(each.prefers_own_zone for each in settings) if settings else None,
+            distributes=any(map(distributed_to, settings)),
+            names_network=any(to.network for to in by_place.values())
+            or any(s.names_network for s in settings),
+            renews_connections=any(map(_limits_requests, policies)),
             passes_through=any(map(_passes_through, (spec, *subsets))),
             digest=digest(policy, sorted(subsets, key=lambda subset: subset.get("name", ""))),
         )
@@ -169,6 +180,13 @@ def _hashes(owner: _Tree) -> bool:
     policy = owner.get("trafficPolicy", {})
     policies = (policy, *policy.get("portLevelSettings", ()))
     return any("consistentHash" in each.get("loadBalancer", ()) for each in policies)
+
+
+def _limits_requests(policy: _Tree) -> bool:
+    match policy:
+        case {"connectionPool": {"http": {"maxRequestsPerConnection": int(most)}}}:
+            return most > 0
+    return False
 
 
 def _passes_through(owner: _Tree) -> bool:

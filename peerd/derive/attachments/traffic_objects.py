@@ -33,6 +33,9 @@ class TrafficObjects:
             (objects,),
             lambda route: [to.host for to in route.backends if route.has_ingress],
         )
+        self.backends = engine.distinct(
+            "hosts behind any route", (objects,), lambda route: [to.host for to in route.backends]
+        )
         self._choosing = engine.index(
             "rules that choose the cluster",
             objects,
@@ -65,6 +68,14 @@ class TrafficObjects:
         """Return such a DestinationRule."""
         rules = self._choosing_rules(ctx, namespace, host) if ctx.get(self._has_sticky, ONLY) else ()
         return next((rule for rule in rules if rule.is_sticky), None)
+
+    def renews_connections(self, ctx: Context, namespace: str, host: str) -> bool:
+        """Return whether a DestinationRule limits the requests on each connection to *host*."""
+        namespaces = namespace, self._mesh.of(ctx).config.root_namespace
+        targets = (target for each in namespaces for target in host_targets(host, each))
+        return any(
+            rule.renews_connections for target in targets for rule in ctx.find(self._by_target, target)
+        )
 
     def _choosing_rules(self, ctx: Context, namespace: str, host: str) -> Iterator[TrafficObject]:
         """A rule for exactly this *host* may be beside any ingress gateway."""

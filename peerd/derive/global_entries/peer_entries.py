@@ -8,13 +8,14 @@ stays as it is, so a fail-over needs no write. Behind a local hop, not even the 
 from collections.abc import Sequence
 from itertools import takewhile
 
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.mirrors.far_pods import behind_routes
 from peerd.derive.mirrors.networks import private_network, switched_network
+from peerd.derive.mirrors.spreading import Spread, main_locality
 from peerd.derive.routing.delivery import Delivery, Entry
 from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid, remote_workloads
 from peerd.model.address import Locality, ServicePorts, Workload
@@ -31,10 +32,12 @@ class PeerEntries:
         given: GivenNames,
         deliveries: Collection[str, Delivery],
         switched_off: Collection[str, bool],
+        spreads: Collection[tuple[str, str], Spread],
     ) -> None:
         self._ports = given.global_services.ports
         self._gateways = given.gateways
         self._switched_off = switched_off
+        self._spreads = spreads
         peers = engine.derive_many("peers with an entry", deliveries, _with_entries)
         self.table = engine.derive_many("entries of peers", peers, self._workload)
 
@@ -61,7 +64,14 @@ class PeerEntries:
             locality=behind_routes(place) if meets_routes else place,
             capacity=weight,
         )
-        return {uid: workload} if weight else {}
+        spread = ctx.get(self._spreads, (key, origin.cluster))
+        if not weight or spread is None:
+            return {uid: workload} if weight else {}
+        if entry.keeps_locality and not spread.keeps_zone:
+            place = main_locality(
+                zip(places, (pods.healthy for pods in imported.service.capacity), strict=True)
+            )
+        return {each.uid: each for each in _spread_over(workload, spread, place)}
 
     def _uid(self, ctx: Context, imported: Import, key: str) -> str:
         """Return the uid that a peerd without mirrors has for its first entry, if there is one.
@@ -71,6 +81,16 @@ class PeerEntries:
         gateways = self._gateways.for_calls(ctx, imported.origin.peer, imported.origin.network)
         usual = remote_workloads(imported, gateways[:1], (), own_network="") if key == imported.key else {}
         return next(iter(usual), "") or remote_uid(imported, key)
+
+
+def _spread_over(plain: Workload, spread: Spread, place: Locality) -> list[Workload]:
+    """Return the entry that gives Envoys the endpoints of *spread*, and *plain* as their fallback."""
+    network = spread.network(plain.cluster_id, plain.network)
+    many = replace(plain, network=network, locality=spread.locality(place))
+    if spread.endpoints == 1 or not spread.has_fallback:
+        return [many]
+    uid = f"{plain.uid}.spread"
+    return [replace(plain, locality=spread.fallback_locality(place)), replace(many, uid=uid, name=uid)]
 
 
 def _with_entries(_ctx: Context, key: str, delivery: Delivery) -> dict[tuple[str, str], _Peer]:

@@ -10,7 +10,8 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 import xxhash
 from msgspec.structs import replace
 
-from peerd.derive.mirrors.networks import private_network, sidecar_network
+from peerd.derive.mirrors.networks import network_of_envoys, sidecar_network
+from peerd.derive.mirrors.spreading import Spread, main_locality
 from peerd.derive.names.generated_names import mirrored_name
 from peerd.derive.routing.delivery import Portion
 from peerd.model import keys
@@ -33,17 +34,20 @@ from peerd.model.record import shared
 class FarPods:
     """Builds the `objects` of one portion."""
 
-    def __init__(self, portion: Portion, own_network: str, istiods: Sequence[Version]) -> None:
+    def __init__(
+        self, portion: Portion, own_network: str, istiods: Sequence[Version], spread: Spread | None
+    ) -> None:
         share = portion.share
         if share.is_steady:  # the local hop applies the weights, so istiod need not follow them
             share = replace(share, pods=(), weight=1, envoy_weight=1)
         self._share = share
+        self._spread = spread
         self._target = portion.target
         self._numbers: dict[str, int] = defaultdict(int)
         self.objects: dict[MirrorKey, Mirrored] = {}
         # Behind our waypoint, ztunnels need no endpoint. With one, istiod 1.30 would forget the label
         # istio.io/ingress-use-waypoint, and ingress gateways would skip the waypoint's policies.
-        self._for_ztunnels = bool(share.weight) and not self._target.has_waypoint
+        self._for_ztunnels = bool(share.ztunnel_weight) and not self._target.has_waypoint
         if share.facts.imported.origin.flat:
             self._for_ztunnels = False  # they would dial these Pods, so they get entries (gateway_entries.py)
         envoy_weight = share.envoy_weight if share.for_envoys and not self._target.is_detour else 0
@@ -54,10 +58,8 @@ class FarPods:
 
     def _add_ambient(self, envoy_weight: int) -> None:
         share, imported = self._share, self._share.facts.imported
-        is_private = share.envoys_take_hop or imported.origin.flat
-        network = private_network(share.cluster) if is_private else imported.origin.network
         bridged = imported.bridge_of_envoys(behind_our_waypoint=self._target.has_waypoint)
-        labels = self._labels(network, for_sidecars=bridged is Way.FROM_SIDECARS)
+        labels = self._labels(network_of_envoys(share), for_sidecars=bridged is Way.FROM_SIDECARS)
         weights = dict(sorted(share.places.items(), key=lambda item: item[0].path))
         first = next(iter(weights), Locality())
         # istiod lists the gateway once for each locality, and Envoy keeps only the first. So that one needs
@@ -73,6 +75,9 @@ class FarPods:
             if share.meets_routes:
                 called = {pods[kind]: envoy_weight}
         ports = self._ports() if envoy_weight else ()
+        if self._spread and ports:
+            (plain,) = called
+            called = dict.fromkeys(self._spread_over(plain, self._spread), envoy_weight)
         endpoints = [to for pod, weight in called.items() for to in _fill(pod, weight if ports else 1)]
         others = [pod for pod in pods.values() if pod not in called]
         self._slice("accounts", NO_PORT, others, for_ztunnels=self._for_ztunnels)
@@ -82,6 +87,24 @@ class FarPods:
             self.objects[self._key("weight")] = MirrorSlice(
                 self._target.name, (), (), bare=share.weight - len(pods)
             )
+
+    def _spread_over(self, plain: MirrorEndpoint, spread: Spread) -> list[MirrorEndpoint]:
+        """Add a Pod that gives Envoys the endpoints of *spread*, and return the Pods that they may call.
+
+        The Pod *plain* keeps its name, so istiod always has one of them. It notices that Pod's new locality
+        when it computes their slice again for the new one.
+        """
+        share, key = self._share, (self._share.cluster, "pods", plain.namespace, plain.pod)
+        usual, place = self.objects[key], main_locality(share.places.items())
+        assert isinstance(usual, MirrorPod)  # noqa: S101 (`_pod` has put it there)
+        labels = dict(usual.labels) | {keys.NETWORK: spread.network(share.cluster, network_of_envoys(share))}
+        pod = replace(usual, locality=spread.locality(place), labels=tuple(labels.items()), service="")
+        name = mirrored_name(self._target.name, repr((plain.pod, pod.locality, pod.labels)))
+        added = MirrorEndpoint(_unused_address(name), plain.namespace, name, only_for_envoys=True)
+        if spread.has_fallback:
+            self.objects[key] = replace(usual, locality=spread.fallback_locality(place))
+        self.objects[share.cluster, "pods", plain.namespace, name] = replace(pod, addresses=(added.address,))
+        return [plain, added] if spread.has_fallback else [added]
 
     def _add_sidecars(self, own_network: str, istiods: Sequence[Version]) -> None:
         """Add the Pods with a sidecar, which our sidecars reach through the gateway of a network.

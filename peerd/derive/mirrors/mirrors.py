@@ -13,6 +13,7 @@ from peerd.derive.mirrors.far_pods import FarPods
 from peerd.derive.mirrors.gateway_entries import entry_selector, gateway_entries, missing_entries
 from peerd.derive.mirrors.near_pods import NearPods, port_name
 from peerd.derive.mirrors.networks import MirrorNetworks
+from peerd.derive.mirrors.spreading import Spreading
 from peerd.derive.names.istiod_scope import matching_labels
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.delivery import Delivery, Portion, portions_of
@@ -37,18 +38,24 @@ class MirrorContents:
     """`tables` have the objects of all mirrors."""
 
     def __init__(
-        self, engine: Engine, given: GivenWorkloads, calls: Calls, deliveries: Collection[str, Delivery]
+        self,
+        engine: Engine,
+        given: GivenWorkloads,
+        calls: Calls,
+        deliveries: Collection[str, Delivery],
+        spreading: Spreading,
     ) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
         self._direct = given.global_services.flat_endpoints
         self._flags = given.inputs.istiod
-        self.networks = networks = MirrorNetworks(engine, given, calls, deliveries)
+        self._spreads = spreading.table
+        self.networks = networks = MirrorNetworks(engine, given, calls, deliveries, spreading.networks)
         portions = engine.derive_many("portions", deliveries, portions_of)
         near = NearPods(engine, given, portions)
         self.heavy = near.heavy
         objects = (
-            engine.derive_many("objects of portions", portions, self._objects),
+            engine.derive_many("objects of portions", portions, self._objects, joined=(self._spreads,)),
             near.objects,
             networks.gateways,
         )
@@ -67,12 +74,13 @@ class MirrorContents:
 
     def _objects(self, ctx: Context, _key: tuple[str, str], portion: Portion) -> _Objects:
         key, service = _service_key(portion), portion.target.service
-        if portion.share.weight and portion.target.needs_entries(portion.share.facts.imported):
+        if portion.share.ztunnel_weight and portion.target.needs_entries(portion.share.facts.imported):
             ports = tuple(replace(port, target=port.number) for port in service.ports)  # entries name no port
             service = replace(service, ports=ports, entries=entry_selector(portion))
         if not portion.share.is_direct:
             istiods = istiod_versions(ctx.get(self._flags, ONLY)) if portion.share.sidecar_weight else []
-            return {key: service, **FarPods(portion, self._mesh.of(ctx).network, istiods).objects}
+            pods = FarPods(portion, self._mesh.of(ctx).network, istiods, ctx.same(self._spreads))
+            return {key: service, **pods.objects}
         ports = tuple(replace(port, target=port_name(port.number)) for port in service.ports)
         return {key: replace(service, ports=ports)}
 

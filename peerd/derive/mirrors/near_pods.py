@@ -24,6 +24,7 @@ class _Member(Record, frozen=True):
     weight: int
     for_envoys: bool
     counts_once: bool  # in Envoys
+    for_ztunnels: bool
 
 
 def port_name(number: int) -> str:
@@ -54,7 +55,7 @@ class NearPods:
             locality=workload.locality or Locality(),
             labels=self._labels(ctx, workload),
             ports=shared(tuple((port_name(number), port) for number, port in theirs.items())),
-            service=target.name,
+            service=target.name if member.for_ztunnels else "",
             has_node=True,
             # Peers do not send the hostname. A StatefulSet sets it to the Pod's name.
             hostname=pod_name(workload.uid) if target.is_headless else "",
@@ -95,7 +96,9 @@ def _members(_ctx: Context, key: tuple[str, str], portion: Portion) -> dict[tupl
     if family := share.facts.imported.ip_family.single:
         pods = tuple(replace(pod, addresses=(family.choose(pod.addresses),)) for pod in pods)
     return {
-        (key[0], pod.uid): _Member(portion.target, pod, weight, share.for_envoys, bool(share.unweighted_by))
+        (key[0], pod.uid): _Member(
+            portion.target, pod, weight, share.for_envoys, bool(share.unweighted_by), not share.missing_ports
+        )
         for pod, weight in spread(share.weight, pods, exact=True)
         if weight
     }

@@ -7,6 +7,8 @@ gateway of `private_network` is the hop's Service.
 
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.health import LinkHealth, healthiest
@@ -15,10 +17,10 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.mirrors.bridge_ports import needed_bridge_ports
-from peerd.derive.names.generated_names import label_value
+from peerd.derive.names.generated_names import label_value, mirrored_name
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.delivery import Delivery
+from peerd.derive.routing.delivery import Delivery, Share
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
@@ -54,6 +56,30 @@ def sidecar_network(cluster: str) -> str:
     return label_value(PrivateNetwork.SIDECARS + cluster)
 
 
+def network_of_envoys(share: Share) -> str:
+    """Return the network of the mirrored Pods that lead Envoys to a peer's gateway."""
+    origin = share.facts.imported.origin
+    return private_network(share.cluster) if share.envoys_take_hop or origin.flat else origin.network
+
+
+class SpreadNetwork(Record, frozen=True, order=True):
+    """A copy of the network `plain`, whose gateway gives Envoys several `endpoints` (spreading.py)."""
+
+    cluster: str
+    plain: str
+    endpoints: int
+
+    @property
+    def name(self) -> str:
+        readable = f"{PrivateNetwork.SPREAD}{self.cluster[:24]}-{self.endpoints}"
+        return mirrored_name(readable, f"{self.cluster} {self.plain}")
+
+    def gateway(self, plain: MirrorGateway) -> MirrorGateway:
+        """Return a copy of the *plain* gateway with more listeners. Several addresses need fewer."""
+        listeners = self.endpoints >> (len(plain.addresses).bit_length() - 1)
+        return replace(plain, network=self.name, listeners=max(1, listeners))
+
+
 class _Peer(Record, frozen=True):
     link: str
     cluster: str
@@ -83,12 +109,19 @@ class MirrorNetworks:
     """`mirrors` is keyed by link. `of_ztunnels` has a network, and `switched_off` a record, by cluster."""
 
     def __init__(
-        self, engine: Engine, given: GivenWorkloads, calls: Calls, deliveries: Collection[str, Delivery]
+        self,
+        engine: Engine,
+        given: GivenWorkloads,
+        calls: Calls,
+        deliveries: Collection[str, Delivery],
+        spread: Collection[SpreadNetwork, SpreadNetwork],
     ) -> None:
         self._mesh = given.mesh
         self._views = given.inputs.views
         self._gateways = gateways = given.gateways
         self._hop = calls.hop
+        self._port_override = given.inputs.port_override
+        self._spread = engine.index("networks that spread, by cluster", spread, lambda _k, to: (to.cluster,))
         self._own_gateways = given.info.gateways
         obstacles = engine.derive("obstacles to the hop", deliveries, _obstacle_to_hop)
         past_hop = engine.index("names that Envoys call past the hop", obstacles, lambda _key, _text: (ONLY,))
@@ -96,6 +129,7 @@ class MirrorNetworks:
         self._with_entries = engine.distinct(
             "any name with entries", (deliveries,), lambda to: [ONLY] if to.name.has_entries else []
         )
+        self._needed = engine.distinct("recovering peers that entries need", (deliveries,), _needed_peers)
         self._bridge_ports = needed_bridge_ports(engine, given)
         links = engine.derive(
             "peers of links",
@@ -157,7 +191,9 @@ class MirrorNetworks:
             takes_hop=bool(gateways) and ctx.same(self._hop.in_use) is not None,
         )
 
-    def _is_outdone(self, ctx: Context, _cluster: str, peer: _Peer) -> bool | None:
+    def _is_outdone(self, ctx: Context, cluster: str, peer: _Peer) -> bool | None:
+        if peer.health is Health.RECOVERING and ctx.get(self._needed, cluster) is not None:
+            return None
         if peer.takes_hop and not ctx.get(self._bypassed, ONLY):
             return None  # no entry needs the switch, which would cost istiod a full push
         better = (health for health in Health if health < peer.health)
@@ -197,18 +233,29 @@ class MirrorNetworks:
             ways.append((_hop_network(cluster), ZTUNNELS))
         if peer.sidecar_port:
             ways.append((sidecar_network(cluster), SIDECARS))
+        hop_port = HBONE_PORT if self._dials_listed_port(ctx) else port_of_link(peer.link)
+        gateways = [each for network, callers in ways for each in _by_port(peer, network, callers, hop_port)]
+        gateways += [
+            (namespace, copy.gateway(way))
+            for copy in ctx.find(self._spread, cluster)
+            for namespace, way in gateways
+            if (way.network, way.callers) == (copy.plain, ENVOYS)
+        ]
         return {
-            (cluster, "gateways", namespace, f"{network}.{callers}.{way.port}"): way
-            for network, callers in ways
-            for namespace, way in _by_port(peer, network, callers)
+            (cluster, "gateways", namespace, f"{way.network}.{way.callers}.{way.port}"): way
+            for namespace, way in gateways
         }
 
+    def _dials_listed_port(self, ctx: Context) -> bool:
+        override = ctx.get(self._port_override, ONLY)
+        return override is not None and override.dials_listed_port
 
-def _by_port(peer: _Peer, network: str, callers: str) -> Iterator[tuple[str, MirrorGateway]]:
-    """Yield the gateways, each with the namespace of its account."""
+
+def _by_port(peer: _Peer, network: str, callers: str, hop_port: int) -> Iterator[tuple[str, MirrorGateway]]:
+    """Yield the gateways, each with the namespace of its account. Envoys get the hop with *hop_port*."""
     for_envoys = peer.takes_hop and (network, callers) == (private_network(peer.cluster), ENVOYS)
     if (hop := peer.hop) and (for_envoys or network == _hop_network(peer.cluster)):
-        port = port_of_link(peer.link) if for_envoys else HBONE_PORT
+        port = hop_port if for_envoys else HBONE_PORT
         yield hop.namespace, MirrorGateway(network, (hop.value,), port, hop.service_account, callers)
         return
     addresses: dict[int, set[str]] = {}
@@ -221,6 +268,14 @@ def _by_port(peer: _Peer, network: str, callers: str) -> Iterator[tuple[str, Mir
             first.namespace,
             MirrorGateway(network, tuple(sorted(values)), port, first.service_account, callers),
         )
+
+
+def _needed_peers(delivery: Delivery) -> Iterator[str]:
+    """Yield the recovering peers that get calls by an entry, because the healthy clusters are too small."""
+    for share in delivery.shares:
+        is_called = share.entry and share.entry.is_selected and share.route.is_called and not share.route.last
+        if is_called and share.facts.imported.health is Health.RECOVERING:
+            yield share.cluster
 
 
 def _obstacle_to_hop(_ctx: Context, key: str, delivery: Delivery) -> str | None:

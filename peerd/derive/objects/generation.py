@@ -17,6 +17,7 @@ from peerd.derive.mirrors.bridge_ports import check_bridge_ports
 from peerd.derive.mirrors.mirrors import MirrorContents
 from peerd.derive.mirrors.services import MirroredNames
 from peerd.derive.mirrors.sizes import MirrorSizes
+from peerd.derive.mirrors.spreading import Spreading
 from peerd.derive.names.segments import Segments
 from peerd.derive.objects.addon_limits import AddonLimits
 from peerd.derive.objects.ingress_limits import IngressLimits
@@ -26,6 +27,7 @@ from peerd.derive.objects.service_imports import ServiceImports
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.deliveries import Deliveries
 from peerd.derive.routing.delivery import Delivery
+from peerd.derive.routing.standby_load import StandbyLoad
 from peerd.derive.routing.weights import Weights
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
@@ -66,10 +68,12 @@ class Generation:
         sidecars = RemoteSidecars(engine, given, routing, near=detours.near)
         of_peers = (calls.remote.wire, self._flat, sidecars.table)
         targets = MirroredNames(engine, given, detours.by_name).table
-        sizes = MirrorSizes(engine, Deliveries(engine, given, calls, targets, of_peers).table)
+        wanted = Deliveries(engine, given, calls, targets, of_peers)
+        sizes = MirrorSizes(engine, wanted.table)
         deliveries = sizes.deliveries
-        mirrors = MirrorContents(engine, given, calls, deliveries)
-        peers = PeerEntries(engine, given, deliveries, mirrors.networks.switched_off)
+        spreading = Spreading(engine, given, wanted.envoys, deliveries)
+        mirrors = MirrorContents(engine, given, calls, deliveries, spreading)
+        peers = PeerEntries(engine, given, deliveries, mirrors.networks.switched_off, spreading.table)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
         heavy = engine.aggregate("names with heavy Pods", (mirrors.heavy,), served_names)
@@ -81,6 +85,10 @@ class Generation:
         limits = AddonLimits(engine, given, calls, deliveries)
         self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics]
         self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]
+        self.diagnostics += [
+            spreading.diagnostics,
+            StandbyLoad(engine, given, calls, deliveries).diagnostics,
+        ]
         if given.settings.global_names:
             self.diagnostics.append(engine.derive_many("lost ports", given.global_services.names, lost_ports))
         return deliveries, mirrors

@@ -20,7 +20,16 @@ from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
-from peerd.derive.routing.ranks import BEST, DRAINED, FAILING, Ranks, rank_of, stand_in_key
+from peerd.derive.routing.ranks import (
+    BEST,
+    DRAINED,
+    FAILING,
+    RECOVERING,
+    Ranks,
+    rank_of,
+    stand_in_key,
+    without_stand_in,
+)
 from peerd.derive.routing.shares import Candidate, SteeringPlan, plan
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Mode, Scope, ServicePorts
@@ -36,6 +45,8 @@ FINER = 100
 With this factor, even a quarter of one endpoint's weight is a whole number. It is not used if the name has
 local endpoints, because these always have the weight 1.
 """
+
+_HEALTHY_FOR_EACH_WAITING = 2  # Pods. So a peer's wait adds at most half to the load of the others
 
 _REASON_OF_HEALTH = {
     Health.RECOVERING: Reason.RECOVERING,
@@ -66,6 +77,7 @@ class Routing:
         self._cluster = given.settings.cluster_id
         self._global_services = given.global_services
         self._exports = exports
+        self._steering = steering
         self._hostnames = given.hostnames
         self._answering = given.gateways.answering
         self._is_usable = None if given.settings.mode.serves_ztunnels else istiod_has_ours
@@ -161,10 +173,12 @@ class Routing:
             refusal = Reason.OTHER_POLICIES
         if refusal:
             return Route(refusal, 0, last=not self._serves(ctx, imported, key))
+        is_needed = rank == RECOVERING and self._is_needed(ctx, imported, key, ranks)
+        rank = BEST if is_needed else rank
         if self._is_addon and rank == BEST and self._must_wait(ctx, imported, key):
             return Route(Reason.STANDBY, 0)
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
-        if rank != DRAINED:
+        if rank != DRAINED and not is_needed:
             reason = _fault_of(imported) or reason
         if rank != BEST and self._has_better(ctx, imported, key, rank, ranks):
             return Route(reason, 0)
@@ -172,18 +186,31 @@ class Routing:
         route = Route(reason, share, scale, last=rank != BEST)
         return USUAL if route == USUAL else route
 
+    def _is_needed(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> bool:
+        """Return whether a recovering import gets calls beside healthy clusters that are too small for them.
+
+        If it waited, they could fail under its load, and would have to wait in turn.
+        """
+        if not self._has_better(ctx, imported, key, RECOVERING, ranks):
+            return False
+        healthy, recovering = (ranks.count(ctx, key, rank) for rank in (BEST, RECOVERING))
+        info = self._local(ctx, imported.service.resource_name, key)
+        if info is not None and self._serves(ctx, imported, key):
+            healthy += self._exports.count_endpoints(ctx, info.key)
+        policy = ctx.get(self._steering, without_stand_in(key))
+        return healthy < max(
+            _HEALTHY_FOR_EACH_WAITING * recovering, policy.steering.min_ready if policy else 0
+        )
+
     def _must_wait(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether an import must stay out of our Service, because istiod would mix it with our Pods.
 
-        Two waypoints could pass a request back and forth. And istiod gives a peer all ports of the Service.
+        Two waypoints could pass a request back and forth.
         """
         info = ctx.get(self._hostnames.table, key)
         if info is None or not self._serves(ctx, imported, key):
             return False
-        if self.waypoints and self.waypoints.must_wait(ctx, info, imported):
-            return True
-        scoped = ctx.get(self._global_services.scoped, imported.service.resource_name)
-        return bool(scoped and scoped.definition and not imported.has_ports(scoped.definition.ports))
+        return self.waypoints is not None and self.waypoints.must_wait(ctx, info, imported)
 
     def choose(
         self, ctx: Context, imported: Import, names: Sequence[ServicePorts], ranks: Ranks | None = None

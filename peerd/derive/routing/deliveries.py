@@ -23,6 +23,7 @@ from peerd.derive.routing.uptake import Uptake
 from peerd.derive.workloads.endpoints import by_service
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.bridge import Way
+from peerd.model.record import shared
 from peerd.model.routing import USUAL, WHOLE, Health, Reason
 
 
@@ -38,7 +39,7 @@ class Deliveries:
         workloads: Sequence[Collection[str, Workload]],
     ) -> None:
         self._given, self._calls, self._targets = given, calls, targets
-        self._envoys = EnvoyCalls(engine, given)
+        self.envoys = EnvoyCalls(engine, given)
         self._uptake = Uptake(engine, given.inputs)
         self._endpoints = engine.index_parts("workloads of peers by name", workloads, _names_of, by_service)
         names = given.global_services
@@ -89,12 +90,16 @@ class Deliveries:
         areas += [("the mesh's localityLbSetting", to) for to in of_mesh]
         passes_through = own and (not own.service.addresses or any(rule.passes_through for rule in attached))
         kinds = ctx.find(given.kinds.kinds, key) if passes_through else ()
+        scoped = ctx.get(names.scoped, service) if own and serves else None
+        definition = scoped and scoped.definition
+        override = ctx.get(given.inputs.port_override, ONLY)
         return NameFacts(
             cluster=given.settings.cluster_id,
             service=service,
             is_ordinary=info is not None,
             serves=serves,
             ours=calls.exports.endpoints(ctx, key) if own else (),
+            ports=shared(tuple(port.number for port in definition.ports)) if definition else (),
             has_waypoint=calls.routing.has_waypoint(ctx, key),
             target=ctx.same(self._targets),
             # istiod keeps a copy of each entry for each peer, so entries exist in advance only on request.
@@ -107,6 +112,7 @@ class Deliveries:
             traffic=traffic,
             areas=tuple((rule, to) for rule, to in areas if to.region or to.zone),
             istiod_has_flags=flags is None or flags.safe,
+            may_spread=override is not None and not override.obstacle,
             selects_entries=flags is None or all(istiod.selects_entries for istiod in flags.istiods),
             preference=calls.preferences.of(ctx, name, own, plan),
             plan=plan,
@@ -119,7 +125,7 @@ class Deliveries:
         names = self._given.global_services
         return (
             self._calls.routing.has_waypoint(ctx, name.key)
-            or self._envoys.may_call(ctx, name.host)
+            or self.envoys.may_call(ctx, name.host)
             or name.host == names.local_host(name.name, name.namespace)  # we do not read the kind Ingress
             or any(to.bridged is Way.FROM_SIDECARS for to in names.imports_of(ctx, name.key))
         )

@@ -49,6 +49,7 @@ class NameFacts(Record, frozen=True):
     is_ordinary: bool  # an object of ours defines it. Otherwise peerd writes a ServiceEntry for it
     serves: bool  # our Pods can take its calls
     ours: tuple[Capacity, ...]  # the ready Pods that istiod mixes with those of peers
+    ports: tuple[int, ...]  # that these Pods serve
     has_waypoint: bool
     target: MirroredName | None
     has_entries: bool  # Envoys get its peers as WorkloadEntries
@@ -58,6 +59,7 @@ class NameFacts(Record, frozen=True):
     traffic: tuple[TrafficObject, ...]  # these, and those of ingress gateways
     areas: tuple[tuple[str, Area], ...]  # that a rule selects, each with the name of the rule
     istiod_has_flags: bool
+    may_spread: bool  # any gateway may have many endpoints, by whose number istiod multiplies all weights
     selects_entries: bool  # as in `Istiod`
     preference: Preference
     plan: SteeringPlan | None
@@ -106,6 +108,7 @@ class Share(Record, frozen=True):
     pods: tuple[Workload, ...]
     sidecars: tuple[Workload, ...]
     may_overlap: bool  # we have no Pod, and the peer could take calls (peerd/mirror/overlap.py)
+    missing_ports: tuple[int, ...] = ()  # of ours. ztunnels would call them too, so only Envoys get the peer
     would_end_mtls: bool = False  # with these Pods, Envoys would call our own in plain text
     may_meet_routes: bool = False  # both have a waypoint, and the peer tells of its routes
     meets_routes: bool = False  # our waypoint enters the peer's, which has routes or DestinationRules
@@ -136,7 +139,9 @@ class Share(Record, frozen=True):
 
     @property
     def ztunnel_weight(self) -> int:
-        """Ztunnels also count the Pods that are mirrored only for their identity."""
+        """The weight in ztunnels, which also count the Pods that are mirrored only for their identity."""
+        if self.missing_ports:
+            return 0
         return self.weight if self.is_direct or not self.weight else max(self.weight, self.least)
 
     @property

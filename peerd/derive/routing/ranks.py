@@ -9,10 +9,10 @@ from peerd.model.federation import count_healthy
 from peerd.model.routing import WHOLE, Health, Reason
 
 # The ranks, from best to worst.
-BEST, _RECOVERING, DRAINED, _DOUBTFUL, FAILING, _DRAINED_AND_FAILING = _RANKS = range(6)
+BEST, RECOVERING, DRAINED, _DOUBTFUL, FAILING, _DRAINED_AND_FAILING = _RANKS = range(6)
 _RANK_OF_HEALTH = {
     Health.GOOD: BEST,
-    Health.RECOVERING: _RECOVERING,
+    Health.RECOVERING: RECOVERING,
     Health.STALE: _DOUBTFUL,
     Health.PAST_WAYPOINT: _DOUBTFUL,
     Health.FAILING: FAILING,
@@ -84,6 +84,11 @@ class Ranks:
             ctx.get(self._present, (key, rank)) is not None and not ctx.get(self._empty, (key, rank))
             for rank in ranks
         )
+
+    def count(self, ctx: Context, key: str, rank: int) -> int:
+        """Return how many ready endpoints the peers of one *rank* have for a name."""
+        total = ctx.get(self.capacity, (key, rank))
+        return 0 if total is None else total.amount
 
     def _if_podless(self, ctx: Context, _key: tuple[str, str], imported: Import) -> Import | None:
         return imported if imported.is_direct and ctx.same(self._pods) is None else None

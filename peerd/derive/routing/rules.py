@@ -7,6 +7,7 @@ the rules in their order.
 
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from math import ceil
 
 from msgspec.structs import replace
 
@@ -15,7 +16,7 @@ from peerd.derive.routing.delivery import Delivery, Entry, HopFacts, NameFacts, 
 from peerd.derive.routing.nearness import behind_ours, fits_mirror, level_of, outdone, places_of
 from peerd.derive.routing.pod_counts import beside_ours, most_pods, of_standbys, without_ours
 from peerd.derive.routing.weights import ALL_PEERS, spread, weight_of
-from peerd.limits import MIRROR_WEIGHT, SELECTED_ACCOUNTS
+from peerd.limits import MIRROR_WEIGHT, SELECTED_ACCOUNTS, SPREAD_ENDPOINTS
 from peerd.model.address import Locality, Workload
 from peerd.model.bridge import Way
 from peerd.model.federation import count_healthy
@@ -26,6 +27,8 @@ from peerd.model.routing import USUAL, WHOLE, ClusterRoute, Reason, Route
 _BEFORE_STANDBYS = 1000  # the weight in Envoys of the peers that get calls, while a standby has the weight 1
 _NEAREST = 10_000  # the weight in an entry of each Pod of the nearest peers
 _NEARER = 30  # that of a farther peer in our region; one in another region has 1
+# The weight of a name's entries, so that istiod can multiply it by the endpoints of a gateway within 32 bits.
+_MOST_WHILE_SPREADING = 10 * ALL_PEERS // SPREAD_ENDPOINTS.value
 _IN_UNUSED_DETOUR = 2  # peers
 _STILL_WORKS = Reason.DRAINED, Reason.RECOVERING, Reason.STANDBY, Reason.NO_WEIGHT
 _STANDBY_PART = 0.01  # a peer that stands by with a tiny weight gets less than this
@@ -80,6 +83,7 @@ def _find_way(name: NameFacts, peer: PeerFacts) -> Share:
         route=peer.route,
         is_direct=is_direct,
         is_mirrored=is_mirrored,
+        missing_ports=_missing_ports(name, to),
         would_end_mtls=would_end_mtls,
         for_envoys=admits_envoys and not would_end_mtls and (is_usable or not name.is_ordinary),
         pods=pods,
@@ -88,6 +92,15 @@ def _find_way(name: NameFacts, peer: PeerFacts) -> Share:
         may_overlap=not name.ours and (bool(pods) or only_waits),
         sidecars=tuple(pod for pod in endpoints if pod.sidecar) if name.is_ordinary else (),
     )
+
+
+def _missing_ports(name: NameFacts, to: Import) -> tuple[int, ...]:
+    """Return our ports that the peer lacks, if ztunnels choose the endpoint.
+
+    istiod gives Envoys the endpoints of each port. For ztunnels, a peer has all ports of the Service.
+    """
+    theirs = {port.number for port in to.service.ports}
+    return () if name.has_waypoint else tuple(port for port in name.ports if port not in theirs)
 
 
 def _lacks_sidecars(name: NameFacts, to: Import, pods: Sequence[Workload]) -> bool:
@@ -272,15 +285,20 @@ def _weigh_entries(name: NameFacts, shares: list[Share]) -> list[Share]:
     behind = outdone([share.facts.imported for share in shares if not share.is_direct], name.preference)
     plan = name.plan if name.plan and (name.plan.weighted or name.plan.standbys) else None
 
+    pods = sum(count_healthy(to.facts.imported.service.capacity) for to in shares if to.link not in behind)
+    total = ALL_PEERS if plan else pods * (_NEAREST if behind else 1)
+    divisor = 1 << (total // _MOST_WHILE_SPREADING).bit_length() if name.may_spread else 1
+
     def weigh(share: Share, route: Route) -> int:
         if share.is_steady:
             return 1
         if plan is not None:
-            return weight_of(share.facts.imported, route) or int(share.link in plan.standbys)
+            weight = weight_of(share.facts.imported, route)
+            return ceil(weight / (1 if route.part is None else divisor)) or int(share.link in plan.standbys)
         usual = route.weight(count_healthy(share.facts.imported.service.capacity))
         if usual and share.link in behind:
             return _NEARER if behind[share.link] else 1
-        return min(usual * _NEAREST, 10 * ALL_PEERS) if behind else usual
+        return min(ceil(usual * (_NEAREST if behind else 1) / divisor), 10 * ALL_PEERS)
 
     def entry(share: Share) -> Entry:
         by_hop = share.facts.may_hop and share.facts.takes_hop  # no switched network leads to the hop
@@ -377,6 +395,8 @@ def _without_calls(name: NameFacts, share: Share) -> Route:
     """Say why a peer gets no calls, although the rules of all modes give it some."""
     if name.istiod_has_flags and (share.is_farther or _stays_here(name)):
         return Route(Reason.FARTHER, share.route.share)
+    if share.missing_ports:
+        return Route(Reason.STANDBY, 0, missing_ports=share.missing_ports)
     if _weight_for_callers(name, share):
         is_taken = share.facts.gap is not Reason.NOT_TAKEN  # otherwise the next rule gives the reason
         return Route(Reason.FARTHER, share.route.share) if is_taken else share.route

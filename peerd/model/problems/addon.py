@@ -32,6 +32,17 @@ class AddonProblem(Area):
         " {cap} other service accounts in other clusters",
         "give each service the same few accounts in all clusters",
     )
+    RequestsDoNotSpread = Warn[str, str, str](
+        "waypoints and ingress gateways may send all requests for {host} to a few Pods in {clusters}:"
+        " {cause}",
+        "give this host a DestinationRule with"
+        " trafficPolicy.connectionPool.http.maxRequestsPerConnection: 20",
+    )
+    LargerPeerStandsBy = Warn[str, str, str](
+        "each Pod here gets {factor} an even share of the calls, because a cluster with more Pods"
+        " ({clusters}) stands by: {cause}",
+        "remove that cause, or run enough Pods here and set the traffic distribution PreferClose",
+    )
     WeightsNeedPortName = Warn[str](
         "waypoints, ingress gateways and sidecars give each Pod of {host} on this network the same weight",
         "give each port a name",

@@ -98,6 +98,7 @@ def service_payload(service: FederatedService) -> bytes:
         ),
         capacity=[_encode_capacity(c, service.offered) for c in service.capacity if c.healthy],
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
+        endpoints_digest=service.endpoints_digest,
     )
     if service.steering is not None:
         summary = message.summary
@@ -139,6 +140,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         no_global_names=summary.no_global_names,
         names_unasked=summary.names_unasked,
         suspect=summary.suspect,
+        endpoints_digest=message.endpoints_digest,
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
         steering=parse_steering(summary.failover, summary.weights, summary.min_ready),
         policies=decode_digests(summary.policies),

@@ -44,10 +44,13 @@ def behind_waypoint(cluster, *, ready=True):
 class Mesh:
     """East calls. West and north serve `reviews` with two Pods each, and both answer probes."""
 
-    def __init__(self, east=(), *, flat=False, objects=reviews, **settings):
+    def __init__(self, east=(), *, flat=False, objects=reviews, of_peers=None, **settings):
         self.flat = flat
         self.east = Cluster("east", [system(self.network("east")), *east], **settings)
-        self.peers = {name: Cluster(name, [system(self.network(name)), *objects(name)]) for name in ADDRESSES}
+        self.peers = {
+            name: Cluster(name, [system(self.network(name)), *objects(name)], **of_peers or {})
+            for name in ADDRESSES
+        }
         for name, peer in self.peers.items():
             self.link(name, ADDRESSES[name])
             self.east.pull(name, peer)

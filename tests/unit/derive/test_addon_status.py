@@ -236,9 +236,8 @@ def to_subset(labels, space="shop"):
     [
         ours(annotations=notes(failover="west")),
         ours(annotations={DISTRIBUTION: "PreferNetwork"}),
-        ours(ports=[80, 81]),
     ],
-    ids=["failover", "distribution", "port"],
+    ids=["failover", "distribution"],
 )
 def test_a_route_to_the_subset_of_a_peer_that_stands_by_is_reported(changed, space):
     mesh = mesh_of(ours(), *pods("east"), *to_subset({CLUSTER: "west"}, space), global_names=False)

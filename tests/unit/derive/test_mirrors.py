@@ -75,7 +75,8 @@ def test_a_global_name_costs_two_objects_and_one_for_each_peer_in_any_number_of_
 def test_a_peer_dies_and_returns_without_a_write(own):
     mesh = mesh_of(ours(), routed(HOST), *pods("east", own))
     before = dict(mesh.east.generated)
-    for health, weights in ((FAILING, {"north": 2}), (RECOVERING, {"north": 2}), (GOOD, TWO_EACH)):
+    recovering = {"north": 2} if own else TWO_EACH  # north alone is too small for west to wait
+    for health, weights in ((FAILING, {"north": 2}), (RECOVERING, recovering), (GOOD, TWO_EACH)):
         mesh.probed("west", health)
         assert (mesh.east.generated, mesh.of_envoys()) == (before, weights)
         assert mesh.of_envoys(HOST) == ({} if own else weights)
@@ -89,7 +90,7 @@ def test_no_entry_changes_even_for_a_moment_when_a_peer_of_many_services_dies():
     mesh, written = mesh_of(*many, *routes, objects=lambda cluster: [*many, *pods(cluster, 1)]), []
     take = mesh.east.take
     mesh.east.take = lambda commit: (written.extend(commit.generated), take(commit))
-    for health in (FAILING, GOOD):
+    for health in (FAILING, GOOD, FAILING, RECOVERING, GOOD):
         mesh.probed("west", health)
     assert not written
 

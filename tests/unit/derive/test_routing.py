@@ -39,7 +39,7 @@ def test_calls_go_to_the_healthiest_clusters_and_a_name_keeps_its_last_path(flat
     mesh = Mesh(flat=flat)
     for west, north, expected in (
         (GOOD, FAILING, {"west": 1}),
-        (GOOD, RECOVERING, {"west": 1}),
+        (GOOD, RECOVERING, HALVES),  # west alone is too small for north to wait
         (FAILING, RECOVERING, {"north": 1}),
         (FAILING, FAILING, HALVES),
         (GOOD, GOOD, HALVES),

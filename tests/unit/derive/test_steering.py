@@ -165,6 +165,7 @@ def test_calls_follow_the_order_as_clusters_fail_and_return(flat):
     mesh = three(flat=flat, failover="north,east")
     assert percent(mesh) == {"east": 100}
     scale(mesh, "east", 0)
+    scale(mesh, "west", 4)
     for health, cluster in ((GOOD, "north"), (FAILING, "west"), (RECOVERING, "west"), (GOOD, "north")):
         mesh.probed("north", health)
         assert percent(mesh) == {cluster: 100}

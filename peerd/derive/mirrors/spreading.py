@@ -1,0 +1,254 @@
+"""Spreads the requests of waypoints and ingress gateways over the Pods behind a peer's gateway.
+
+Envoy keeps its connections to an endpoint open, and the gateway chooses a Pod once for each connection. With
+the gateway as one endpoint, one Pod would get all requests. So Envoys get it many times, on different ports.
+They still dial 15008, because istiod overrides the port; peerd/app/port_override.py checks that it does.
+
+For example, west has six Pods of `reviews`. Its mirror gets a network whose gateway lists 32 ports, and one
+more Pod in that network. When west's Pods change, this Pod gets another subzone. Envoy then opens new
+connections, and closes each old one after its requests.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+from xxhash import xxh32_hexdigest
+
+from peerd.derive.attachments.envoy_calls import EnvoyCalls
+from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.routes import TrafficObject, distributed_to
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.mesh import ONLY
+from peerd.derive.mirrors.networks import SpreadNetwork, network_of_envoys, private_network, switched_network
+from peerd.derive.problems import keyed, some_of
+from peerd.derive.routing.delivery import Delivery, NameFacts, Share
+from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL
+from peerd.model.address import Locality
+from peerd.model.bridge import Way
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import count_healthy
+from peerd.model.problems.addon import AddonProblem
+from peerd.model.record import Record
+
+_ENDPOINTS_FOR_EACH_POD = 4  # each worker of each gateway replica takes the Pods in a turn of its own
+
+
+class Spread(Record, frozen=True):
+    """How Envoys see one peer's gateway for one hostname."""
+
+    endpoints: int  # a power of two
+    generation: str  # when it changes, Envoys reconnect
+    keeps_zone: bool  # a rule selects zones
+    has_fallback: bool  # the gateway's plain endpoint stays, in case istiod lacks the others for a moment
+
+    def network(self, cluster: str, plain: str) -> str:
+        """Return the network that lists the gateway of the network *plain* often enough."""
+        return SpreadNetwork(cluster, plain, self.endpoints).name if self.endpoints > 1 else plain
+
+    def locality(self, place: Locality) -> Locality:
+        """Return the locality of the endpoints, usually without a zone.
+
+        The gateway chooses among all zones. With one of them, callers there would prefer the whole peer.
+        """
+        return Locality(place.region, place.zone if self.keeps_zone else "", f"gateway-{self.generation}")
+
+    def fallback_locality(self, place: Locality) -> Locality:
+        """Return the locality of the plain endpoint. It sorts last, so Envoy drops it as a duplicate."""
+        return replace(self.locality(place), subzone="plain")
+
+
+class _Demand(Record, frozen=True):
+    """What one peer needs for one hostname, before the limit applies."""
+
+    spread: Spread
+    is_failover: bool  # peers get all requests. Such names have a limit of their own
+    most: int  # the endpoints that it needs at any weight. A peer's health does not change this
+    most_at_failover: int
+    least: int  # with fewer endpoints, one Envoy worker cannot reach all Pods
+    ports: int
+    networks: tuple[str, ...]
+    prefers_locality: bool
+    obstacle: str  # why it gets only one endpoint
+    owner: str  # the object that reports a problem; empty if a DestinationRule spreads the requests
+
+
+class Spreading:
+    """`table` has a `Spread` by resource name and cluster. `networks` has those that they may use."""
+
+    def __init__(
+        self, engine: Engine, given: GivenNames, envoys: EnvoyCalls, deliveries: Collection[str, Delivery]
+    ) -> None:
+        self._given, self._envoys = given, envoys
+        demands = engine.derive_many("demands for gateway endpoints", deliveries, self._demands)
+        counts = engine.aggregate(
+            "ports by demand", (demands,), lambda _key, to: [((to.is_failover, to.most), to.ports)]
+        )
+        sizes = engine.derive("sizes of demands", counts, lambda _ctx, key, total: (key[1], total))
+        all_sizes = engine.index("sizes of demands by kind", sizes, lambda key, _size: key[:1])
+        self._cap = engine.derive("cap on gateway endpoints", all_sizes, _cap)
+        granted = engine.derive("granted gateway endpoints", demands, self._within_limit)
+        self.table = engine.derive("spreads", granted, _spread)
+        networks = engine.derive("networks of demands", demands, _networks)
+        self.networks = engine.distinct("networks that spread", (networks,), lambda networks: networks)
+        short = engine.derive("peers with too few endpoints", granted, _shortage)
+        by_name = engine.index("names with too few endpoints", short, lambda key, _shortage: key[:1])
+        self.diagnostics = engine.derive_many("requests that do not spread", by_name, _report)
+
+    def _demands(self, ctx: Context, key: str, delivery: Delivery) -> dict[tuple[str, str], _Demand]:
+        """Return a demand for each peer whose gateway an Envoy may call by this name."""
+        name, (namespace, host) = delivery.name, key.split("/")
+        shares = [share for share in delivery.shares if _envoys_call_gateway(name, share)]
+        if not shares or not (name.has_waypoint or name.traffic or self._is_routed(ctx, name, host)):
+            return {}
+        traffic, mesh = self._given.global_services.traffic, self._given.mesh.of(ctx).config
+        by_wildcard = traffic.that_chooses_cluster(ctx, namespace, host)
+        rules = [*name.traffic, *traffic.of_ingresses(ctx, host), *filter(None, [by_wildcard])]
+        of_mesh = distributed_to(mesh.locality_lb_setting)
+        keeps_zone = any(area.zone for area in (*of_mesh, *(to for rule in rules for to in rule.areas)))
+        has_fallback = not of_mesh and not any(rule.distributes for rule in rules)
+        override = ctx.get(self._given.inputs.port_override, ONLY)
+        common_obstacle = override.obstacle if override else ""
+        if mesh.locality_lb_setting.names_network:
+            common_obstacle = "the mesh's localityLbSetting names a network"
+        owner = f"Service/{name.service}" if name.is_ordinary else self._owner(ctx, name)
+        is_mended = traffic.renews_connections(ctx, namespace, host)
+        is_failover = not name.serves or (name.plan is not None and not name.plan.parts.get(name.cluster))
+        # The local hop chooses the cluster again, so each of its endpoints may lead to any of these peers.
+        by_hop = [share for share in shares if share.facts.takes_hop and not share.why_past_hop]
+        of_hop = max(map(_pods, by_hop), default=0), _generation(by_hop, [to.weight for to in by_hop])
+        hop_links, demands = {share.link for share in by_hop}, {}
+        for share in shares:
+            pods, generation = of_hop if share.link in hop_links else (_pods(share), _generation([share]))
+            if override is None or not _needs_spreading(share, rules):
+                pods = 1
+            obstacle = common_obstacle or _obstacle(name, share, rules)
+            at_failover = 1 if obstacle or pods < 2 else _power_of_two(_ENDPOINTS_FOR_EACH_POD * pods)
+            most = at_failover if is_failover else min(at_failover, _power_of_two(pods))
+            if most == 1 or (share.entry and not share.entry.is_selected):
+                generation = str(int(share.meets_routes))
+            demands[key, share.cluster] = _Demand(
+                spread=Spread(_beside_our_pods(name, share, most), generation, keeps_zone, has_fallback),
+                is_failover=is_failover,
+                most=most,
+                most_at_failover=at_failover,
+                least=pods if is_failover or obstacle or _shares_with_our_pods(name) else 1,
+                ports=len(share.facts.imported.service.ports),
+                networks=_plain_networks(share),
+                prefers_locality=not share.split_by and any(rule.detects_outliers for rule in rules),
+                obstacle=obstacle,
+                owner="" if is_mended else owner,
+            )
+        return demands
+
+    def _is_routed(self, ctx: Context, name: NameFacts, host: str) -> bool:
+        """Return whether a route or another object leads Envoys to *host*."""
+        backends = self._given.global_services.traffic.backends
+        return name.has_entries or ctx.get(backends, host) is not None or self._envoys.is_named(ctx, host)
+
+    def _owner(self, ctx: Context, name: NameFacts) -> str:
+        """Return the Service behind a global name, or its Namespace if only peers have the Service."""
+        has_service = ctx.get(self._given.inputs.services, name.service) is not None
+        return f"Service/{name.service}" if has_service else f"Namespace/{name.service.partition('/')[0]}"
+
+    def _within_limit(self, ctx: Context, _key: tuple[str, str], demand: _Demand) -> _Demand:
+        cap = ctx.get(self._cap, demand.is_failover) or 1
+        spread = replace(demand.spread, endpoints=min(cap, demand.spread.endpoints))
+        return replace(demand, spread=spread, most=min(cap, demand.most))
+
+
+def _envoys_call_gateway(name: NameFacts, share: Share) -> bool:
+    is_listed = share.is_mirrored if name.is_ordinary else share.entry is not None
+    return is_listed and share.for_envoys and not share.is_direct
+
+
+def _needs_spreading(share: Share, rules: Iterable[TrafficObject]) -> bool:
+    """Return False for TCP, and for sticky sessions, which the peer's waypoint spreads by their hash."""
+    service = share.facts.imported.service
+    return service.may_serve_http and not (service.waypoint and any(rule.is_sticky for rule in rules))
+
+
+def _obstacle(name: NameFacts, share: Share, rules: Iterable[TrafficObject]) -> str:
+    """Return why the peer's gateway must stay one endpoint in its usual network, or ""."""
+    if share.facts.imported.bridge_of_envoys(behind_our_waypoint=name.has_waypoint) is Way.FROM_SIDECARS:
+        return "sidecars use the same endpoints for a bridge"  # they would really dial each port
+    if share.split_by:
+        return f"{share.split_by} selects only some of the zones there"
+    return next((f"{rule} names a network" for rule in rules if rule.names_network), "")
+
+
+def _beside_our_pods(name: NameFacts, share: Share, most: int) -> int:
+    """Return the number of endpoints. While our Pods share the requests, each weighs about one Pod.
+
+    Envoy's least-request balancer prefers idle endpoints, so many light ones would get more than their share.
+    """
+    return min(most, _power_of_two(share.weight)) if share.weight and _shares_with_our_pods(name) else most
+
+
+def _shares_with_our_pods(name: NameFacts) -> bool:
+    return bool(name.ours) and name.serves and not name.preference.scopes
+
+
+def _plain_networks(share: Share) -> tuple[str, ...]:
+    if share.entry:
+        return private_network(share.cluster), switched_network(share.cluster)
+    return (network_of_envoys(share),)
+
+
+def _pods(share: Share) -> int:
+    return count_healthy(share.facts.imported.service.capacity)
+
+
+def _generation(shares: Iterable[Share], weights: Sequence[int] = ()) -> str:
+    """Return a hash of all that new connections should follow. An older peer tells only its size."""
+    states = [(to.facts.imported.service.endpoints_digest, _pods(to), to.meets_routes) for to in shares]
+    return xxh32_hexdigest(repr((states, weights)).encode())
+
+
+def _power_of_two(wanted: int) -> int:
+    """Round up, within the limit. istiod multiplies all weights by a common multiple of these numbers."""
+    return min(SPREAD_ENDPOINTS.value, 1 << (wanted - 1).bit_length())
+
+
+def _cap(_ctx: Context, _is_failover: object, sizes: Sequence[tuple[int, Total]]) -> int:
+    """Return the most endpoints that one peer gets for one name, so that all fit into the limit."""
+    cap = SPREAD_ENDPOINTS.value
+    while sum((min(most, cap) - 1) * ports.amount for most, ports in sizes) > SPREAD_ENDPOINTS_TOTAL.value:
+        cap //= 2
+    return cap
+
+
+def _spread(_ctx: Context, _key: tuple[str, str], demand: _Demand) -> Spread | None:
+    return demand.spread if demand.most > 1 or demand.prefers_locality else None
+
+
+def _networks(_ctx: Context, key: tuple[str, str], demand: _Demand) -> tuple[SpreadNetwork, ...]:
+    """Return a network for each size up to the largest. A new one would cost a full push at a fail-over."""
+    sizes = [1 << power for power in range(1, demand.most_at_failover.bit_length())]
+    return tuple(SpreadNetwork(key[1], plain, size) for plain in demand.networks for size in sizes)
+
+
+def _shortage(_ctx: Context, key: tuple[str, str], demand: _Demand) -> tuple[str, str, str] | None:
+    """Return the owner, the cluster and the cause, if the peer has more Pods than endpoints."""
+    if demand.most >= demand.least or not demand.owner:
+        return None
+    limit = SPREAD_ENDPOINTS if demand.most == SPREAD_ENDPOINTS.value else SPREAD_ENDPOINTS_TOTAL
+    cause = f"the limit {limit.name} leaves Envoys fewer endpoints than there are Pods"
+    return demand.owner, key[1], demand.obstacle or cause
+
+
+def _report(_ctx: Context, key: str, shortages: Sequence[tuple[str, str, str]]) -> dict[str, Diagnostic]:
+    owners, clusters, causes = zip(*shortages, strict=True)
+    host = key.partition("/")[2]
+    facts = host, some_of(clusters), min(causes)
+    return keyed([AddonProblem.RequestsDoNotSpread(owners[0], ATTACHED_FIELD, *facts)], f"spreading {host}")
+
+
+def main_locality(weights: Iterable[tuple[Locality, int]]) -> Locality:
+    """Return the first locality of the region with the most weight, so that one Pod does not move a peer."""
+    regions, first = Counter[str](), dict[str, Locality]()
+    for place, weight in sorted(weights, key=lambda pair: pair[0].path):
+        regions[place.region] += weight
+        first.setdefault(place.region, place)
+    return first[regions.most_common(1)[0][0]] if regions else Locality()
