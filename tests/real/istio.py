@@ -23,7 +23,7 @@ GATEWAY_PODS = f"gateway.networking.k8s.io/gateway-name={_GATEWAY}"
 
 
 def _cpu(amount):
-    """A node with two CPUs must also have room for the second ztunnel of a rollout."""
+    """A node with two CPUs must also have room for the additional Pods of a rollout."""
     return {"resources": {"requests": {"cpu": amount, "memory": "100Mi"}}}
 
 
@@ -51,13 +51,13 @@ def install(
     names = {"multiCluster": {"clusterName": name}} if name else {}
     names |= {"network": network} if network else {}
     ambient = {"profile": "ambient", "revision": revision, "global": shared, **_cpu("100m")}
-    istiod = {"autoscaleEnabled": False, "env": env or {}, "global": {"waypoint": _cpu("400m"), **names}}
-    ztunnel = {"revision": revision, **_cpu("300m"), **shared, **names}
+    istiod = {"autoscaleEnabled": False, "env": env or {}, "global": {"waypoint": _cpu("200m"), **names}}
+    ztunnel = {"revision": revision, **_cpu("200m"), **shared, **names}
     mesh = {"meshConfig": {"defaultConfig": {"proxyMetadata": proxy_env or {}}}}
     for release, chart_name, values in (
         ("istio-base", "base", {"defaultRevision": revision or "default", "global": shared}),
         (f"istiod-{revision}".rstrip("-"), "istiod", with_defaults(istiod | mesh, ambient)),
-        ("istio-cni", "cni", ambient),
+        ("istio-cni", "cni", ambient | _cpu("20m")),
         ("ztunnel", "ztunnel", ztunnel | mesh),
     ):
         if only and chart_name != only:
@@ -77,6 +77,10 @@ def add_gateway(cluster, network):
     gateway = named("gateway.networking.k8s.io/v1", "Gateway", _GATEWAY, labels, SYSTEM)
     cluster.apply(gateway | {"spec": {"gatewayClassName": "istio-east-west", "listeners": [listener]}})
     cluster.settle(until(lambda: cluster.get("deployment", _GATEWAY, SYSTEM), "istiod makes its gateway"))
+
+
+def remove_gateway(cluster):
+    cluster.kubectl("delete", GATEWAYS, _GATEWAY, "--cascade=foreground", namespace=SYSTEM)
 
 
 def api_server(cluster):

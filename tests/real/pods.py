@@ -35,7 +35,7 @@ def pod_spec(program, *arguments, **container):
                 "image": IMAGE,
                 "command": ["python3", f"/programs/{program}.py", *arguments],
                 "volumeMounts": [{"name": "programs", "mountPath": "/programs"}],
-                "resources": {"requests": {"cpu": "100m"}},
+                "resources": {"requests": {"cpu": "50m"}},
                 **container,
             }
         ],

@@ -9,6 +9,7 @@ from tests.real.joined.game_day.judge import Excuses, levels_off
 from tests.real.joined.game_day.stage import ROLLED, choosers, passes_waypoint
 from tests.real.joined.streams import listed
 from tests.real.joined.team import istiod
+from tests.real.load import summary
 from tests.real.operators import ROLES
 from tests.real.with_istiod import shop
 
@@ -23,12 +24,14 @@ _MOST_CALLS = 60
 
 
 class Day:
-    def __init__(self, team, streams, spared, *, has_hop):
+    def __init__(self, team, streams, load, spared, *, has_hop):
         self._team, self._streams, self._spared = team, streams, getattr(team, spared)
         self._excuses = {
             cluster: Excuses(role, has_hop=has_hop and cluster is team.east)
             for cluster, role in zip(team.clusters, ROLES, strict=True)
         }
+        # The local hop cannot retry a request on an open connection.
+        self._load, self._excuses_of_load = load, Excuses(ROLES[0], has_hop=False)
         self._sizes = defaultdict(list)
         self._began = self._judged = time.monotonic()
         self._round = 0
@@ -43,7 +46,7 @@ class Day:
         def begin(event):
             time.sleep(starts[event])
             fault = stacks[event].enter_context(event.kind.make(self._team, getattr(self._team, event.role)))
-            for excuses in self._excuses.values():
+            for excuses in (*self._excuses.values(), self._excuses_of_load):
                 excuses.note(event, fault)
             return fault
 
@@ -63,10 +66,18 @@ class Day:
         failed = sum(len(some.failed()) for some in calls)
         print(f"\n{self._round} rounds, {sum(map(len, calls))} calls, {failed} failed")
         print(f"MiB in {self._spared} after each round: {listed(self._sizes)}")
+        self._judge_load()
         if self._round >= 12:  # in a shorter day, the programs are still filling their caches
             for pod, sizes in self._sizes.items():
                 if not levels_off(sizes):
                     self._report(f"the memory of {pod} still grows: {sizes}")
+
+    def _judge_load(self):
+        requests = self._load.calls(self._began).between(self._began, self._judged)
+        lost = self._excuses_of_load.unexcused(requests.failed(), passes_waypoint=True)
+        print(f"under load: {summary(requests)}\n  outside the manual's times: {lost}")
+        if len(lost) > len(requests) / 1000:
+            self._report(f"more than one request in 1,000 failed under load: {lost}")
 
     def _report(self, text):
         self.findings.append(f"round {self._round}: {text}")

@@ -4,7 +4,7 @@ from contextlib import ExitStack, contextmanager
 
 from peerd.model.istio_faults import READY_TOO_EARLY
 from peerd.operate.check.istio_releases import has_fault
-from tests.real import sample
+from tests.real import load, sample
 from tests.real.clusters import at_once
 from tests.real.joined.many import until_all_answer
 from tests.real.joined.streams import DENIED, DOOR, Stream, contexts
@@ -12,7 +12,7 @@ from tests.real.joined.team import SERVERS, istiod
 from tests.real.joined.waypoints import guarded, waypoints
 from tests.real.operators import ROLES
 from tests.real.with_istiod import shop
-from tests.real.with_istiod.shop import EVERYWHERE, WITH_GLOBAL_NAME, ordinary
+from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, WITH_GLOBAL_NAME, ordinary
 from tests.support.rigs.documented import commands
 
 ROLLED = "rolled"
@@ -21,16 +21,18 @@ GUARDED = "guarded"
 """Has Pods, a waypoint and a DENY in each cluster."""
 ABROAD = "abroad"
 """Has Pods, a waypoint and a DENY only in west and north."""
-FAR = [f"far{number}" for number in range(97)]
-"""These have Pods in west and north."""
+FAR = [f"far{number}" for number in range(94)]
+"""These have Pods in west and north. With the team's own, there are 100 global Services."""
 _AT_THE_DOOR = FAR[::12]
 _NAMED = FAR[::10]
 """These ask for a global name."""
+_LIMITED_PODS = 3
 
 
 def _objects(*, is_east):
     yield shop.service(ROLLED, EVERYWHERE, {"app": "server"})
     yield from guarded(GUARDED)
+    yield load.service(load.LIMITED, EVERYWHERE | BEHIND_WAYPOINT)
     for name in FAR:
         yield shop.service(
             name, WITH_GLOBAL_NAME if name in _NAMED else EVERYWHERE, None if is_east else SERVERS
@@ -57,6 +59,9 @@ def staged(team):
         sample.install(cluster, 1, [])
         stack.callback(sample.install, cluster, 0, [])
         stack.enter_context(cluster.applied(*_objects(is_east=cluster is team.east)))
+        if cluster is not team.east:
+            stack.enter_context(cluster.applied(load.deployment(cluster, 0)))
+            load.scale(cluster, _LIMITED_PODS)
 
     at_once(lambda role: _give_istiod_time(team, role), ROLES)
     with waypoints(team.clusters), ExitStack() as stack:
@@ -84,6 +89,14 @@ def steady_calls(team):
         ABROAD: abroad,
         f"{ABROAD}, ingress, /admin": abroad._replace(door=DOOR, **forbidden),
     }
+
+
+@contextmanager
+def steady_load(team, seconds):
+    """Send gRPC requests through east's waypoint. One peer can carry them, but one Pod cannot."""
+    with load.loading(team.east, seconds) as caller:
+        caller.begin([load.way("grpc", ordinary(load.LIMITED))], _LIMITED_PODS * load.POD_RATE / 2)
+        yield caller
 
 
 def passes_waypoint(stream):

@@ -10,7 +10,7 @@ import pytest
 from tests.real.hop import hop_in_use
 from tests.real.joined.game_day.day import Day
 from tests.real.joined.game_day.events import draw_rounds
-from tests.real.joined.game_day.stage import staged, steady_calls
+from tests.real.joined.game_day.stage import staged, steady_calls, steady_load
 from tests.real.joined.streams import streaming
 from tests.real.operators import ROLES
 
@@ -34,7 +34,8 @@ def test_a_game_day(team):
             stack.enter_context(hop_in_use(team.east))
         stack.enter_context(staged(team))
         streams = stack.enter_context(streaming(steady_calls(team), SECONDS + 900))
-        day, end = Day(team, streams, spared, has_hop=HAS_HOP), time.monotonic() + SECONDS
+        load = stack.enter_context(steady_load(team, SECONDS + 900))
+        day, end = Day(team, streams, load, spared, has_hop=HAS_HOP), time.monotonic() + SECONDS
         while time.monotonic() < end:
             day.play(next(rounds))
         day.end()

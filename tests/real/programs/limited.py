@@ -1,0 +1,65 @@
+"""A server that handles two requests at a time, in 0.1 s each: HTTP/1.1 on port 8080, and gRPC on 9000.
+
+It answers with its first argument and its Pod's name. While the file `BROKEN` exists, it answers 503 or
+UNAVAILABLE. It needs grpcio, so it runs in peerd's image.
+"""
+
+import http.server
+import signal
+import socket
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import grpc
+
+BROKEN, PATIENCE = Path("/tmp/broken"), 2
+ANSWER = f"{sys.argv[1]} {socket.gethostname()}".encode()
+workers, stopping = ThreadPoolExecutor(2), threading.Event()
+
+
+def work(deadline):
+    if is_awaited := time.monotonic() < deadline:
+        time.sleep(0.1)
+    return is_awaited
+
+
+def serve():
+    """Wait in line, and return whether the request was served."""
+    return not BROKEN.exists() and workers.submit(work, time.monotonic() + PATIENCE).result()
+
+
+def answer_grpc(_request, context):
+    return ANSWER if serve() else context.abort(grpc.StatusCode.UNAVAILABLE, "the server refuses")
+
+
+class AnswerHttp(http.server.BaseHTTPRequestHandler):
+    protocol_version, wbufsize = "HTTP/1.1", -1
+
+    def do_GET(self):
+        self.send_response(200 if serve() else 503)
+        self.send_header("Content-Length", str(len(ANSWER)))
+        if stopping.is_set():
+            self.send_header("Connection", "close")
+        self.end_headers()
+        self.wfile.write(ANSWER)
+
+    def log_message(self, *_):
+        pass
+
+
+methods = {"Where": grpc.unary_unary_rpc_method_handler(answer_grpc)}
+server = grpc.server(ThreadPoolExecutor(500), [grpc.method_handlers_generic_handler("shop", methods)])
+server.add_insecure_port("[::]:9000")
+server.start()
+http.server.ThreadingHTTPServer.request_queue_size = 128
+web = http.server.ThreadingHTTPServer(("", 8080), AnswerHttp)
+threading.Thread(target=web.serve_forever, daemon=True).start()
+
+# Like any server that is rolled out without loss, it goes on for a moment, and then ends its connections.
+signal.signal(signal.SIGTERM, lambda *_: threading.Timer(3, stopping.set).start())
+stopping.wait()
+server.stop(PATIENCE)
+time.sleep(PATIENCE)
