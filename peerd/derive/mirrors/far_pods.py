@@ -76,8 +76,7 @@ class FarPods:
                 called = {pods[kind]: envoy_weight}
         ports = self._ports() if envoy_weight else ()
         if self._spread and ports:
-            (plain,) = called
-            called = dict.fromkeys(self._spread_over(plain, self._spread), envoy_weight)
+            called = self._spread_over(called, self._spread)
         endpoints = [to for pod, weight in called.items() for to in _fill(pod, weight if ports else 1)]
         others = [pod for pod in pods.values() if pod not in called]
         self._slice("accounts", NO_PORT, others, for_ztunnels=self._for_ztunnels)
@@ -88,23 +87,28 @@ class FarPods:
                 self._target.name, (), (), bare=share.weight - len(pods)
             )
 
-    def _spread_over(self, plain: MirrorEndpoint, spread: Spread) -> list[MirrorEndpoint]:
-        """Add a Pod that gives Envoys the endpoints of *spread*, and return the Pods that they may call.
+    def _spread_over(self, called: Mapping[MirrorEndpoint, int], spread: Spread) -> dict[MirrorEndpoint, int]:
+        """Add a Pod that gives Envoys the endpoints of *spread*, and return the weights of all their Pods.
 
-        The Pod *plain* keeps its name, so istiod always has one of them. It notices that Pod's new locality
-        when it computes their slice again for the new one.
+        The *called* Pods keep their names, so istiod always has some Pod. It notices their new locality when
+        it computes the slice again for the added one.
         """
-        share, key = self._share, (self._share.cluster, "pods", plain.namespace, plain.pod)
+        share, (plain, weight) = self._share, next(iter(called.items()))
+        key = share.cluster, "pods", plain.namespace, plain.pod
         usual, place = self.objects[key], main_locality(share.places.items())
         assert isinstance(usual, MirrorPod)  # noqa: S101 (`_pod` has put it there)
+        if share.split_by:  # that rule finds the plain endpoints in their zones, and these sort later
+            place = Locality(usual.locality.region)
+        elif spread.has_fallback:
+            self.objects[key] = replace(usual, locality=spread.fallback_locality(place))
+        else:
+            called = {}
         labels = dict(usual.labels) | {keys.NETWORK: spread.network(share.cluster, network_of_envoys(share))}
         pod = replace(usual, locality=spread.locality(place), labels=tuple(labels.items()), service="")
         name = mirrored_name(self._target.name, repr((plain.pod, pod.locality, pod.labels)))
         added = MirrorEndpoint(_unused_address(name), plain.namespace, name, only_for_envoys=True)
-        if spread.has_fallback:
-            self.objects[key] = replace(usual, locality=spread.fallback_locality(place))
         self.objects[share.cluster, "pods", plain.namespace, name] = replace(pod, addresses=(added.address,))
-        return [plain, added] if spread.has_fallback else [added]
+        return {**called, added: weight}
 
     def _add_sidecars(self, own_network: str, istiods: Sequence[Version]) -> None:
         """Add the Pods with a sidecar, which our sidecars reach through the gateway of a network.

@@ -19,11 +19,11 @@ from peerd.derive.attachments.envoy_calls import EnvoyCalls
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import TrafficObject, distributed_to
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.mirrors.networks import SpreadNetwork, network_of_envoys, private_network, switched_network
 from peerd.derive.problems import keyed, some_of
-from peerd.derive.routing.delivery import Delivery, NameFacts, Share
+from peerd.derive.routing.delivery import MESH_LOCALITY_RULE, Delivery, NameFacts, Share
 from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL
 from peerd.model.address import Locality
 from peerd.model.bridge import Way
@@ -59,6 +59,18 @@ class Spread(Record, frozen=True):
         return replace(self.locality(place), subzone="plain")
 
 
+class _HostSettings(Record, frozen=True):
+    """What istiod, the mesh configuration and DestinationRules say about one hostname."""
+
+    istiod_has_answered: bool
+    obstacle: str  # why each peer gets only one endpoint
+    owners_rules: list[TrafficObject]  # only these turn spreading off, because any tenant can write others
+    selects_zones: bool
+    distributes: bool
+    detects_outliers: bool
+    owner: str  # the object that reports a problem; empty if a DestinationRule spreads the requests
+
+
 class _Demand(Record, frozen=True):
     """What one peer needs for one hostname, before the limit applies."""
 
@@ -71,7 +83,7 @@ class _Demand(Record, frozen=True):
     networks: tuple[str, ...]
     prefers_locality: bool
     obstacle: str  # why it gets only one endpoint
-    owner: str  # the object that reports a problem; empty if a DestinationRule spreads the requests
+    owner: str
 
 
 class Spreading:
@@ -83,9 +95,9 @@ class Spreading:
         self._given, self._envoys = given, envoys
         demands = engine.derive_many("demands for gateway endpoints", deliveries, self._demands)
         counts = engine.aggregate(
-            "ports by demand", (demands,), lambda _key, to: [((to.is_failover, to.most), to.ports)]
+            "counts of demands", (demands,), lambda _key, to: [((to.is_failover, to.most, to.ports), 1)]
         )
-        sizes = engine.derive("sizes of demands", counts, lambda _ctx, key, total: (key[1], total))
+        sizes = engine.derive("sizes of demands", counts, lambda _ctx, key, total: (*key[1:], total.amount))
         all_sizes = engine.index("sizes of demands by kind", sizes, lambda key, _size: key[:1])
         self._cap = engine.derive("cap on gateway endpoints", all_sizes, _cap)
         granted = engine.derive("granted gateway endpoints", demands, self._within_limit)
@@ -98,49 +110,37 @@ class Spreading:
 
     def _demands(self, ctx: Context, key: str, delivery: Delivery) -> dict[tuple[str, str], _Demand]:
         """Return a demand for each peer whose gateway an Envoy may call by this name."""
-        name, (namespace, host) = delivery.name, key.split("/")
+        name, host = delivery.name, key.partition("/")[2]
         shares = [share for share in delivery.shares if _envoys_call_gateway(name, share)]
         if not shares or not (name.has_waypoint or name.traffic or self._is_routed(ctx, name, host)):
             return {}
+        settings = self._settings(ctx, name, host)
+        targets = {share.link: (_pods(share), _generation([share])) for share in shares}
+        # The local hop chooses the cluster again, so each of its endpoints may lead to any of these peers.
+        if by_hop := [share for share in shares if share.facts.takes_hop and not share.why_past_hop]:
+            of_all = max(map(_pods, by_hop)), _generation(by_hop, [share.weight for share in by_hop])
+            targets |= {share.link: of_all for share in by_hop}
+        return {(key, to.cluster): _demand(name, settings, to, *targets[to.link]) for to in shares}
+
+    def _settings(self, ctx: Context, name: NameFacts, host: str) -> _HostSettings:
         traffic, mesh = self._given.global_services.traffic, self._given.mesh.of(ctx).config
+        namespace = name.service.partition("/")[0]
         by_wildcard = traffic.that_chooses_cluster(ctx, namespace, host)
         rules = [*name.traffic, *traffic.of_ingresses(ctx, host), *filter(None, [by_wildcard])]
-        of_mesh = distributed_to(mesh.locality_lb_setting)
-        keeps_zone = any(area.zone for area in (*of_mesh, *(to for rule in rules for to in rule.areas)))
-        has_fallback = not of_mesh and not any(rule.distributes for rule in rules)
+        trusted, of_mesh = (namespace, mesh.root_namespace), distributed_to(mesh.locality_lb_setting)
         override = ctx.get(self._given.inputs.port_override, ONLY)
-        common_obstacle = override.obstacle if override else ""
+        obstacle = override.obstacle if override else ""
         if mesh.locality_lb_setting.names_network:
-            common_obstacle = "the mesh's localityLbSetting names a network"
-        owner = f"Service/{name.service}" if name.is_ordinary else self._owner(ctx, name)
-        is_mended = traffic.renews_connections(ctx, namespace, host)
-        is_failover = not name.serves or (name.plan is not None and not name.plan.parts.get(name.cluster))
-        # The local hop chooses the cluster again, so each of its endpoints may lead to any of these peers.
-        by_hop = [share for share in shares if share.facts.takes_hop and not share.why_past_hop]
-        of_hop = max(map(_pods, by_hop), default=0), _generation(by_hop, [to.weight for to in by_hop])
-        hop_links, demands = {share.link for share in by_hop}, {}
-        for share in shares:
-            pods, generation = of_hop if share.link in hop_links else (_pods(share), _generation([share]))
-            if override is None or not _needs_spreading(share, rules):
-                pods = 1
-            obstacle = common_obstacle or _obstacle(name, share, rules)
-            at_failover = 1 if obstacle or pods < 2 else _power_of_two(_ENDPOINTS_FOR_EACH_POD * pods)
-            most = at_failover if is_failover else min(at_failover, _power_of_two(pods))
-            if most == 1 or (share.entry and not share.entry.is_selected):
-                generation = str(int(share.meets_routes))
-            demands[key, share.cluster] = _Demand(
-                spread=Spread(_beside_our_pods(name, share, most), generation, keeps_zone, has_fallback),
-                is_failover=is_failover,
-                most=most,
-                most_at_failover=at_failover,
-                least=pods if is_failover or obstacle or _shares_with_our_pods(name) else 1,
-                ports=len(share.facts.imported.service.ports),
-                networks=_plain_networks(share),
-                prefers_locality=not share.split_by and any(rule.detects_outliers for rule in rules),
-                obstacle=obstacle,
-                owner="" if is_mended else owner,
-            )
-        return demands
+            obstacle = f"{MESH_LOCALITY_RULE} names a network"
+        return _HostSettings(
+            istiod_has_answered=override is not None,
+            obstacle=obstacle,
+            owners_rules=[to for to in rules if to in name.attached or to.key.partition("/")[0] in trusted],
+            selects_zones=any(area.zone for area in (*of_mesh, *(to for rule in rules for to in rule.areas))),
+            distributes=bool(of_mesh) or any(rule.distributes for rule in rules),
+            detects_outliers=any(rule.detects_outliers for rule in rules),
+            owner="" if traffic.renews_connections(ctx, namespace, host) else self._owner(ctx, name),
+        )
 
     def _is_routed(self, ctx: Context, name: NameFacts, host: str) -> bool:
         """Return whether a route or another object leads Envoys to *host*."""
@@ -148,14 +148,39 @@ class Spreading:
         return name.has_entries or ctx.get(backends, host) is not None or self._envoys.is_named(ctx, host)
 
     def _owner(self, ctx: Context, name: NameFacts) -> str:
-        """Return the Service behind a global name, or its Namespace if only peers have the Service."""
+        """Return the Service behind a name, or its Namespace if only peers have the Service."""
         has_service = ctx.get(self._given.inputs.services, name.service) is not None
         return f"Service/{name.service}" if has_service else f"Namespace/{name.service.partition('/')[0]}"
 
     def _within_limit(self, ctx: Context, _key: tuple[str, str], demand: _Demand) -> _Demand:
-        cap = ctx.get(self._cap, demand.is_failover) or 1
+        cap = _for_each_port(ctx.get(self._cap, demand.is_failover) or 1, demand.ports)
         spread = replace(demand.spread, endpoints=min(cap, demand.spread.endpoints))
         return replace(demand, spread=spread, most=min(cap, demand.most))
+
+
+def _demand(name: NameFacts, settings: _HostSettings, share: Share, pods: int, generation: str) -> _Demand:
+    """Return the demand of a peer whose endpoints lead to so many *pods*."""
+    if not settings.istiod_has_answered or not _needs_spreading(share, settings.owners_rules):
+        pods = 1
+    obstacle = settings.obstacle or _obstacle(name, share, settings.owners_rules)
+    is_failover = not name.serves or (name.plan is not None and not name.plan.parts.get(name.cluster))
+    at_failover = 1 if obstacle or pods < 2 else _power_of_two(_ENDPOINTS_FOR_EACH_POD * pods)
+    most = at_failover if is_failover else min(at_failover, _power_of_two(pods))
+    if most == 1 or (share.entry and not share.entry.is_selected):
+        generation = str(int(share.meets_routes))  # new connections would spread nothing
+    endpoints = _beside_our_pods(name, share, most)
+    return _Demand(
+        spread=Spread(endpoints, generation, settings.selects_zones, not settings.distributes),
+        is_failover=is_failover,
+        most=most,
+        most_at_failover=at_failover,
+        least=pods if is_failover or obstacle or _shares_with_our_pods(name) else 1,
+        ports=len(share.facts.imported.service.ports),
+        networks=_plain_networks(share),
+        prefers_locality=settings.detects_outliers and not share.split_by,
+        obstacle=obstacle,
+        owner=settings.owner,
+    )
 
 
 def _envoys_call_gateway(name: NameFacts, share: Share) -> bool:
@@ -169,11 +194,11 @@ def _needs_spreading(share: Share, rules: Iterable[TrafficObject]) -> bool:
     return service.may_serve_http and not (service.waypoint and any(rule.is_sticky for rule in rules))
 
 
-def _obstacle(name: NameFacts, share: Share, rules: Iterable[TrafficObject]) -> str:
+def _obstacle(name: NameFacts, share: Share, rules: Sequence[TrafficObject]) -> str:
     """Return why the peer's gateway must stay one endpoint in its usual network, or ""."""
     if share.facts.imported.bridge_of_envoys(behind_our_waypoint=name.has_waypoint) is Way.FROM_SIDECARS:
         return "sidecars use the same endpoints for a bridge"  # they would really dial each port
-    if share.split_by:
+    if share.split_by in {*map(str, rules), MESH_LOCALITY_RULE}:
         return f"{share.split_by} selects only some of the zones there"
     return next((f"{rule} names a network" for rule in rules if rule.names_network), "")
 
@@ -211,12 +236,24 @@ def _power_of_two(wanted: int) -> int:
     return min(SPREAD_ENDPOINTS.value, 1 << (wanted - 1).bit_length())
 
 
-def _cap(_ctx: Context, _is_failover: object, sizes: Sequence[tuple[int, Total]]) -> int:
-    """Return the most endpoints that one peer gets for one name, so that all fit into the limit."""
-    cap = SPREAD_ENDPOINTS.value
-    while sum((min(most, cap) - 1) * ports.amount for most, ports in sizes) > SPREAD_ENDPOINTS_TOTAL.value:
+def _cap(_ctx: Context, _is_failover: object, sizes: Sequence[tuple[int, int, int]]) -> int:
+    """Return the most endpoints that one peer gets for all ports of one name, so that all fit the limit.
+
+    Each of *sizes* has the endpoints that a port needs, the number of ports, and how often that occurs.
+    """
+
+    def added(cap: int) -> int:
+        return sum((min(most, _for_each_port(cap, ports)) - 1) * ports * n for most, ports, n in sizes)
+
+    cap = 1 << SPREAD_ENDPOINTS_TOTAL.value.bit_length()
+    while added(cap) > SPREAD_ENDPOINTS_TOTAL.value:
         cap //= 2
     return cap
+
+
+def _for_each_port(cap: int, ports: int) -> int:
+    """Divide *cap* among the ports, and round down to a power of two."""
+    return max(1, cap >> (ports - 1).bit_length())
 
 
 def _spread(_ctx: Context, _key: tuple[str, str], demand: _Demand) -> Spread | None:

@@ -15,7 +15,14 @@ from peerd.derive.local.services import SERVICE
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.delivery import Delivery, HopFacts, MirroredName, NameFacts, PeerFacts
+from peerd.derive.routing.delivery import (
+    MESH_LOCALITY_RULE,
+    Delivery,
+    HopFacts,
+    MirroredName,
+    NameFacts,
+    PeerFacts,
+)
 from peerd.derive.routing.nearness import is_usable
 from peerd.derive.routing.rules import deliver, deliver_here
 from peerd.derive.routing.unusual_routes import routes_of_imports
@@ -87,7 +94,7 @@ class Deliveries:
         traffic = tuple(dict.fromkeys(attached + names.traffic.of_ingresses(ctx, name.host))) if own else ()
         areas = [(str(rule), to) for rule in traffic for to in rule.areas]
         of_mesh = distributed_to(config.locality_lb_setting) if own else ()
-        areas += [("the mesh's localityLbSetting", to) for to in of_mesh]
+        areas += [(MESH_LOCALITY_RULE, to) for to in of_mesh]
         passes_through = own and (not own.service.addresses or any(rule.passes_through for rule in attached))
         kinds = ctx.find(given.kinds.kinds, key) if passes_through else ()
         scoped = ctx.get(names.scoped, service) if own and serves else None

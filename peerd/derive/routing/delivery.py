@@ -14,6 +14,8 @@ from peerd.model.mirror import MirrorService
 from peerd.model.record import Record
 from peerd.model.routing import USUAL, ClusterRoute, Reason, Route
 
+MESH_LOCALITY_RULE = "the mesh's localityLbSetting"
+
 
 class MirroredName(Record, frozen=True):
     """The Service that gets the peers of one name."""

@@ -3,9 +3,10 @@
 from dataclasses import dataclass
 from random import Random
 
-from peerd.model.changes import ProbeChange
+from peerd.model.changes import PortOverrideChange, ProbeChange
 from peerd.model.keys import CLUSTER, REGION, ZONE
 from peerd.model.kube.meta import ObjectKey
+from peerd.model.mirror import PortOverride
 from peerd.model.routing import Health, Probed, ProbedAddress
 from tests.support.builders.drafts import BY_RULE, EAST, Draft, Site
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
@@ -52,6 +53,7 @@ class RandomMesh:
         self.east = self.clusters.east
         probes = [self._probed(site, link) for site, link in links.items()]
         self.east.apply([*probes, *(hop_of_addon() if random.random() < 0.3 else ())])
+        self.east.apply([PortOverrideChange(PortOverride("" if random.random() < 0.8 else "no answer"))])
 
     def _nodes(self):
         """With one zone, all three nodes are in it."""

@@ -101,7 +101,7 @@ def test_faults_and_rollouts_lose_at_most_one_request_in_a_thousand(staged, call
     east, west, north = staged.clusters
     run_pods(staged, 1, 6, 0)
     caller.begin(USUAL_WAYS, RATE)
-    assert caller.watch(5).answered_by(east)
+    assert shown("beside one Pod in east", caller.watch(10)).answered_by(east)
     steps = {}
 
     def step(title, change):

@@ -135,6 +135,26 @@ def test_where_requests_cannot_spread_the_service_says_so_until_it_has_the_rule(
     assert mesh.east.codes(SERVICE) == []
 
 
+@pytest.mark.parametrize(
+    "labels", [{"topology.istio.io/network": "west"}, {"topology.kubernetes.io/zone": "b"}]
+)
+def test_another_tenants_rule_does_not_turn_spreading_off(labels):
+    subset = attached(
+        "DestinationRule", "x", "stranger", host=ORDINARY, subsets=[{"name": "x", "labels": labels}]
+    )
+    mesh = behind_ingress(put("DestinationRule", subset))
+    change(mesh, "west", node("m", "west", "b"), pod("new", "reviews", "10.7.0.1", node="m"))
+    assert of_west(mesh) == [7 / 32] * 32
+
+
+def test_a_peer_with_very_many_ports_takes_no_endpoint_from_another():
+    mesh = behind_ingress()
+    change(
+        mesh, "north", ours(ports=[{"name": f"http-{number}", "port": number} for number in range(80, 380)])
+    )
+    assert len(of_west(mesh)) == 32
+
+
 def test_a_peer_with_more_pods_than_the_limit_is_reported():
     mesh = behind_ingress()
     scale(mesh, "west", 65)
