@@ -391,7 +391,8 @@ MIRROR_PODS = Limit("mirror_pods", 50_000, "Pods",
     "A peer only states how many Pods it has. That must not fill istiod's memory.")
 MIRROR_BYTES = Limit("mirror_bytes", 128 * _MIB, "bytes",
     "The same as for `mirror_pods`.",
-    "Counts the Pods and EndpointSlices of one mirror. With long names or many ports, fewer Pods fit.")
+    "Counts the Pods and EndpointSlices of one mirror. With long names or many ports, fewer Pods fit."
+    " Pods on our network that get no calls may take as much room again.")
 SPREAD_ENDPOINTS = Limit("spread_endpoints", 64, "endpoints",
     "One Envoy worker reaches only so many Pods of a peer. The Service reports `RequestsDoNotSpread`.",
     "In mode addon, Envoys get a peer's gateway several times for each Pod, so that their requests spread.")

@@ -305,7 +305,7 @@ class World:
             offers = past.add_to(engine, offers)
         differences = self._compare_policies(given, calls, offers)
         generation = self._generation(given, calls)
-        deliveries, mirrors = generation.for_addon()
+        deliveries, mirrors = generation.for_addon(self.flat.owned)
         self._commit_as("mirrors", mirrors.networks.mirrors)
         self._commit_as("mirrored", *mirrors.tables)
         self._commit_as("mirror_uses", mirrors.uses)

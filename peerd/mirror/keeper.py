@@ -6,7 +6,15 @@ from collections.abc import Mapping, Sequence
 
 from peerd.limits import MIRRORS, hit
 from peerd.mirror.knowledge import Knowledge
-from peerd.mirror.kubeconfigs import WAKE, Credentials, Entry, kubeconfig, mirror_name, new_credentials
+from peerd.mirror.kubeconfigs import (
+    IDENTITY_MIRROR,
+    WAKE,
+    Credentials,
+    Entry,
+    kubeconfig,
+    mirror_name,
+    new_credentials,
+)
 from peerd.mirror.moves import Entries, home, next_entries
 from peerd.mirror.readers import TAKEN_SECONDS, Readers
 from peerd.model.clock import Clock
@@ -97,7 +105,7 @@ class Keeper:
     def changes(self, peers: Mapping[str, Knowledge]) -> dict[str, bytes | None]:
         """Return the keys to add, and with None those to remove. No key ever gets another value."""
         now, present = self._clock.monotonic(), self._entries or {}
-        names = sorted(peers, key=lambda name: (name not in self._by_name, name))
+        names = sorted(peers.keys() - {IDENTITY_MIRROR}, key=lambda name: (name not in self._by_name, name))
         if len(names) > MIRRORS.value:
             hit(MIRRORS)
         credentials = self._current()
@@ -106,7 +114,7 @@ class Keeper:
             for key, entry in self.entries_of(WAKE).items()
             if entry and entry.credentials == credentials and now - self._added[entry.seat] < _WAKE_FOR
         }
-        for name in names[: MIRRORS.value]:
+        for name in (*names[: MIRRORS.value], *(peers.keys() & {IDENTITY_MIRROR})):
             credentials = credentials or new_credentials(self.url, self._request, self._clock.time())
             goal = self._goal(name, credentials)
             wanted |= next_entries(
@@ -152,7 +160,7 @@ class Keeper:
         return self._clock.monotonic() > self._due.get(entry.seat, math.inf)
 
     def _goal(self, name: str, credentials: Credentials) -> Entry:
-        return home(name, credentials, aside=bool({name, "*"} & self._aside))
+        return home(name, credentials, aside=name != IDENTITY_MIRROR and bool({name, "*"} & self._aside))
 
     def _all_credentials(self) -> set[Credentials]:
         return {entry.credentials for entry in (self._entries or {}).values() if entry}

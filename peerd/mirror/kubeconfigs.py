@@ -15,6 +15,7 @@ from cryptography import x509
 
 from peerd.identity.pem import PemError, new_key, read_key, spki, write_certificates, write_key
 from peerd.identity.x509_builder import hash_for, utc
+from peerd.model.mirror import IDENTITIES
 from peerd.model.record import Record
 
 _DAY = 86_400
@@ -23,6 +24,8 @@ _RENEW_BEFORE = 365 * _DAY
 
 WAKE = "peerd-wake"
 """The name of a mirror that is always empty."""
+IDENTITY_MIRROR = "peerd-identities"
+"""The name of the mirror that has the identities of all peers, and no endpoint."""
 
 
 def _short_hash(text: str) -> str:
@@ -31,8 +34,10 @@ def _short_hash(text: str) -> str:
 
 def mirror_name(cluster: str) -> str:
     """Return the cluster's name, changed only if it cannot be a key of the Secret or looks like our own."""
+    if cluster == IDENTITIES:
+        return IDENTITY_MIRROR
     is_key = re.fullmatch(r"\w[-.\w]{0,199}", cluster, re.ASCII)
-    if is_key and not re.search(rf"^{WAKE}|-peerd-[0-9a-f]+$", cluster):
+    if is_key and not re.search(rf"^{WAKE}|^{IDENTITY_MIRROR}$|-peerd-[0-9a-f]+$", cluster):
         return cluster
     plain = re.sub(r"[^A-Za-z0-9]", "-", cluster[-40:])
     return f"cluster-{plain}-peerd-{sha256(cluster.encode()).hexdigest()[:20]}"

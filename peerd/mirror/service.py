@@ -13,7 +13,7 @@ from peerd.limits import MIRRORS
 from peerd.mirror.api import MirrorApi
 from peerd.mirror.keeper import Keeper
 from peerd.mirror.knowledge import Knowledge
-from peerd.mirror.kubeconfigs import WAKE, mirror_name
+from peerd.mirror.kubeconfigs import IDENTITY_MIRROR, WAKE, mirror_name
 from peerd.mirror.overlap import Overlap
 from peerd.mirror.probe_notes import ExchangeNotes, ProbeNotes
 from peerd.mirror.readers import Readers
@@ -217,7 +217,7 @@ class Mirrors:
 
     def _knowledge(self, name: str) -> Knowledge:
         now, links = self._clock.time(), self._links.get(name)
-        if not links:  # istiod should have nothing of it
+        if not links:  # no call depends on it, so any replica may serve what it has
             # If istiod never finishes reading the empty cluster, removing that cluster does no harm.
             return Knowledge(now, is_withheld=name == WAKE and self._keeper.removal_harms)
         through = (self._of_link(ObjectKey.parse(link)) for link in links)
@@ -229,7 +229,11 @@ class Mirrors:
         )
 
     def _peers(self) -> dict[str, Knowledge]:
-        return {name: self._knowledge(name) for name in self._links}
+        """Return the mirrors that istiod should read. That of identities stays until the last link goes."""
+        names = list(self._links)
+        if names and (self._keeper.entries_of(IDENTITY_MIRROR) or self._store.count(IDENTITY_MIRROR)):
+            names.append(IDENTITY_MIRROR)
+        return {name: self._knowledge(name) for name in names}
 
     def _skip_pause(self, now: float) -> None:
         """Take the time in which this process did not run out of all waits for istiod."""

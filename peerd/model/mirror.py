@@ -11,6 +11,9 @@ MIRROR_SECRET = "peerd-mirrors"  # noqa: S105 (a name)
 MirrorKey = tuple[str, str, str, str]
 """The peer's cluster, the kind's plural as in the API's paths, the namespace, and the name."""
 
+IDENTITIES = "(identities)"
+"""Stands for the cluster of the mirror that has the identities of all peers. No peer can have this id."""
+
 NO_PORT = (("peerd.none", 1),)
 """No Service has a port of this name. So Envoys accept the identities in such a slice, but do not call it."""
 

@@ -11,6 +11,7 @@ class PrivateNetwork(StrEnum):
     HOP = "peerd-hop."
     SIDECARS = "peerd-sidecars."
     SPREAD = "peerd-spread."
+    IDENTITIES = "peerd-identities."
 
 
 def is_private_network(name: str) -> bool:

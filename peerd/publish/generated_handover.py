@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from peerd.derive.names.generated_names import detour_name
 from peerd.model.generated import DETOUR_PREFIX, Generated, GeneratedWorkloadEntry
 from peerd.model.keys import AUTO_ALLOCATE, ENTRY_LABEL
-from peerd.model.mirror import Mirrored, MirrorKey, MirrorSlice
+from peerd.model.mirror import IDENTITIES, Mirrored, MirrorKey, MirrorSlice
 from peerd.model.private_networks import is_private_network
 from peerd.publish.generated_facts import Facts
 
@@ -49,7 +49,7 @@ class Handover:
                 self._shown[subject] -= 1
                 if not self._shown[subject]:
                     del self._shown[subject]
-            if isinstance(mirrored, MirrorSlice):
+            if isinstance(mirrored, MirrorSlice) and key[0] != IDENTITIES:
                 self._slices[key] = mirrored
                 self._shown.update(_shown_by(key, mirrored))
 

@@ -1,8 +1,8 @@
 """Keeps the fault of one peer from rewriting the status of every Service.
 
 The link reports the fault at once. Each write to a Service reaches etcd, istiod, kube-proxy and DNS, just
-when these have the most to do. So a Service is written only if its calls have moved (`ProbeFilter`), and in a
-large mesh only if that lasts (`LastingFaults`).
+when these have the most to do. So a Service is written only if its calls have moved (`without_noise`), and in
+a large mesh only if that lasts (`LastingFaults`).
 """
 
 from collections.abc import Iterable, Mapping
@@ -38,46 +38,27 @@ _PROBED = _FAILING | {Reason.RECOVERING}
 _STANDING_BY = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT, Reason.SMALL_SHARE})
 
 
-class ProbeFilter:
-    """Hides from the status of names each result of a probe that moves no call."""
+def without_noise(shown: FederatedName | None, name: FederatedName | None) -> FederatedName | None:
+    """Return *name* without the results of probes that move no call. So far, its status says *shown*."""
+    if name is None or not any(to.route.reason in _PROBED for to in name.unusual):
+        return name
+    if len(name.unusual) >= STATUS_NAMES.value:
+        return name  # the list is cut, so it cannot tell whether calls have moved
+    unusual = _without_recoveries(name.unusual)
+    if shown is not None and (shown.here, shown.called) == (name.here, name.called):
+        before = {to.peer: to for to in shown.unusual}
+        if {_kept(before.get(to.peer), to) for to in unusual} == set(shown.unusual):
+            unusual = shown.unusual
+    return name if unusual == name.unusual else replace(name, unusual=unusual, effect=effect_of(unusual))
 
-    def __init__(self) -> None:
-        self._recovered: set[str] = set()  # the names that have shown a recovery which is not stable yet
 
-    def apply(
-        self, key: str, shown: FederatedName | None, name: FederatedName | None
-    ) -> FederatedName | None:
-        """Return what to show of *name*, whose status so far says *shown*.
-
-        A last path gets its calls whether it fails or not. Its first recovery shows at once. After a relapse,
-        it counts as failing until it is stable.
-        """
-        if name is None or not any(to.route.reason in _PROBED for to in name.unusual):
-            self._recovered.discard(key)
-            return name
-        if len(name.unusual) >= STATUS_NAMES.value:
-            return name  # the list is cut, so it cannot tell whether calls have moved
-        if shown is not None and (shown.here, shown.called) == (name.here, name.called):
-            before = {to.peer: to for to in shown.unusual}
-            kept = (self._kept(key, before.get(to.peer), to) for to in name.unusual)
-            if set(_without_recoveries(kept)) == set(shown.unusual):
-                return replace(name, unusual=shown.unusual, effect=shown.effect)
-        unusual = _without_recoveries(name.unusual)
-        if unusual == name.unusual:
-            return name
-        self._recovered.add(key)
-        return replace(name, unusual=unusual, effect=effect_of(unusual))
-
-    def _kept(self, key: str, old: ClusterRoute | None, new: ClusterRoute) -> ClusterRoute:
-        """Return the *old* route of a peer if the *new* one differs only in what probes say."""
-        if old is None or new.route.reason not in _PROBED:
-            return new
-        if not new.route.is_called:
-            return old if old.route.reason in _FAILING | _STANDING_BY else new
-        still_fails = new.route.reason in _FAILING or key in self._recovered
-        return (
-            old if old.route.reason in _FAILING and still_fails and old.route.part == new.route.part else new
-        )
+def _kept(old: ClusterRoute | None, new: ClusterRoute) -> ClusterRoute:
+    """Return the *old* route of a peer if the *new* one differs only in what probes say."""
+    if old is None or new.route.reason not in _PROBED:
+        return new
+    if new.route.is_called:  # as the last path
+        return old if old.route.reason in _FAILING and old.route.part == new.route.part else new
+    return old if old.route.reason in _FAILING | _STANDING_BY and not old.route.missing_ports else new
 
 
 def _without_recoveries(routes: Iterable[ClusterRoute]) -> tuple[ClusterRoute, ...]:

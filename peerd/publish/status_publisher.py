@@ -30,7 +30,7 @@ from peerd.publish import gateway_conditions as gateways
 from peerd.publish.conditions import CONNECTED, DATA_PLANE, PROBLEM, SUCCEEDED, Condition, conditions_tree
 from peerd.publish.first_statuses import FirstStatuses
 from peerd.publish.gateway_conditions import GatewayFacts, PathFacts, PeerFacts
-from peerd.publish.peer_faults import LastingFaults, ProbeFilter
+from peerd.publish.peer_faults import LastingFaults, without_noise
 from peerd.publish.service_conditions import SERVICE_TYPES, export_conditions, service_conditions
 from peerd.publish.steady_links import SteadyLinks
 from peerd.publish.steady_names import SteadyNames
@@ -86,7 +86,6 @@ class StatusPublisher:
         self._names = SteadyNames()
         self._service_names: dict[str, dict[str, None]] = {}  # the keys of names, by service
         self._diagnostics: dict[str, dict[str, Diagnostic]] = {}  # by object
-        self._probe_filter = ProbeFilter()
         self._with_peers: set[ObjectKey] = set()  # the Services that a peer serves too
         # The published state.
         self._started: float | None = None
@@ -128,7 +127,7 @@ class StatusPublisher:
     def update_names(self, changes: Iterable[tuple[str, FederatedName | None]]) -> None:
         for key, derived in changes:
             previous = self._names.shown.get(key)
-            name = self._probe_filter.apply(key, None if self._started is None else previous, derived)
+            name = without_noise(None if self._started is None else previous, derived)
             if previous is not None:
                 _remove(self._service_names, previous.service, key)
             if self._started is None:

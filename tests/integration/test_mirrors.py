@@ -45,7 +45,9 @@ async def follow_secret(rig, readers):
             for key, text in kubeconfigs.items():
                 readers[key] = readers.get(key) or MirrorReader(text)
                 assert readers[key].kubeconfig == text, "it has changed in place"
-            has_endpoints = any(map(endpoints, readers.values()))
+            has_endpoints = any(
+                endpoints(reader) for key, reader in readers.items() if key.startswith("west")
+            )
             assert has_endpoints or not had_endpoints
             had_endpoints = has_endpoints
             await asyncio.sleep(0.3)
@@ -130,13 +132,15 @@ async def test_istiod_changes_replica_and_gets_changes_while_the_api_server_is_a
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is missing")
 async def test_the_commands_of_the_guide_work(rig, tmp_path):
     await rig.start("east-0")
+    names = ["peerd-identities", "west"]
     await kubeconfig_of_west(rig)
+    await until(lambda: sorted(rig.kubeconfigs()) == names)
     environment = os.environ | {"KUBECONFIG": str(rig.east.api.kubeconfig()), "HOME": str(tmp_path)}
     servers, real_secrets, _ = (
         run_in_bash(text, tmp_path, environment).stdout
         for heading in ("See that it is local", "Replace the token and the key")
         for text in commands("docs/platform/mirrors.md", heading)
     )
-    assert servers == f"https://127.0.0.1:{rig.service.port}/west/west\n"
+    assert servers.split() == [f"https://127.0.0.1:{rig.service.port}/{name}/{name}" for name in names]
     assert real_secrets.startswith("No resources found")
-    await until(lambda: len(rig.kubeconfigs()) == 2, pause=0.2)
+    await until(lambda: len(rig.kubeconfigs()) == 4, pause=0.2)

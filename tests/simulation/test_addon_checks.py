@@ -17,7 +17,7 @@ from peerd.mirror.keeper import Keeper
 from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.service import Mirrors
 from peerd.probes.agreement import ReplicaAgreement
-from peerd.publish.peer_faults import ProbeFilter
+from peerd.publish import status_publisher
 from tests.simulation.addon import checks
 from tests.simulation.breaking import wrap
 from tests.simulation.guarantees import (
@@ -94,7 +94,7 @@ def test_a_broken_peerd_breaks_the_expected_guarantee(change, event, guarantee, 
 @pytest.mark.parametrize(
     ("broken", "fault", "guarantee"),
     [
-        ((ProbeFilter, "apply", lambda _self, _key, _shown, name: name), "partition", REST),
+        ((status_publisher, "without_noise", lambda _shown, name: name), "partition", REST),
         ((Mirrors, "_skip_pause", lambda *_: None), "slow peerd", REST),
         ((ReplicaAgreement, "_answer", lambda *_: None), "replica without probes", AGREEMENT),
     ],

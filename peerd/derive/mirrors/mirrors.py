@@ -11,13 +11,15 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.mirrors.far_pods import FarPods
 from peerd.derive.mirrors.gateway_entries import entry_selector, gateway_entries, missing_entries
+from peerd.derive.mirrors.identities import IdentityMirror
+from peerd.derive.mirrors.known_pods import KnownPods
 from peerd.derive.mirrors.near_pods import NearPods, port_name
 from peerd.derive.mirrors.networks import MirrorNetworks
 from peerd.derive.mirrors.spreading import Spreading
 from peerd.derive.names.istiod_scope import matching_labels
 from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.delivery import Delivery, Portion, portions_of
-from peerd.model.address import Locality
+from peerd.model.address import Locality, Workload
 from peerd.model.generated import istiod_versions
 from peerd.model.keys import NETWORK
 from peerd.model.mirror import (
@@ -44,6 +46,8 @@ class MirrorContents:
         calls: Calls,
         deliveries: Collection[str, Delivery],
         spreading: Spreading,
+        *,
+        near_pods: Collection[tuple[str, str], Workload],
     ) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
@@ -52,17 +56,21 @@ class MirrorContents:
         self._spreads = spreading.table
         self.networks = networks = MirrorNetworks(engine, given, calls, deliveries, spreading.networks)
         portions = engine.derive_many("portions", deliveries, portions_of)
-        near = NearPods(engine, given, portions)
+        known = KnownPods(engine, given, portions, near_pods)
+        near = NearPods(engine, given, portions, known.table)
+        identities = IdentityMirror(engine, deliveries)
+        of_ztunnels = engine.union("networks of all mirrors", networks.of_ztunnels, identities.network)
         self.heavy = near.heavy
         objects = (
             engine.derive_many("objects of portions", portions, self._objects, joined=(self._spreads,)),
             near.objects,
+            identities.objects,
             networks.gateways,
         )
         namespaces = engine.aggregate("namespaces in mirrors", objects, self._namespace_of)
         places = engine.aggregate("localities in mirrors", objects, _locality_of)
         self.tables: list[Collection[MirrorKey, Any]] = [
-            engine.derive_many("system namespaces of mirrors", networks.of_ztunnels, self._system_namespace),
+            engine.derive_many("system namespaces of mirrors", of_ztunnels, self._system_namespace),
             engine.derive_many("namespaces of mirrors", namespaces, self._namespace),
             engine.derive_many("nodes of mirrors", places, _node),
             *objects,
@@ -70,7 +78,7 @@ class MirrorContents:
         self.uses = engine.derive_many("uses of mirrors", portions, self._use)
         self.entries = engine.derive_many("entries for gateways on our network", portions, gateway_entries)
         missing = engine.derive_many("peers without such entries", deliveries, missing_entries)
-        self.diagnostics = missing, networks.diagnostics
+        self.diagnostics = missing, networks.diagnostics, known.diagnostics
 
     def _objects(self, ctx: Context, _key: tuple[str, str], portion: Portion) -> _Objects:
         key, service = _service_key(portion), portion.target.service

@@ -9,6 +9,7 @@ from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE_ENTRY
+from peerd.derive.mirrors.known_pods import KnownPod
 from peerd.derive.names.generated_names import mirrored_name, pod_name
 from peerd.derive.routing.delivery import MirroredName, Portion
 from peerd.derive.routing.weights import spread
@@ -39,11 +40,17 @@ class NearPods:
     """
 
     def __init__(
-        self, engine: Engine, given: GivenNames, portions: Collection[tuple[str, str], Portion]
+        self,
+        engine: Engine,
+        given: GivenNames,
+        portions: Collection[tuple[str, str], Portion],
+        known: Collection[tuple[str, str], KnownPod],
     ) -> None:
         self._selecting = given.hostnames.selecting
         members = engine.derive_many("members on our network", portions, _members)
-        self.objects = engine.derive_many("mirrored Pods on our network", members, self._objects)
+        idle = engine.derive("members without calls", known, _without_calls)
+        everyone = engine.union("members with and without calls", members, idle)
+        self.objects = engine.derive_many("mirrored Pods on our network", everyone, self._objects)
         self.heavy = engine.derive_many("heavy Pods on our network", members, _if_heavy)
 
     def _objects(self, ctx: Context, _key: tuple[str, str], member: _Member) -> dict[MirrorKey, Mirrored]:
@@ -102,6 +109,11 @@ def _members(_ctx: Context, key: tuple[str, str], portion: Portion) -> dict[tupl
         for pod, weight in spread(share.weight, pods, exact=True)
         if weight
     }
+
+
+def _without_calls(_ctx: Context, _key: tuple[str, str], pod: KnownPod) -> _Member:
+    """Return a member that no proxy calls. It keeps the Pod's name, so ztunnels never lose its address."""
+    return _Member(pod.target, pod.workload, 1, for_envoys=False, counts_once=True, for_ztunnels=False)
 
 
 def _if_heavy(_ctx: Context, _key: tuple[str, str], member: _Member) -> dict[str, Workload]:

@@ -104,9 +104,23 @@ def _least_room() -> int:
 
 def _room(target: MirroredName, share: Share) -> int:
     """Return the room for each Pod of *share*. A text counts as often as the objects repeat it."""
-    texts = 8 * (len(target.name) + len(target.namespace)) + max(map(_texts, share.pods), default=0)
+    texts = max(map(_texts, share.pods), default=0)
     if not share.is_direct:
         texts += 3 * max(map(len, share.facts.imported.service.identities), default=0)
+    return _room_with(target, texts)
+
+
+def exceeds_mirror(room: int) -> bool:
+    return room > MIRROR_BYTES.value
+
+
+def room_of_pod(target: MirroredName, pod: Workload) -> int:
+    """Return the room that one Pod on our network takes."""
+    return _room_with(target, _texts(pod))
+
+
+def _room_with(target: MirroredName, texts: int) -> int:
+    texts += 8 * (len(target.name) + len(target.namespace))
     return max(_least_room(), _POD_BYTES + _PORT_BYTES * len(target.service.ports) + texts)
 
 

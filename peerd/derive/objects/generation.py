@@ -61,7 +61,9 @@ class Generation:
         """Add only ServiceEntries. They record addresses and takeovers, and policies can refer to them."""
         self.tables.append(self._services.table)
 
-    def for_addon(self) -> tuple[Collection[str, Delivery], MirrorContents]:
+    def for_addon(
+        self, near_pods: Collection[tuple[str, str], Workload]
+    ) -> tuple[Collection[str, Delivery], MirrorContents]:
         called = self._for_any_istiod()
         engine, given, calls, routing = self._engine, self._given, self._calls, self._calls.routing
         detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, routing=routing)
@@ -72,7 +74,7 @@ class Generation:
         sizes = MirrorSizes(engine, wanted.table)
         deliveries = sizes.deliveries
         spreading = Spreading(engine, given, wanted.envoys, deliveries)
-        mirrors = MirrorContents(engine, given, calls, deliveries, spreading)
+        mirrors = MirrorContents(engine, given, calls, deliveries, spreading, near_pods=near_pods)
         peers = PeerEntries(engine, given, deliveries, mirrors.networks.switched_off, spreading.table)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)

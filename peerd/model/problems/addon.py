@@ -27,6 +27,11 @@ class AddonProblem(Area):
         " network get no calls, nor does a service with more accounts than that behind a gateway",
         MirrorTooLarge.fix,
     )
+    IdlePodsNotMirrored = Warn[()](
+        "the peer has more Pods on our network than its mirror holds, so ztunnels know only those that get"
+        " calls. They dial the addresses of the others in plain text, which STRICT mutual TLS refuses",
+        MirrorTooLarge.fix,
+    )
     RetriesLackAccounts = Warn[int](
         "the local hop may be unable to retry this peer's calls elsewhere, for services that have more than"
         " {cap} other service accounts in other clusters",

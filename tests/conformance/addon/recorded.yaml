@@ -199,10 +199,10 @@ at first:
   app.ports 80 ztunnel: east.1:8080 1/4 hbone east,north + next.1:3000 1/4 hbone next,north + north:15008 1/2 double-hbone north
   app.reserve.mesh.internal 80 ingress: west:15008 1000000/1000001 double-hbone + north:15008 1/1000001 double-hbone
   app.reserve.mesh.internal 80 sidecar: nowhere
-  app.reserve.mesh.internal 80 ztunnel: west:15008 1 double-hbone west
+  app.reserve.mesh.internal 80 ztunnel: west:15008 1 double-hbone north,west
   app.reserve 80 ingress: west:15008 1000/1001 double-hbone + north:15008 1/1001 double-hbone
   app.reserve 80 sidecar: nowhere
-  app.reserve 80 ztunnel: west:15008 1 double-hbone west
+  app.reserve 80 ztunnel: west:15008 1 double-hbone north,west
   app.rollout.mesh.internal 80 ingress sidecar: east.1:8080 1 hbone
   app.rollout.mesh.internal 80 ztunnel: east.1:8080 1 hbone east,old
   app.rollout 80 ingress: east.1:8080 1/3 hbone + next.1:8080 1/3 hbone + north:15008 1/3 double-hbone
@@ -220,7 +220,7 @@ at first:
   app.sidecars.mesh.internal 80 ztunnel: east.1:8080 1 hbone app,east,north
   app.sidecars 80 ingress: east.1:8080 1/4 hbone + west:15443 1/4 mtls app,east,north + north:15008 1/2 double-hbone
   app.sidecars 80 sidecar: east.1:8080 1/4 hbone + west:15443 3/4 mtls app,east,north
-  app.sidecars 80 ztunnel: east.1:8080 1/3 hbone east,north + north:15008 2/3 double-hbone north
+  app.sidecars 80 ztunnel: east.1:8080 1/3 hbone app,east,north + north:15008 2/3 double-hbone app,north
   app.sidecars-alone.mesh.internal 80 ingress sidecar: north:15443 1 mtls app
   app.sidecars-alone.mesh.internal 80 ztunnel: nowhere
   app.sidecars-alone 80 ingress sidecar: north:15443 1 mtls app
@@ -282,35 +282,35 @@ west and near fail, and nothing is written:
   app.flat 80 ingress sidecar: next.1:8080 1 hbone
   app.flat 80 ztunnel: next.1:8080 1 hbone next
   app.flat-their-waypoint 80 ingress: east.1:8080 1/5 hbone + north:15008 1/5 double-hbone + next:15008 3/5 double-hbone
-  app.flat-their-waypoint 80 ztunnel: east.1:8080 1/5 hbone east,next,north,waypoint + north:15008 1/5 double-hbone next,north,waypoint + next:15008 3/5 double-hbone next,north,waypoint
+  app.flat-their-waypoint 80 ztunnel: east.1:8080 1/5 hbone east,near,next,north,waypoint + north:15008 1/5 double-hbone near,next,north,waypoint + next:15008 3/5 double-hbone near,next,north,waypoint
   app.gateways 80 ingress: east.1:8080 1/4 hbone + north:15008 3/4 double-hbone
-  app.gateways 80 ztunnel: east.1:8080 1/4 hbone east,north + north:15008 3/4 double-hbone north
+  app.gateways 80 ztunnel: east.1:8080 1/4 hbone east,north,west + north:15008 3/4 double-hbone north,west
   app.heavy-alone 80 ingress sidecar: next.1:8080 1 hbone
   app.heavy-alone 80 ztunnel: next.1:8080 1 hbone next
   app.no-namespace.mesh.internal 80 ingress: north:15008 1 double-hbone
-  app.no-namespace.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.no-namespace.mesh.internal 80 ztunnel: north:15008 1 double-hbone north,west
   app.no-service.mesh.internal 80 ingress: north:15008 1 double-hbone
-  app.no-service.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.no-service.mesh.internal 80 ztunnel: north:15008 1 double-hbone north,west
   app.no-service 80 ingress: north:15008 1 double-hbone
-  app.no-service 80 ztunnel: north:15008 1 double-hbone north
+  app.no-service 80 ztunnel: north:15008 1 double-hbone north,west
   app.one-network.mesh.internal 80 ingress: neighbour:15008 1 double-hbone
-  app.one-network.mesh.internal 80 ztunnel: neighbour:15008 1 double-hbone neighbour
+  app.one-network.mesh.internal 80 ztunnel: neighbour:15008 1 double-hbone neighbour,west
   app.one-network 80 ingress: neighbour:15008 1 double-hbone
-  app.one-network 80 ztunnel: neighbour:15008 1 double-hbone neighbour
+  app.one-network 80 ztunnel: neighbour:15008 1 double-hbone neighbour,west
   app.reserve.mesh.internal 80 ingress: north:15008 1 double-hbone
-  app.reserve.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.reserve.mesh.internal 80 ztunnel: north:15008 1 double-hbone north,west
   app.reserve 80 ingress: north:15008 1 double-hbone
-  app.reserve 80 ztunnel: north:15008 1 double-hbone north
+  app.reserve 80 ztunnel: north:15008 1 double-hbone north,west
   app.route-comes.mesh.internal 80 ingress waypoint: next:15008 1 double-hbone
   app.route-comes 80 ingress waypoint: next:15008 1 double-hbone
   app.sidecars 80 ingress: east.1:8080 1/3 hbone + north:15008 2/3 double-hbone
   app.sidecars 80 sidecar: east.1:8080 1 hbone
   app.switched.mesh.internal 80 ingress: north:15008 1 double-hbone
-  app.switched.mesh.internal 80 ztunnel: north:15008 1 double-hbone north
+  app.switched.mesh.internal 80 ztunnel: north:15008 1 double-hbone north,west
   app.switched 80 ingress: north:15008 1 double-hbone
-  app.switched 80 ztunnel: north:15008 1 double-hbone north
+  app.switched 80 ztunnel: north:15008 1 double-hbone north,west
   app.weights 80 ingress: east.1:8080 1/4 hbone + north:15008 3/4 double-hbone
-  app.weights 80 ztunnel: east.1:8080 1/4 hbone east,north + north:15008 3/4 double-hbone north
+  app.weights 80 ztunnel: east.1:8080 1/4 hbone east,north,west + north:15008 3/4 double-hbone north,west
 they return, and objects change:
   app.flat-waypoint-comes.mesh.internal 80 ingress: next:15008 1 double-hbone
   app.flat-waypoint-comes.mesh.internal 80 sidecar: nowhere

@@ -3,7 +3,9 @@
 from dataclasses import dataclass, field
 
 from peerd.derive.objects.istiod_flags import installed_flags
+from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
 from peerd.model.keys import AUTO_ALLOCATE
+from peerd.model.mirror import IDENTITIES
 from peerd.model.mode import RunMode
 from peerd.model.resource import ADDRESS, AUTHORIZATION, CLUSTER, ENDPOINT, LISTENER, ROUTE
 from tests.conformance.no_harm.meshes import PEERS
@@ -93,7 +95,8 @@ def served(api, root, meshes, *, has_network=True):
     with ServedMirrors({}) as mirrors, _Istiod(api, root, flags=_FLAGS) as istiod:
         for stage in later:
             mirrors.show(stage.mirrored)
-            stored.show([*stage.objects, mirrors.secret({peer.name: peer.name for peer in PEERS})])
+            ids = {peer.name: peer.name for peer in PEERS} | {IDENTITY_MIRROR: IDENTITIES}
+            stored.show([*stage.objects, mirrors.secret(ids)])
             yield stage, istiod.everything(api, meshes)
 
 

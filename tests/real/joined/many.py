@@ -1,14 +1,17 @@
 """500 global Services, with Pods in west and north. East calls them."""
 
 import json
+import re
 import time
 from collections import Counter
+from contextlib import ExitStack, contextmanager
 
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.real.clusters import GATEWAYS, SYSTEM, at_once, until
 from tests.real.joined.streams import NAMES
 from tests.real.joined.team import generated
+from tests.real.pods import named, pod_spec
 from tests.real.with_istiod import shop
 
 SERVICES = [f"s{number}" for number in range(500)]
@@ -39,8 +42,28 @@ def add_pods_and_route(team):
     team.east.apply(shop.ingress(*hosts, name="many"))
 
 
-def create(team, labels=shop.EVERYWHERE):
+@contextmanager
+def own_accounts(team):
+    """Give the Services two Pods in each peer, with an account that no other cluster has."""
+    names = "first", "second"
+    with ExitStack() as stack:
+        for cluster in (team.west, team.north):
+            cluster.kubectl("label", "pod", "one", "two", *(f"{name}-" for name in SERVICES))
+            spec = pod_spec("witness", cluster.context)
+            spec |= {"serviceAccountName": cluster.id, "terminationGracePeriodSeconds": 0}
+            pods = (
+                named("v1", "Pod", name, dict.fromkeys(SERVICES, "yes")) | {"spec": spec} for name in names
+            )
+            stack.enter_context(cluster.applied(named("v1", "ServiceAccount", cluster.id), *pods))
+            shop.ready(cluster, *names)
+        yield
+
+
+def create(team, labels=shop.EVERYWHERE, standbys=()):
+    """Create the Services in all clusters. For those in *standbys*, north gets calls only if west fails."""
     trees = [shop.service(name, labels | {"many": "yes"}) for name in SERVICES]
+    for metadata in (tree["metadata"] for tree in trees if tree["metadata"]["name"] in standbys):
+        metadata["annotations"] = {"peering.peerd.io/failover": f"{team.west.id},{team.north.id}"}
     parts = ["\n".join(map(json.dumps, trees[first::5])) for first in range(5)]
 
     def send(cluster):
@@ -87,6 +110,28 @@ def writes(cluster):
                 elif name == "peerd_events_total" and labels["outcome"] == "written":
                     counts["Event"] += int(value)
     return counts
+
+
+def requests_to_write(cluster):
+    """Return the API server's own count of writes, by anybody, to each kind that a fault makes peerd write.
+
+    Leases are left out, and so are the ConfigMaps that istiod replaces as its leases.
+    """
+    kinds = "services|gateways|secrets|configmaps|events|serviceentries|workloadentries"
+    line = rf'^apiserver_request_total.*\bresource="({kinds})".*verb="(POST|PUT|PATCH|APPLY|DELETE)".* (\d+)$'
+    counts = Counter()
+    for kind, verb, count in re.findall(line, cluster.kubectl("get", "--raw=/metrics"), re.MULTILINE):
+        if (kind, verb) != ("configmaps", "PUT"):
+            counts[kind] += int(count)
+    return counts
+
+
+def unexpected_sans(cluster, since):
+    """Return the lines in which a ztunnel refuses the identity of the Pod that it has called."""
+    options = "--selector=app=ztunnel", "--tail=-1", f"--since={time.monotonic() - since + 1:.0f}s"
+    log = cluster.kubectl("logs", *options, namespace=cluster.ztunnel()["metadata"]["namespace"])
+    assert log, "ztunnel has logged nothing, not even the calls"
+    return [line for line in log.splitlines() if "expected SAN" in line]
 
 
 def failed_probes(cluster, since):

@@ -7,6 +7,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
+from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
 from tests.real import faults, istio
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm
@@ -143,7 +144,8 @@ def test_no_call_fails_when_token_and_key_are_replaced(team):
     def replace(cluster):
         old, peers = (
             set().union(*credentials(cluster).values()),
-            {one.id for one in team.clusters} - {cluster.id},
+            {one.id for one in team.clusters} - {cluster.id}
+            | credentials(cluster).keys() & {IDENTITY_MIRROR},
         )
         wish = f"peerd.io/replace-credentials={time.time()}"
         cluster.kubectl("annotate", "secret", "peerd-mirrors", wish, "--overwrite", namespace=SYSTEM)

@@ -8,6 +8,8 @@ from urllib.parse import urlsplit
 from msgspec.json import decode
 
 from peerd.kube.base import ApiUnreachableError
+from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
+from peerd.model.mirror import NO_PORT
 from tests.simulation.addon.http import HttpClient
 from tests.simulation.addon.reflector import Backoff, Reflector
 from tests.simulation.loop import Process
@@ -52,13 +54,18 @@ class Remote:
             self.is_late = not self.is_synced
 
     def endpoints(self):
-        """Yield the Service's name and the Pod of each endpoint that has both."""
+        """Yield the Service's name and the Pod of each endpoint that has both, and that can get calls."""
+        if self.peer == IDENTITY_MIRROR:
+            return
         for (namespace, _), part in self.kinds["endpointslices"].objects.items():
             name = part["metadata"]["labels"]["kubernetes.io/service-name"]
             for endpoint in part["endpoints"] if (namespace, name) in self.kinds["services"].objects else ():
                 target = endpoint.get("targetRef")
                 if target and (pod := self.kinds["pods"].objects.get((target["namespace"], target["name"]))):
-                    yield name, pod
+                    selector = self.kinds["services"].objects[namespace, name]["spec"]["selector"]
+                    is_selected = selector.items() <= pod["metadata"]["labels"].items()
+                    if is_selected or any(port["name"] not in dict(NO_PORT) for port in part["ports"]):
+                        yield name, pod
 
 
 class SimIstiod:

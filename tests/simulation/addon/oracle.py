@@ -4,6 +4,7 @@ from collections import Counter
 
 import msgspec
 
+from peerd.mirror.kubeconfigs import IDENTITY_MIRROR
 from peerd.model.address import ip_text
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from tests.simulation.truth import LOCAL, TAKEOVER
@@ -53,6 +54,7 @@ def stale_mirrors(world, istiod):
     ]
     if sorted(remote.peer for remote in peers) != linked:
         yield f"{istiod.name} serves {sorted(istiod.served())} of {sorted(istiod.remotes)}, not {linked}"
+    peers += [remote for remote in istiod.served().values() if remote.peer == IDENTITY_MIRROR]
     for replica in istiod.cluster.replicas:
         mirrors = replica.peerd.mirrors
         if (settled := [view.cluster for view in mirrors.view().mirrors if view.settled]) != linked:
@@ -77,7 +79,7 @@ def wrong_calls(world, istiod):
     remotes = [
         RemoteCluster(key, [tree for kind in remote.kinds.values() for tree in kind.objects.values()])
         for key, remote in istiod.served().items()
-        if remote.peer in world.truth.links[cluster.name]
+        if remote.peer in {IDENTITY_MIRROR, *world.truth.links[cluster.name]}
     ]
     ztunnel = Ztunnel(model(allocated(local), FLAGS, cluster=cluster.name, remotes=remotes).values())
     envoys = Envoys(local, remotes)

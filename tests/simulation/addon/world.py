@@ -8,10 +8,12 @@ from random import Random
 from types import SimpleNamespace
 from unittest import mock
 
+from peerd.app import port_override
 from peerd.identity import external_ca, pem
 from peerd.identity.certificate_client import CertificateError, read_identity
 from peerd.identity.own_certificate import OwnTls, identity_certificate
 from peerd.mirror import kubeconfigs
+from peerd.model.mirror import PortOverride
 from tests.simulation.addon.checks import IstiodChecks
 from tests.simulation.addon.cluster import AddonCluster
 from tests.simulation.addon.istiod import SimIstiod
@@ -79,6 +81,10 @@ class AddonWorld(BaseWorld):
         self._patches.enter_context(mock.patch.object(kubeconfigs, "secrets", tokens))
         self._patches.enter_context(mock.patch.object(external_ca, "request", self._sign))
         self._patches.enter_context(mock.patch.object(pem, "read_certificates", cache(pem.read_certificates)))
+        self._patches.enter_context(mock.patch.object(port_override.PortOverrideCheck, "_fetch_clusters"))
+        self._patches.enter_context(
+            mock.patch.object(port_override, "read_answer", return_value=PortOverride())
+        )
         await asyncio.gather(*(replica.start() for replica in self.replicas.values()))
         self.background(self._look_every_second())
 

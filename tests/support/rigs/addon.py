@@ -7,6 +7,7 @@ from peerd.mirror.manifests import manifest
 from peerd.model.address import Workload, ip_text
 from peerd.model.changes import IstiodChange, ObjectChange
 from peerd.model.generated import Istiod, IstiodFlags
+from peerd.model.mirror import IDENTITIES
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import route_to
 from tests.support.oracles.beside import SAFE, objects, sent_by_istiod
@@ -39,11 +40,18 @@ def mirrors(cluster):
     return remote_clusters(cluster.mirrored)
 
 
+def peer_mirrors(cluster):
+    return [mirror for mirror in mirrors(cluster) if mirror.name != IDENTITIES]
+
+
 def remote_clusters(mirrored):
     trees = {}
     for key, record in mirrored.items():
         trees.setdefault(key[0], []).append(manifest(key, record))
-    return [RemoteCluster(name, trees[name]) for name in sorted(trees)]
+    return [
+        RemoteCluster(name, trees[name])
+        for name in sorted(trees, key=lambda name: (name == IDENTITIES, name))
+    ]
 
 
 def for_ztunnels(cluster):

@@ -115,7 +115,7 @@ def test_an_unused_detour_is_in_few_mirrors_but_always_leads_somewhere():
         change(mesh, name)
 
     def mirrors_with(plural):
-        return {key[0] for key in mesh.east.mirrored if key[1] == plural}
+        return {key[0] for key in mesh.east.mirrored if key[1] == plural} & mesh.peers.keys()
 
     assert mirrors_with("services") == mirrors_with("pods") == {"a", "b"}
     for name in ("a", "b"):

@@ -50,7 +50,17 @@ def test_only_the_largest_services_of_a_full_mirror_lose_pods(flat):
     assert len(pods_in(mesh, "west")) <= PODS
     assert mesh.percent("small.shop.svc.cluster.local") == {"west": 50, "north": 50}
     assert set(mesh.percent("s0.shop.svc.cluster.local")) == ({"west", "north"} if flat else {"north"})
-    assert (mesh.east.codes(WEST), mesh.east.codes(NORTH)) == (["MirrorIsFull"], [])
+    assert sorted(mesh.east.codes(WEST)) == [*["IdlePodsNotMirrored"] * flat, "MirrorIsFull"]
+    assert not mesh.east.codes(NORTH)
+
+
+@pytest.mark.provokes("IdlePodsNotMirrored")
+def test_pods_that_get_no_calls_cannot_fill_a_mirror():
+    mesh = mesh_of(flat=True)
+    before = pods_in(mesh, "west")
+    change(mesh, "west", *(pod(f"web-{n}", "web", f"10.4.1.{n + 1}", ready=False) for n in range(40)))
+    assert pods_in(mesh, "west") == before
+    assert (mesh.east.codes(WEST), mesh.east.codes(NORTH)) == (["IdlePodsNotMirrored"], [])
 
 
 @pytest.mark.provokes("RetriesLackAccounts")

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.support.builders.attached import attached
-from tests.support.rigs.addon import mesh_of, mirrors, ours, with_sidecars
+from tests.support.rigs.addon import mesh_of, ours, peer_mirrors, with_sidecars
 from tests.support.rigs.clusters import node, pod, put
 from tests.support.rigs.routing import change, pods, scale
 
@@ -27,7 +27,7 @@ def beside_two_pods(*east, accounts=1, **counts):
 
 
 def mirrored_pods(mesh):
-    return {tree["metadata"]["name"] for mirror in mirrors(mesh.east) for tree in mirror.all("Pod")}
+    return {tree["metadata"]["name"] for mirror in peer_mirrors(mesh.east) for tree in mirror.all("Pod")}
 
 
 @pytest.mark.parametrize("accounts", [1, 4])
@@ -103,7 +103,7 @@ def test_a_rule_that_selects_a_zone_finds_it_however_many_pods_the_only_peer_has
     rule = attached("DestinationRule", host="reviews", trafficPolicy={"loadBalancer": setting})
     mesh = mesh_of(ours(), put("DestinationRule", rule), objects=lambda _: [], global_names=False)
     change(mesh, "west", *in_zones("west", count))
-    trees = (tree for mirror in mirrors(mesh.east) for tree in mirror.all("Pod"))
+    trees = (tree for mirror in peer_mirrors(mesh.east) for tree in mirror.all("Pod"))
     places = {tree["metadata"]["labels"]["topology.istio.io/locality"].rstrip("/") for tree in trees}
     assert places == {f"west/zone-{n}" for n in range(3)}
 

@@ -21,8 +21,8 @@ from tests.support.rigs.addon import (
     for_envoys,
     for_ztunnels,
     mesh_of,
-    mirrors,
     ours,
+    peer_mirrors,
     routed,
     twin,
     with_sidecars,
@@ -52,7 +52,7 @@ def only_west(*east, west, **options):
 
 def count_pods(mesh, cluster):
     """A bare address counts as a Pod."""
-    return sum(len(set(mirror.workloads())) for mirror in mirrors(mesh.east) if mirror.name == cluster)
+    return sum(len(set(mirror.workloads())) for mirror in peer_mirrors(mesh.east) if mirror.name == cluster)
 
 
 @everywhere
@@ -311,7 +311,7 @@ def test_a_peer_that_claims_many_pods_gets_few_in_its_mirror(monkeypatch):
 def test_a_removed_link_leaves_nothing(flat):
     mesh = mesh_of(ours(), routed(HOST), flat=flat)
     mesh.east.apply([gone("Gateway", "istio-system", "west")])
-    assert [mirror.name for mirror in mirrors(mesh.east)] == ["north"]
+    assert [mirror.name for mirror in peer_mirrors(mesh.east)] == ["north"]
     entries = (entry for entry in mesh.east.generated.values() if isinstance(entry, GeneratedWorkloadEntry))
     assert {entry.cluster for entry in entries} == {"north"}
 
@@ -328,12 +328,12 @@ def test_cluster_local_keeps_envoys_here_also_with_weights(flat):
 
 def test_peers_on_our_network_are_in_it_also_if_istiod_knows_it_by_no_name():
     mesh = mesh_of(ours(), namespace("istio-system"), flat=True, network="flat")
-    assert {mirror.network for mirror in mirrors(mesh.east)} == {""}
+    assert {mirror.network for mirror in peer_mirrors(mesh.east)} == {""}
 
 
 def test_a_mirror_has_our_trust_domain():
     mesh = mesh_of(config_map("trustDomain: corp.example"))
-    (config,) = mirrors(mesh.east)[0].all("ConfigMap")
+    (config,) = peer_mirrors(mesh.east)[0].all("ConfigMap")
     assert yaml.safe_load(config["data"]["mesh"]) == {"trustDomain": "corp.example"}
 
 
@@ -342,7 +342,7 @@ def test_a_pod_depends_on_no_slice_and_behind_a_gateway_on_no_node(flat):
     """Istiod would compute it again at their changes, which delays a fail-over by seconds."""
     guarded = mesh_of(*behind_waypoint("east"), ours(GUARDED), flat=flat)
     for mesh in (mesh_of(ours(), flat=flat), guarded, with_sidecars(flat=flat)):
-        members = [member for mirror in mirrors(mesh.east) for member in mirror.endpoints()]
+        members = [member for mirror in peer_mirrors(mesh.east) for member in mirror.endpoints()]
         assert members
         for _, _, endpoint, member in members:
             assert "uid" not in endpoint["targetRef"]

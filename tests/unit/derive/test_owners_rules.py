@@ -17,7 +17,7 @@ from tests.support.builders.attached import (
     to,
 )
 from tests.support.builders.kube_objects import service
-from tests.support.rigs.addon import mirrors
+from tests.support.rigs.addon import peer_mirrors
 from tests.support.rigs.clusters import gone, put
 from tests.support.rigs.two_waypoints import (
     DENY,
@@ -203,7 +203,7 @@ def test_sticky_sessions_of_an_ingress_spread_to_a_waypoint_that_hashes():
 def test_our_waypoint_reconnects_when_its_way_changes_and_not_at_each_step():
     """Envoy does that when an endpoint gets another locality. No Pod may come or go at that moment."""
     east, west = linked([UNREADY])
-    seen, pods = [], mirrors(east)[0].all("Pod")
+    seen, pods = [], peer_mirrors(east)[0].all("Pod")
     for change in (
         [],
         [put("HTTPRoute", canary(0))],
@@ -212,7 +212,7 @@ def test_our_waypoint_reconnects_when_its_way_changes_and_not_at_each_step():
     ):
         west.apply(change)
         learn(east, west)
-        (mirror,) = mirrors(east)
+        (mirror,) = peer_mirrors(east)
         assert mirror.all("Pod") == pods
         called = next(pod for _, part, _, pod in mirror.endpoints() if part["ports"][0]["name"] == "http")
         (entry,) = (each for key, each in east.generated.items() if key.startswith("WorkloadEntry/"))

@@ -42,10 +42,15 @@ def routed(rig, count):
 
 @pytest.mark.parametrize(
     ("usual", "flap", "writes"),
-    [(WELL, [DEAD, SILENT, BACK], 2), (STANDBY, [DEAD, BACK], 0), (WELL, [LAST_DEAD, LAST_BACK], 4)],
-    ids=["avoided", "standby", "last path"],
+    [
+        (WELL, [DEAD, SILENT, BACK], 2),
+        (STANDBY, [DEAD, BACK], 0),
+        (WELL, [LAST_DEAD, LAST_BACK], 4),
+        (WELL, [DEAD, WELL], 4),
+    ],
+    ids=["avoided", "standby", "last path", "needed at once"],
 )
-async def test_a_flapping_peer_is_not_written_again_while_no_call_moves(usual, flap, writes):
+async def test_a_flapping_peer_is_not_written_each_time(usual, flap, writes):
     here = not flap[0].last
     rig = await started(1, usual, here=here)
     for state in [*flap * 10, usual]:

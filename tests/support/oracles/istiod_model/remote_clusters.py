@@ -67,7 +67,7 @@ class RemoteCluster:
                 )
 
     def workloads(self):
-        """A Pod is in a Service by its selector, or by its uid in a slice. Other Pods are left out here."""
+        """A Pod is in a Service by its selector, or by its uid in a slice. Others matter only on a Node."""
         yield from self._bare_addresses()
         for service, _, endpoint, pod in self.endpoints():
             meta, spec = pod["metadata"], pod["spec"]
@@ -75,7 +75,8 @@ class RemoteCluster:
                 meta["namespace"] == service["metadata"]["namespace"]
                 and service["spec"]["selector"].items() <= meta["labels"].items()
             )
-            if not is_selected and endpoint["targetRef"].get("uid") != meta["uid"]:
+            is_member = is_selected or endpoint["targetRef"].get("uid") == meta["uid"]
+            if not is_member and not spec["nodeName"]:
                 continue
             named = {
                 port["name"]: port["containerPort"] for box in spec["containers"] for port in box["ports"]
@@ -102,7 +103,8 @@ class RemoteCluster:
                 locality=Locality(
                     *(place.get(f"topology.kubernetes.io/{x}", "") for x in ("region", "zone"))
                 ),
-                services=(ServicePorts(key, tuple(p for p in ports if isinstance(p.target_port, int))),),
+                services=(ServicePorts(key, tuple(p for p in ports if isinstance(p.target_port, int))),)
+                * is_member,
             )
 
     def selected(self, entries):

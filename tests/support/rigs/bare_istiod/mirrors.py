@@ -43,7 +43,7 @@ class ServedMirrors:
 
     def secret(self, ids: Mapping[str, str] | None = None) -> Tree:
         """Return the Secret for istiod. *ids* maps its keys to clusters; by default, all have their names."""
-        ids = {key[0]: key[0] for key in self._mirrored} if ids is None else ids
+        ids = {mirror_name(key[0]): key[0] for key in self._mirrored} if ids is None else ids
         entries = (Entry(key, mirror_name(cluster), self._credentials) for key, cluster in ids.items())
         data = {entry.id: b64encode(kubeconfig(entry)).decode() for entry in entries}
         return kube_object(

@@ -1,0 +1,81 @@
+"""The mirror that gives proxies the identities of all peers behind gateways, whichever of them get calls.
+
+istiod sends a Service's identities apart from its endpoints, in any order. If both came with a peer's return,
+callers could dial it while they still refuse its certificate. This mirror's network has no gateway, and its
+slices have no port of the Service. So istiod takes the accounts of its Pods, but makes no endpoint of them.
+"""
+
+import xxhash
+
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.names.generated_names import mirrored_name
+from peerd.derive.routing.delivery import Delivery, MirroredName, Share
+from peerd.derive.routing.nearness import fits_mirror
+from peerd.model import keys
+from peerd.model.address import Locality
+from peerd.model.identity import parse_spiffe_id
+from peerd.model.mirror import (
+    IDENTITIES,
+    NO_PORT,
+    Mirrored,
+    MirrorEndpoint,
+    MirrorKey,
+    MirrorPod,
+    MirrorSlice,
+    unused_address,
+)
+from peerd.model.private_networks import PrivateNetwork
+from peerd.model.record import shared
+from peerd.model.routing import REFUSALS, Reason
+
+_NETWORK = f"{PrivateNetwork.IDENTITIES}all"
+_LABELS = ((keys.TUNNEL, "http"),)  # as in far_pods.py
+_FORBIDDEN = REFUSALS | {Reason.OTHER_POLICIES, Reason.WHOLE_PRINCIPAL}
+
+_Accepted = tuple[MirroredName, tuple[str, ...]]
+
+
+def may_get_calls(key: str, share: Share) -> bool:
+    """Return whether only health, a drain or steering can keep the calls of the name *key* from a peer."""
+    imported = share.facts.imported  # while it has no ready Pod, its route names no other reason
+    is_forbidden = share.route.reason in _FORBIDDEN or imported.refusal or imported.is_closed(key)
+    return share.is_mirrored and share.has_room and fits_mirror(imported) and not is_forbidden
+
+
+class IdentityMirror:
+    """`objects` has its Services, Pods and slices. `network` has its network, while it has any of them."""
+
+    def __init__(self, engine: Engine, deliveries: Collection[str, Delivery]) -> None:
+        accepted = engine.derive("identities of peers", deliveries, _accepted)
+        self.objects = engine.derive_many("objects for identities", accepted, _objects)
+        in_use = engine.distinct("any identity of a peer", (accepted,), lambda _: [IDENTITIES])
+        self.network = engine.derive("network of identities", in_use, lambda _ctx, _key, _any: _NETWORK)
+
+
+def _accepted(_ctx: Context, key: str, delivery: Delivery) -> _Accepted | None:
+    """Return a name's Service, and the identities that may answer for it behind gateways."""
+    shares = (share for share in delivery.shares if not share.is_direct and may_get_calls(key, share))
+    identities = tuple(sorted({identity for share in shares for identity in share.accounts}))
+    return (delivery.name.target, identities) if delivery.name.target and identities else None
+
+
+def _objects(_ctx: Context, _key: str, accepted: _Accepted) -> dict[MirrorKey, Mirrored]:
+    """Return the Service, a Pod for each identity, and the slice through which Envoys learn of them."""
+    target, identities = accepted
+    for_ztunnels = not target.has_waypoint  # far_pods.py says why they must get no Pod behind a waypoint
+    objects: dict[MirrorKey, Mirrored] = {
+        (IDENTITIES, "services", target.namespace, target.name): target.service
+    }
+    endpoints = []
+    for identity in identities:
+        who, name = parse_spiffe_id(identity), mirrored_name(target.name, f"{target.namespace} {identity}")
+        address = unused_address(xxhash.xxh32_intdigest(name.encode()))
+        service = target.name if for_ztunnels and who.namespace == target.namespace else ""
+        objects[IDENTITIES, "pods", who.namespace, name] = MirrorPod(
+            (address,), shared(who.service_account), shared(Locality()), _LABELS, service=service
+        )
+        endpoints.append(MirrorEndpoint(address, who.namespace, name))
+    objects[IDENTITIES, "endpointslices", target.namespace, f"{target.name}.accounts"] = MirrorSlice(
+        target.name, NO_PORT, tuple(endpoints), for_ztunnels
+    )
+    return objects
