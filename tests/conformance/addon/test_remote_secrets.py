@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from peerd.model.mirror import MirrorPod, MirrorSlice
+from peerd.model.mirror import IDENTITIES, MirrorPod, MirrorSlice
 from tests.conformance.addon import meshes
 from tests.conformance.addon.intended import DIFFERENCES, compare
 from tests.conformance.addon.meshes import PEERS
@@ -70,7 +70,7 @@ def spoiled(key, record):
     match key[0], key[2], record:
         case "near", "hydra", MirrorPod() | MirrorSlice():
             record = replace(record, ports=tuple((name, port + 1) for name, port in record.ports))
-        case "west", "dns", MirrorPod():
+        case cluster, "dns", MirrorPod() if cluster in {"west", IDENTITIES}:
             record = replace(record, account="wrong")
         case "west", "argo-rollouts" | "flagger", MirrorSlice():
             record = replace(record, endpoints=record.endpoints[:1], bare=0)

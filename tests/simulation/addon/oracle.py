@@ -79,7 +79,8 @@ def wrong_calls(world, istiod):
     remotes = [
         RemoteCluster(key, [tree for kind in remote.kinds.values() for tree in kind.objects.values()])
         for key, remote in istiod.served().items()
-        if remote.peer in {IDENTITY_MIRROR, *world.truth.links[cluster.name]}
+        if remote.peer in world.truth.links[cluster.name]
+        or (remote.peer == IDENTITY_MIRROR and remote.kinds["namespaces"].objects)
     ]
     ztunnel = Ztunnel(model(allocated(local), FLAGS, cluster=cluster.name, remotes=remotes).values())
     envoys = Envoys(local, remotes)
