@@ -231,7 +231,9 @@ class Mirrors:
     def _peers(self) -> dict[str, Knowledge]:
         """Return the mirrors that istiod should read. That of identities stays until the last link goes."""
         names = list(self._links)
-        if names and (self._keeper.entries_of(IDENTITY_MIRROR) or self._store.count(IDENTITY_MIRROR)):
+        if names and (
+            self._keeper.entries_of(IDENTITY_MIRROR) or self._store.count(IDENTITY_MIRROR, ["pods"])
+        ):
             names.append(IDENTITY_MIRROR)
         return {name: self._knowledge(name) for name in names}
 

@@ -122,8 +122,8 @@ class MirrorStore:
             del collection.watches[watch]
             self._forget_unused((name, plural))
 
-    def count(self, name: str) -> int:
-        found = (self._collections.get((name, plural)) for plural in PLURALS)
+    def count(self, name: str, plurals: Iterable[str] = PLURALS) -> int:
+        found = (self._collections.get((name, plural)) for plural in plurals)
         return sum(len(collection.objects) for collection in found if collection)
 
     def _forget_unused(self, place: tuple[str, str]) -> None:

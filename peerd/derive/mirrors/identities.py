@@ -17,6 +17,7 @@ from peerd.model.identity import parse_spiffe_id
 from peerd.model.mirror import (
     IDENTITIES,
     NO_PORT,
+    Mirror,
     Mirrored,
     MirrorEndpoint,
     MirrorKey,
@@ -43,12 +44,17 @@ def may_get_calls(key: str, share: Share) -> bool:
 
 
 class IdentityMirror:
-    """`objects` has its Services, Pods and slices. `network` has its network, while it has any of them."""
+    """`objects` has its Services, Pods and slices. `network` has its network, while there are *links*.
 
-    def __init__(self, engine: Engine, deliveries: Collection[str, Delivery]) -> None:
+    The network comes before the first Pod and outlasts the last. Without it, istiod could take them for ours.
+    """
+
+    def __init__(
+        self, engine: Engine, deliveries: Collection[str, Delivery], links: Collection[str, Mirror]
+    ) -> None:
         accepted = engine.derive("identities of peers", deliveries, _accepted)
         self.objects = engine.derive_many("objects for identities", accepted, _objects)
-        in_use = engine.distinct("any identity of a peer", (accepted,), lambda _: [IDENTITIES])
+        in_use = engine.distinct("any link with a mirror", (links,), lambda _: [IDENTITIES])
         self.network = engine.derive("network of identities", in_use, lambda _ctx, _key, _any: _NETWORK)
 
 

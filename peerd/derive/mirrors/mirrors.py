@@ -58,7 +58,7 @@ class MirrorContents:
         portions = engine.derive_many("portions", deliveries, portions_of)
         known = KnownPods(engine, given, portions, near_pods)
         near = NearPods(engine, given, portions, known.table)
-        identities = IdentityMirror(engine, deliveries)
+        identities = IdentityMirror(engine, deliveries, networks.mirrors)
         of_ztunnels = engine.union("networks of all mirrors", networks.of_ztunnels, identities.network)
         self.heavy = near.heavy
         objects = (
