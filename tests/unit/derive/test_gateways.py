@@ -128,7 +128,7 @@ def peer(seen):
 
 
 def test_a_remote_gateway_is_a_peer_with_defaults():
-    """Trust domain and system namespace default to ours. The peer expires after a day (D14, D15)."""
+    """Trust domain and system namespace default to ours. A dead peer expires after a day (D14, D15)."""
     expected = RemotePeer(
         key=KEY,
         cluster="west",
@@ -138,6 +138,7 @@ def test_a_remote_gateway_is_a_peer_with_defaults():
         trust_domain="cluster.local",
         namespace="istio-system",
         service_account="peerd",
+        stays_while_reached=True,
         created="2026-01-01T00:00:00Z",
     )
     assert peer(world()) == expected

@@ -32,7 +32,7 @@ OWN = SpiffeId("cluster.local", "istio-system", "peerd")
 class Cluster:
     """Cluster east. Its peers announce the clusters in *introduced*. 10.0.0.1 is one of its Pods."""
 
-    def __init__(self, *introduced, addresses=(ADDRESS,), allow=("*",), links=()):
+    def __init__(self, *introduced, addresses=(ADDRESS,), allow=("*",), links=(), expire_after="24h"):
         self.written = []
         self.deleted = []
         self.time = 1e9
@@ -50,7 +50,7 @@ class Cluster:
         self.linking = Linking(
             Settings(cluster_id="east"),
             allow=allow,
-            expire_after="24h",
+            expire_after=expire_after,
             federation=self.federation,
             store=self,
             namespaces=("istio-system", "edge"),
@@ -176,6 +176,19 @@ def link(namespace, state=PeerState.LIVE, capability=CAPABILITY, addresses=(ADDR
         ),
         traffic=PeerTraffic(issuer=WEST.issuer),
     )
+
+
+@pytest.mark.parametrize("freshness", [Freshness.STALE, Freshness.EXPIRED])
+def test_by_default_the_link_to_a_silent_cluster_stays_as_long_as_its_imports(freshness):
+    row, replace = link("edge", PeerState.STALE), msgspec.structs.replace
+    counts = replace(row.counts, freshness=freshness, last_heartbeat=1e9)
+    row = replace(row, counts=counts, remote=replace(row.remote, stays_while_reached=True))
+    north = replace(WEST, cluster="north", issuer="b" * 64, addresses=(replace(ADDRESS, value="192.0.2.9"),))
+    cluster = Cluster(north, links=(row,), expire_after="")
+    assert "expire-after" not in str(cluster.written)
+    cluster.time += 3 * 86_400
+    run_to_end(cluster.linking._steps())
+    assert (row.key in cluster.deleted) is (freshness is Freshness.EXPIRED)
 
 
 def test_a_cluster_that_left_is_not_linked_again_while_others_still_name_it():
