@@ -80,7 +80,7 @@ async def test_a_blind_replica_learns_of_a_broken_service_and_stops_believing_a_
 @virtual
 async def test_pauses_of_all_replicas_move_no_call_and_write_nothing(runs, pauses, is_flat):
     async with steady_mesh([BOTH] * 2, is_flat=is_flat) as mesh:
-        loop = mesh.world.loop
+        loop, connections = mesh.world.loop, mesh.fabric.of(mesh.istiod.name)
         for _ in range(round(150 / (runs + pauses))):
             for switch, seconds in ((loop.pause, pauses), (loop.resume, runs)):
                 for replica in mesh.east.replicas:
@@ -88,7 +88,9 @@ async def test_pauses_of_all_replicas_move_no_call_and_write_nothing(runs, pause
                 await mesh.wait(seconds)
                 assert mesh.called("west") == {"s0", "s1"}
         await mesh.wait(30)
-        assert not mesh.writes()
+        # istiod connects again if a ping takes 15 s. The replicas must then tell each other where it reads.
+        has_reconnected = pauses > 15 and mesh.fabric.of(mesh.istiod.name) != connections
+        assert mesh.writes().keys() <= ({"secrets"} if has_reconnected else set())
 
 
 async def _skip_hours(mesh, hours):
