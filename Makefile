@@ -76,7 +76,7 @@ test-istiod: $(STAMP) apiserver helm  ## the same with a real istiod in each clu
 		$(BIN)/pytest tests/integration/test_install.py tests/e2e/test_real_istio_csr.py \
 		tests/e2e/test_real_istiod.py tests/e2e/test_real_sidecars.py tests/e2e/test_real_external_ca.py \
 		tests/e2e/test_real_http_failover.py tests/integration/test_mirror_like_remote_secret.py tests/integration/test_mirrors_with_istiod.py \
-		tests/integration/test_mirror_outliers.py tests/conformance/addon tests/conformance/no_harm \
+		tests/integration/test_mirror_outliers.py tests/conformance/addon tests/conformance/no_harm tests/conformance/denials \
 		tests/e2e/test_real_trust_domains.py::test_a_placeholder_does_not_pass_for_a_caller_at_a_waypoint_or_sidecar
 
 test-envoy-gateway: $(STAMP) apiserver helm  ## the same with Envoy Gateway as ingress: ZTUNNEL=… ENVOY_GATEWAY=/path/to/checkout
@@ -109,7 +109,7 @@ else
 endif
 
 # They share one installation. The upgrade makes it, so it comes first. The lost cluster is rebuilt, so it comes last.
-GATE := test_upgrade.py::test_from_the_last_release_and_back test_applications.py test_no_harm.py game_day/test_game_day.py test_lost_cluster.py
+GATE := test_upgrade.py::test_from_the_last_release_and_back test_applications.py test_no_harm.py test_denials.py game_day/test_game_day.py test_lost_cluster.py
 # The first seven rounds of this seed have 13 of the 18 kinds of events.
 GATE_SEED := 650646
 gate:  ## what a release must pass: on kind, or with JOIN=a,b,c NEW_IMAGE=… LAST_IMAGE=…

@@ -70,6 +70,9 @@ LISTED_CLUSTERS = Limit("listed_clusters", 4_000, "clusters",
 BRIDGE_COMPARISONS = Limit("bridge_comparisons", 50_000, "comparisons",
     "The bridge stays closed, as if it would let a caller past the policy.",
     "The callers of a bridge, times the callers that one AuthorizationPolicy names.")
+ROUTE_PARENTS = Limit("route_parents", 64, "services",
+    "Peers assume that the further ones have other policies, so their routes do not lead to this cluster.",
+    "The services behind a waypoint whose routes lead to one global Service.")
 BRIDGE_CALLERS = Limit("bridge_callers", 500, "entries",
     "The bridge of the Service stays closed. A problem names the Service.",
     "Counts the entries of the annotation peering.peerd.io/bridge. One entry can admit a whole namespace.")

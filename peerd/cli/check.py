@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import click
+from msgspec.structs import replace
 
 from peerd.cli.contexts import Names, Session, contexts_option, with_session
 from peerd.cli.parameters import Duration, UserPath, choice
@@ -14,6 +15,7 @@ from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import DIALS, IDS
 from peerd.operate.check.gather import gather_all
 from peerd.operate.join.precheck import with_join
+from peerd.operate.upgrade_closures import upgrade_closures
 
 _EXAMPLES = """\b
 Examples:
@@ -82,6 +84,11 @@ async def check(
         mesh = await gather_all(clusters, precheck=precheck, probes=probes)
         if "join" in wanted:
             mesh = await with_join(mesh, clusters, session.kubeconfig)
+        if "policy" in wanted and not precheck:
+            running = [
+                cluster for cluster, here in zip(clusters, mesh.clusters, strict=True) if here.replicas
+            ]
+            mesh = replace(mesh, closures=tuple(await upgrade_closures(running)))
         result = report.run(mesh, wanted)
         if not result.exit_code or loop.time() + _SECONDS > end:
             break

@@ -114,6 +114,7 @@ class World:
         obstacles = Obstacles(self.engine, given, exports, calls.routing.ranks.has)
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics, exports.outside.diagnostics)
+        self._report(exports.behind_waypoints.diagnostics)
         suspects = self._choose_probes(given)
         offers = suspects.add_to(self.engine, calls.drained.offers)
         if settings.mode.has_mirrors:

@@ -72,6 +72,7 @@ class Served(Record, frozen=True, rename="camel"):
     nearby: tuple[str, ...] = ()  # host names that the caller may have meant
     exported_to: tuple[str, ...] | None = None  # who gets this cluster's service, if not everybody
     refused_waypoints: tuple[tuple[str, str, str], ...] = ()  # at our gateway: host, cluster and identity
+    closed_ports: tuple[int, ...] = ()  # on these, our gateway leads nobody into the waypoint
     hop_obstacle: str = ""  # in mode addon: why Envoys call this name past the local hop
 
     def link(self, cluster: str) -> LinkStatus | None:

@@ -22,7 +22,7 @@ from peerd.model.problems.calls import CHECK, CallProblem
 from peerd.model.problems.keys import KeyProblem
 from peerd.model.problems.names import NarrowNameProblem
 from peerd.model.problems.process import ProcessProblem
-from peerd.model.problems.waypoints import ClosedProblem
+from peerd.model.problems.waypoints import CLOSED_TO_PEERS, ClosedProblem, WaypointProblem
 
 _DNS_CAPTURE = "ambient.istio.io/dns-capture"
 CALL_ORDINARY_NAME = "call the ordinary name of the Service"
@@ -101,6 +101,21 @@ def closed(service: Service, view: View, share: Fraction = Fraction(1)) -> Step 
     if service.ports or problem is None:
         return None
     return view.fails(StepKind.POLICY, problem, share)
+
+
+def misjudged(service: Service, port: int, view: View, share: Fraction) -> Step | None:
+    """Return the step of a waypoint that is closed to other clusters, or may refuse them by mistake."""
+    objects = ("/".join((kind, *object_of(service))) for kind in ("Service", "ServiceEntry"))
+    is_closed = port in view.served.closed_ports
+    for problem in view.served.problems_of(*objects):
+        if is_closed and problem.code in {each.code for each in CLOSED_TO_PEERS}:
+            return view.fails(StepKind.POLICY, problem, share)
+        if not is_closed and problem.code in {
+            WaypointProblem.RuleRefusesPeers.code,
+            WaypointProblem.PortReadAsTcp.code,
+        }:
+            return view.step(StepKind.POLICY, Result.UNKNOWN, problem.message, problem.fix, share)
+    return None
 
 
 def _no_dns(call: Call, home: View) -> Cause | None:

@@ -7,7 +7,7 @@ from peerd.explain import waypoint
 from peerd.explain.clusters import unseen
 from peerd.explain.facts import Share, Tree, dig
 from peerd.explain.hostnames import object_of
-from peerd.explain.name import CALL_ORDINARY_NAME, closed, not_offered
+from peerd.explain.name import CALL_ORDINARY_NAME, closed, misjudged, not_offered
 from peerd.explain.records import own_port
 from peerd.explain.sharing import Cause, not_shared, spans_clusters, stays_here
 from peerd.explain.steps import Result, Step, StepKind, failure
@@ -57,7 +57,7 @@ def causes(
     """Return why each cluster has no endpoint for a call from *home*. The most telling cause comes first."""
     peers = {each.cluster: each for each in home.served.shares if each.link}
     ranked = [
-        _closed_in(others.get(cluster), service)
+        _closed_in(others.get(cluster), service, port)
         or _of_peer(cluster, peers.get(cluster), service, port, home)
         or _inside(cluster, others.get(cluster), service, port, home)
         for cluster in (*peers, *exporters)
@@ -82,10 +82,12 @@ def _no_path(cluster: str, cause: Cause) -> Step:
     return failure(CallProblem.NoPathToCluster.of(*cause)).at(StepKind.CLUSTERS, cluster, Fraction())
 
 
-def _closed_in(far: View | None, called: Service) -> _Ranked | None:
+def _closed_in(far: View | None, called: Service, port: int) -> _Ranked | None:
     service = None if far is None else far.same(called)
-    step = None if far is None or service is None else closed(service, far, Fraction())
-    return None if step is None else (_CLEAR, step)
+    if far is None or service is None:
+        return None
+    step = closed(service, far, Fraction()) or misjudged(service, port, far, Fraction())
+    return (_CLEAR, step) if step and step.result is Result.FAILED else None
 
 
 def _of_peer(cluster: str, share: Share | None, service: Service, port: int, home: View) -> _Ranked | None:

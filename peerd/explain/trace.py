@@ -380,6 +380,10 @@ class _Trace:
             )
             yield far.step(StepKind.WAYPOINT, Result.OK, text, share=share)
         elif waypoints := far.records.waypoints(service):
+            if step := name.misjudged(service, self._port, far, share):
+                yield step
+                if step.result is Result.FAILED:
+                    return
             for address, part in waypoints.items():
                 if pods := by_weight(waypoint.pods(far, None, address), share * part):
                     yield from self._through(far, caller, service, pods)

@@ -43,7 +43,8 @@ local function reason_to_end(handle, tunnel, now)
     if rules["revoked/" .. serial] then return "revoked" end
   end
   if DIRECTION ~= "inbound" then return end -- the gateway of the other cluster judges the rest
-  if rules["withdrawn/" .. tunnel.authority] then return "not-exported" end
+  local has_grant = tunnel.way == PASSES and not tunnel.differs_since -- it outlasts a closed port
+  if rules["withdrawn/" .. tunnel.authority] and not has_grant then return "not-exported" end
   local issuers = rules[rules["chosen/" .. tunnel.authority] or "importers"]
   if issuers and not issuers:find(issuer_of(handle), 1, true) then return "cluster-not-chosen" end
   if changed then return changed end

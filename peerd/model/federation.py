@@ -126,6 +126,10 @@ class FederatedService(Record, frozen=True):
         hosts = dict.fromkeys((self.global_host, self.local_host, *aliases))
         return tuple(host for host in hosts if host not in self.protection.closed)
 
+    def open_ports(self) -> list[FederatedPort]:
+        """Return the ports that callers without a grant may use."""
+        return [port for port in self.ports if port.number not in self.protection.closed_ports]
+
     @property
     def visibility(self) -> Visibility:
         return Visibility(self.scope is FederationScope.SEGMENT, self.audience)

@@ -1,9 +1,16 @@
 """Settings of the mesh and of this cluster (decision D6)."""
 
+from typing import Any
+
+import msgspec
+
 from peerd.model.keys import ISTIO_GLOBAL
 from peerd.model.kube.meta import KubeRecord, LabelSelector
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
+
+API_SERVER = "default/kubernetes"
+"""This Service never leaves its cluster."""
 
 
 class Settings(Record, frozen=True):
@@ -105,6 +112,22 @@ class LocalityLbSetting(KubeRecord, frozen=True):
         return any(label.startswith("topology.istio.io/network=") for label in self.failover_priority)
 
 
+class PathNormalization(KubeRecord, frozen=True):
+    """How Envoys change a path before policies read it."""
+
+    normalization: str | int = "DEFAULT"
+
+
+class ProxyDefaults(KubeRecord, frozen=True):
+    """The part of `defaultConfig` that changes the headers of a request."""
+
+    proxy_headers: dict[str, Any] = {}
+
+    @property
+    def text(self) -> bytes:
+        return msgspec.json.encode(self.proxy_headers, order="sorted")
+
+
 class MeshConfig(KubeRecord, frozen=True):
     """The fields of Istio's MeshConfig that peerd reads, with the ambient profile's defaults (D6, D25)."""
 
@@ -120,10 +143,13 @@ class MeshConfig(KubeRecord, frozen=True):
     ca_certificates: tuple[CaCertificate, ...] = ()
     service_settings: tuple[ServiceSettings, ...] = ()
     locality_lb_setting: LocalityLbSetting = LocalityLbSetting()
+    path_normalization: PathNormalization = PathNormalization()
+    default_config: ProxyDefaults = ProxyDefaults()
 
     def is_cluster_local(self, host: str) -> bool:
         """Return whether istiod keeps Envoys' calls to a Service in the cluster. The narrowest rule wins."""
-        rules = {"*.kube-system." + host.split(".", 2)[-1]: True}
+        suffix = host.split(".", 2)[-1]
+        rules = {f"*.kube-system.{suffix}": True, f"kubernetes.default.{suffix}": True}
         rules |= {name: rule.settings.cluster_local for rule in self.service_settings for name in rule.hosts}
         wildcards = (name for name in rules if name.startswith("*") and host.endswith(name[1:]))
         return rules.get(host, rules.get(max(wildcards, key=len, default=host), False))

@@ -1,8 +1,69 @@
 """What a cluster must know to call a service without passing its policies (docs/apps/waypoints.md)."""
 
+from collections.abc import Iterable
+from enum import IntFlag
+from functools import reduce
 from hashlib import sha256
+from operator import or_
 
 from peerd.model.record import Record
+
+CLOSING_RULES = 1
+"""Raise this when a release closes more Services. Its commands then list them before an upgrade."""
+
+
+class RequestPart(IntFlag):
+    """What a waypoint can change in a request, and a policy can read. Peers exchange these numbers."""
+
+    CALLER = 1
+    TOKEN = 2
+    HOST = 4
+    PATH = 8
+    HEADERS = 16
+    PROXY_HEADERS = 32  # those that Envoy writes itself
+    DOTS = 64  # this and the next two are the steps of `pathNormalization`
+    SLASHES = 128
+    ESCAPES = 256
+
+
+def union_of(parts: Iterable[int]) -> int:
+    return int(reduce(or_, parts, 0))
+
+
+class Enforcement(Record, frozen=True):
+    """What a cluster's waypoint does with the requests for one service."""
+
+    service: int = 0  # a digest of `<namespace>/<name>`; in a route parent, 0 stands for all unlisted ones
+    policies: int = 0  # a digest of their meaning; 0 if there are none
+    settings: int = 0  # a digest of the mesh settings on which they depend; 0: not told
+    http_ports: tuple[int, ...] = ()  # this and the next are empty unless a policy reads HTTP
+    tcp_ports: tuple[int, ...] = ()
+    closed_ports: tuple[int, ...] = ()  # on these, the gateway leads nobody into the waypoint
+    local_only: bool = False  # a policy may give another answer at a peer's waypoint
+    allows_gaps: bool = False
+    changes: int = 0  # the RequestParts that the waypoint changes
+    reads: int = 0  # those whose change could let a refused request pass
+    reads_locally: int = 0  # the same, for a request that equal policies have already admitted
+
+    def matches(self, owner: "Enforcement") -> bool:
+        """Return whether this waypoint has the policies of *owner*, and reads requests in the same way."""
+        if self.policies != owner.policies or not owner.policies or owner.allows_gaps:
+            return self.policies == owner.policies
+        return (
+            (self.settings == owner.settings or not self.settings or not owner.settings)
+            and set(self.http_ports).isdisjoint(owner.tcp_ports)
+            and set(self.tcp_ports).isdisjoint(owner.http_ports)
+            # Otherwise a third cluster could enter this waypoint, be misjudged, and be sent on.
+            and set(self.closed_ports).issuperset(owner.closed_ports)
+        )
+
+    def replaces(self, owner: "Enforcement") -> bool:
+        """Return whether a request that this waypoint has admitted need not meet the policies of *owner*."""
+        return not owner.policies or owner.allows_gaps or (self.matches(owner) and not owner.local_only)
+
+    def covers(self, parent: "Enforcement") -> bool:
+        """Return whether this service refuses all that its route *parent* in the same cluster refuses."""
+        return bool(self.settings) and self.matches(parent) and not parent.closed_ports
 
 
 class Protection(Record, frozen=True):
@@ -16,14 +77,30 @@ class Protection(Record, frozen=True):
     needs_single_uri: bool = False
     spreads: bool = False  # while it has ready Pods, its waypoint calls other waypoints only by their grants
     grants: tuple[int, ...] = ()  # the waypoints of peers that go straight to its Pods, sorted
-    restricted: bool = False  # only chosen clusters may call; set only together with `spreads`
+    restricted: bool = False  # only chosen clusters may call
     only_by_grant: bool = False  # its waypoint is down, but the `grants` still lead to ready Pods
     traffic_digests: tuple[int, ...] = ()  # of its waypoint's routes and DestinationRules; empty: not told
     waypoint_meaning: int = 0  # what `waypoint_digest` would be with the usual spellings; 0 if it is the same
+    enforcement: Enforcement | None = None
+    route_parents: tuple[Enforcement, ...] = ()  # of the other services whose routes lead to this one
+    open_by_grant: tuple[str, ...] = ()  # those of `closed` that the waypoints in `grants` may still call
 
     @property
     def meaning(self) -> int:
         return self.waypoint_meaning or self.waypoint_digest
+
+    @property
+    def enforced(self) -> Enforcement:
+        """The `enforcement`, or as much of it as an older peer tells."""
+        return self.enforcement or Enforcement(
+            policies=self.meaning,
+            changes=RequestPart.CALLER | RequestPart.PROXY_HEADERS,
+            reads=RequestPart.CALLER if self.needs_caller else 0,
+        )
+
+    @property
+    def closed_ports(self) -> tuple[int, ...]:
+        return () if self.enforcement is None else self.enforcement.closed_ports
 
 
 UNPROTECTED = Protection()

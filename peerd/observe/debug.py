@@ -21,6 +21,7 @@ from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror_secret import MirrorsView
 from peerd.model.mode import RunMode
+from peerd.model.protection import CLOSING_RULES
 from peerd.model.record import Record
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE, SHORT_NAMES
 from peerd.model.routing import Affected
@@ -304,6 +305,7 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
         "systemNamespace": snapshot.system_namespace,
         "globalNames": snapshot.global_names,
         "onlyAskedNames": snapshot.only_asked_names,
+        "closingRules": CLOSING_RULES,
         "clusterDomain": snapshot.cluster_domain,
         "tokenAudience": snapshot.token_audience,
         "ztunnelAccounts": snapshot.ztunnel_accounts,

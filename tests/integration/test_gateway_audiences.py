@@ -212,6 +212,23 @@ async def test_an_open_tunnel_of_a_waypoint_ends_when_its_way_changes_but_a_fail
             assert not await has_ended()
 
 
+async def test_a_closed_port_ends_open_tunnels_except_those_with_a_grant(tmp_path):
+    def opened(source):
+        return hand_made.open_tunnel(
+            gateway.hbone, certificate(gateway, EAST), OPEN, {"x-istio-source": source}
+        )
+
+    async def has_ended(tunnel):
+        await tunnel.write(b"ping")
+        return await tunnel.read() != b"ping"
+
+    async with running(tmp_path, audience(EAST), pod_does=echo) as gateway:
+        await gateway.load_rules(rules_for_easts_waypoint("passes", withdrawn=[OPEN]))
+        async with opened("waypoint") as granted, opened("gateway") as other:
+            await until(lambda: has_ended(other), what="the end without a grant", pause=0.5)
+            assert not await has_ended(granted)
+
+
 async def test_a_change_of_routes_alone_gives_a_waypoint_time_to_follow(tmp_path):
     said = {"x-istio-source": "waypoint"}
 

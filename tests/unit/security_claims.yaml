@@ -184,6 +184,9 @@ added-names:
   - tests/unit/derive/test_closed_names.py::test_a_later_policy_closes_the_global_name_until_it_has_the_second_target
   - tests/unit/derive/test_closed_names.py::test_a_rule_that_refuses_only_the_ordinary_name_closes_the_global_one
   - tests/real/with_istiod/test_policies.py::test_each_kind_of_policy_holds_for_each_caller_and_name
+remote-fields:
+  - tests/conformance/denials/test_denials.py::test_peerd_still_opens_the_ways_that_were_recorded_as_safe
+  - tests/real/joined/test_denials.py::test_a_deny_holds_although_a_route_leads_to_another_service
 remote-waypoint:
   - tests/unit/derive/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
   - tests/unit/derive/test_two_waypoints.py::test_our_waypoint_does_not_hide_a_caller_from_the_policy_of_a_peer

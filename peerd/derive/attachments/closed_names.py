@@ -76,6 +76,7 @@ class ClosedNames:
         )
         self.diagnostics = (
             engine.derive_many("problems of closures", self.table, _problems),
+            engine.derive_many("problems of closed ports", scoped, self._misjudged),
             engine.derive_many("problems of misread callers", misread, lambda _c, _k, each: keyed((each,))),
         )
 
@@ -92,6 +93,11 @@ class ClosedNames:
         if not scoped.has_global_names:
             hosts.add(scoped.definition.host)
         return msgspec.structs.replace(told, closed=tuple(sorted(hosts)))
+
+    def _misjudged(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        is_guarded = scoped.definition is not None and scoped.waypoint
+        own = ctx.get(self._protections.table, scoped.info.key) if is_guarded else None
+        return {f"misjudged {key} {at}": each for at, each in enumerate(() if own is None else own.misjudged)}
 
     def _keeps_ordinary_name(self, ctx: Context, info: ServiceInfo) -> bool:
         """Whether peers still reach the ordinary name when the global name is closed."""

@@ -1,5 +1,6 @@
 """The objects by which a waypoint or a sidecar refuses requests, and which of them apply to a service."""
 
+import re
 from collections.abc import Iterable, Sequence
 
 import msgspec
@@ -13,6 +14,7 @@ from peerd.derive.local.waypoints import Waypoint
 from peerd.derive.policy import conditions
 from peerd.derive.policy.conditions import Condition, conditions_of
 from peerd.derive.policy.normal_forms import hash_of, of_authorization, pack, unpack
+from peerd.derive.policy.remote_calls import JWT_FIELDS, UNKNOWN, Seen, meaning_of
 from peerd.derive.policy.targets import GATEWAY, GATEWAY_CLASS, PODS, WAYPOINT_CLASS, Place, targets_of
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.model import keys
@@ -20,11 +22,16 @@ from peerd.model.differences import Digest
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.attached import ALL_UNREADABLE, Attached, can_refuse
 from peerd.model.kube.istio import AuthorizationPolicy, WorkloadEntry
+from peerd.model.protection import RequestPart, union_of
 from peerd.model.record import Record
 
 _EVERY_WAYPOINT = Place(GATEWAY, "")
 _OF_NAME = {conditions.HOST, conditions.ADDRESS}
 _OF_CALLER = {conditions.PRINCIPAL, conditions.NAMESPACE, conditions.ACCOUNT, conditions.TRUST_DOMAIN}
+_OF_CONNECTION = {*_OF_CALLER, conditions.PORT, conditions.ADDRESS, conditions.SOURCE_ADDRESS}
+_SENT_TO_AUTHORIZER = RequestPart.HOST | RequestPart.PATH | RequestPart.HEADERS | RequestPart.TOKEN
+# `keycloak`, `keycloak.auth.svc…`, or `keycloak.auth` without TLS: each cluster resolves these by itself.
+_URL_IN_CLUSTER = re.compile(r"(https?://[\w-]+(\.[\w.-]+\.svc(\.[\w.-]*)?)?|http://[\w-]+\.[\w-]+)([:/]|$)")
 _MARKS_OF_ENVOYS = frozenset({keys.TLS_MODE, keys.USE_WAYPOINT})
 
 
@@ -44,6 +51,21 @@ class EnvoyPolicy(Record, frozen=True):
     asks_authorizer: bool = False  # each cluster has its own, even if their names are equal
     # It fails behind another waypoint, which has removed the token or hides the caller's address.
     must_be_first: bool = False
+    conditions: tuple[Condition, ...] = ()  # all by which it can refuse a request
+    unknown: str = ""  # a field that remote_calls.py lacks
+    is_custom: bool = False
+    local_only: bool = False  # it may give another answer at a peer's waypoint
+    reads: int = 0  # this and the next are as in `Enforcement`
+    changes: int = 0
+
+    @property
+    def is_http_filter(self) -> bool:
+        """Whether Envoy leaves it out on a TCP port. There, a DENY or an ALLOW only gets stricter."""
+        return self.is_custom or (self.kind != "AuthorizationPolicy" and bool(self.key))
+
+    @property
+    def reads_http(self) -> bool:
+        return self.is_http_filter or any(each.attribute not in _OF_CONNECTION for each in self.conditions)
 
     def may_refuse(self, waypoint: SpiffeId) -> bool:
         """Return whether it may refuse a request that it has just admitted at that other *waypoint*."""
@@ -72,7 +94,11 @@ class PolicyGroup(Record, frozen=True):
     allows: bool
     by_name: tuple[EnvoyPolicy, ...]  # those that depend on the name, or may do so
     by_caller: tuple[EnvoyPolicy, ...]
-    with_authorizer: tuple[EnvoyPolicy, ...]
+    local_only: tuple[EnvoyPolicy, ...]
+    by_connection: tuple[EnvoyPolicy, ...]  # those that may misjudge a call through the gateway
+    reads: int
+    changes: int
+    by_http: tuple[EnvoyPolicy, ...]
 
 
 class EnvoyPolicies:
@@ -149,6 +175,9 @@ def _of_authorization(_ctx: Context, key: str, policy: AuthorizationPolicy) -> E
     meaning = of_authorization(policy, ()) if spec.references or of_name or of_caller else None
     if meaning is None:
         return None
+    deciding, is_custom = () if spec.action == "AUDIT" else tuple(found), spec.action == "CUSTOM"
+    remote = [meaning_of(each.attribute) for each in deciding]
+    unknown = next((each.name for each in deciding if meaning_of(each.attribute) is UNKNOWN), "")
     return EnvoyPolicy(
         "AuthorizationPolicy",
         key,
@@ -161,11 +190,26 @@ def _of_authorization(_ctx: Context, key: str, policy: AuthorizationPolicy) -> E
         selector=meaning.places[0].selector,
         of_name=of_name,
         of_caller=of_caller,
-        asks_authorizer=spec.action == "CUSTOM",
-        must_be_first=any(
-            each.attribute in {conditions.SOURCE_ADDRESS, conditions.REMOTE_ADDRESS} for each in found
+        asks_authorizer=is_custom,
+        must_be_first=any(each.through_gateway is not Seen.SAME for each in remote),
+        conditions=deciding,
+        unknown="a field that peerd cannot read" if spec.doubtful else unknown,
+        is_custom=is_custom,
+        local_only=is_custom or spec.doubtful or not all(each.at_equal_waypoint for each in remote),
+        reads=union_of(
+            (
+                *(meaning_of(each.attribute).reads for each in deciding if not admits_by_name(each)),
+                _SENT_TO_AUTHORIZER if is_custom else 0,
+            )
         ),
     )
+
+
+def admits_by_name(condition: Condition) -> bool:
+    """Return whether *condition* admits only exact identities. It then admits no waypoint by accident."""
+    is_exact = condition.attribute in {conditions.PRINCIPAL, conditions.ACCOUNT}
+    has_wildcard = any("*" in value.removesuffix(",*") for value in condition.values)
+    return not condition.refuses and is_exact and not has_wildcard
 
 
 def _of_attached(_ctx: Context, name: str, obj: Attached) -> EnvoyPolicy | None:
@@ -173,16 +217,33 @@ def _of_attached(_ctx: Context, name: str, obj: Attached) -> EnvoyPolicy | None:
     if not can_refuse(kind, obj):
         return None
     if key == str(ALL_UNREADABLE):
-        return EnvoyPolicy(kind, "", (_EVERY_WAYPOINT,), frozenset({hash_of(kind)}), unreadable=True)
+        return EnvoyPolicy(
+            kind, "", (_EVERY_WAYPOINT,), frozenset({hash_of(kind)}), unreadable=True, local_only=True
+        )
     content = {field: value for field, value in obj.spec.items() if not field.startswith("targetRef")}
     text = msgspec.json.encode(content, order="sorted")
+    rules = content.get("jwtRules", ())
+    unknown = min((field for rule in rules for field in rule if field not in JWT_FIELDS), default="")
+    is_custom = b"ext_authz" in text or b"ext_proc" in text
+    has_own_keys = any(
+        _URL_IN_CLUSTER.match(each.get("jwksUri") or each.get("jwks_uri", "")) for each in rules
+    )
+    removes_token = not all(each.get("forwardOriginalToken") for each in rules)
+    reads_headers = any("fromHeaders" in rule or "fromCookies" in rule for rule in rules)
+    writes_headers = any(field.startswith("output") for rule in rules for field in rule)
     return EnvoyPolicy(
         kind,
         key,
         targets_of(obj.references, obj.metadata.namespace),
         frozenset({hash_of(kind, text)}),
-        asks_authorizer=b"ext_authz" in text or b"ext_proc" in text,
-        must_be_first=not all(each.get("forwardOriginalToken") for each in content.get("jwtRules", ())),
+        asks_authorizer=is_custom or has_own_keys,
+        must_be_first=removes_token,
+        unknown=unknown,
+        is_custom=is_custom,
+        local_only=is_custom or has_own_keys or bool(unknown),
+        # An extension may read anything that an authorizer gets.
+        reads=RequestPart.TOKEN | RequestPart.HEADERS * reads_headers if rules else _SENT_TO_AUTHORIZER,
+        changes=RequestPart.TOKEN * removes_token | RequestPart.HEADERS * (removes_token or writes_headers),
     )
 
 
@@ -195,7 +256,11 @@ def _group(_ctx: Context, _target: Place, members: tuple[EnvoyPolicy, ...]) -> P
         any(each.allows for each in members),
         tuple(each for each in members if each.of_name or each.unreadable),
         tuple(each for each in members if each.of_caller),
-        tuple(each for each in members if each.asks_authorizer),
+        local_only=tuple(each for each in members if each.local_only),
+        by_connection=tuple(each for each in members if each.must_be_first or each.unknown),
+        reads=union_of(each.reads for each in members),
+        changes=union_of(each.changes for each in members),
+        by_http=tuple(each for each in members if each.reads_http),
     )
 
 

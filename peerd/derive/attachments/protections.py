@@ -4,24 +4,27 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from peerd.derive.attachments.envoy_policies import EnvoyPolicies, EnvoyPolicy, PolicyGroup
+from peerd.derive.attachments.closed_ports import misjudged_ports
+from peerd.derive.attachments.enforcements import enforcement_of
+from peerd.derive.attachments.envoy_policies import EnvoyPolicies, EnvoyPolicy, PolicyGroup, admits_by_name
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.generated_names import service_entry_name
-from peerd.derive.policy.conditions import ACCOUNT, PRINCIPAL, Condition
+from peerd.derive.policy.conditions import Condition
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.derive.policy.several_uris import change_against_gap, whole_principals
 from peerd.derive.policy.targets import Place
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
+from peerd.limits import STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
-from peerd.model.keys import POLICY_GAPS
+from peerd.model.keys import GATEWAY_ACCOUNT, POLICY_GAPS
 from peerd.model.kube.meta import ObjectMeta
 from peerd.model.problems.waypoints import ClosedProblem
-from peerd.model.protection import UNPROTECTED, Protection
+from peerd.model.protection import UNPROTECTED, Enforcement, Protection
 from peerd.model.record import Record
 from peerd.model.trust_domains import Party
 
@@ -37,13 +40,8 @@ class OwnProtection(Record, frozen=True):
     names_callers: bool = False
     misread: Diagnostic | None = None  # a policy misses our own callers, so all names are closed
     allows_gaps: bool = False
-
-
-class Pairing(Record, frozen=True):
-    """How a peer's waypoint may be used with ours, so that no policy of either is lost."""
-
-    in_place_of_ours: bool = True
-    behind_ours: bool = True
+    closed_ports: tuple[int, ...] = ()
+    misjudged: tuple[Diagnostic, ...] = ()  # the rules that mean something else for calls through the gateway
 
 
 class Protections:
@@ -72,20 +70,15 @@ class Protections:
         namespace = ctx.get(self._inputs.namespaces, info.object.namespace)
         return POLICY_GAPS.read(self.metadata_of(ctx, info), namespace) == "allow"
 
-    def are_equal(self, ctx: Context, key: str, theirs: Protection) -> bool:
-        """Return whether a peer's waypoint has the same policies as that of our service *key*."""
-        own = ctx.get(self.table, key)
-        if own is None:
-            return not theirs.waypoint_digest
-        return own.digest == theirs.waypoint_digest or own.meaning == theirs.meaning
-
-    def compare(self, ctx: Context, key: str, theirs: Protection) -> Pairing:
-        """Compare a peer's waypoint with that of our service *key*."""
-        info, own = ctx.get(self._hostnames.table, key), ctx.get(self.table, key)
-        digest = 0 if own is None else own.digest
-        if info is None or not info.service.has_waypoint or (digest and self.are_equal(ctx, key, theirs)):
-            return Pairing()
-        return Pairing(own is None or own.allows_gaps or not digest, not theirs.needs_caller)
+    def enforcement(self, ctx: Context, info: ServiceInfo) -> Enforcement:
+        """Return what the policies at a service's waypoint do with a request."""
+        own = ctx.get(self.table, info.key) or OwnProtection(UNPROTECTED, 0, 0)
+        groups = [group for each in self.at_waypoint(ctx, info) for group in each]
+        found = enforcement_of(info, groups, self._mesh.of(ctx), needs_caller=own.told.needs_caller)
+        found = replace(found, policies=own.meaning, closed_ports=own.closed_ports)
+        if self.allows_gaps(ctx, info):
+            return replace(found, allows_gaps=True, reads=0, reads_locally=0)
+        return found
 
     def at_waypoint(self, ctx: Context, info: ServiceInfo) -> tuple[list[PolicyGroup], ...]:
         """Return the policies at a waypoint: for every name, for the ordinary one, and for the global one."""
@@ -117,12 +110,36 @@ class Protections:
         joining = (*by_caller, *sidecars) if self._settings.mode.has_istiod else ()
         told = replace(
             told,
-            needs_caller=not all(map(_admits_by_name, conditions)),
+            needs_caller=not all(map(admits_by_name, conditions))
+            or self._names_waypoint(ctx, info, conditions),
             needs_single_uri=any(
                 c.refuses and whole_principals(c) for each in joining for c in each.of_caller
             ),
         )
-        return OwnProtection(told, digest, meaning, bool(conditions), self._misread(ctx, info, joining))
+        groups = (*common, *own, *of_entry) if self._settings.mode.waypoints_know_names else ()
+        found = sorted(misjudged_ports(info, ATTACHED_FIELD, groups), key=lambda each: -len(each[0]))
+        return OwnProtection(
+            told,
+            digest,
+            meaning,
+            bool(conditions),
+            self._misread(ctx, info, joining),
+            closed_ports=tuple(sorted({port for ports, _ in found for port in ports})),
+            misjudged=tuple(problem for _, problem in found[: STATUS_NAMES.value]),
+        )
+
+    def _names_waypoint(self, ctx: Context, info: ServiceInfo, conditions: Iterable[Condition]) -> bool:
+        """Return whether a rule lists our waypoint. Peers' waypoints have that identity, whoever calls them.
+
+        Only mode addon leads equal waypoints past ours. In the others, such a rule is how they are admitted.
+        """
+        endings: list[str] = []
+        for waypoint in info.waypoints if self._settings.mode.has_mirrors else ():
+            gateway = ctx.get(self._inputs.gateways, str(waypoint))
+            account = gateway and GATEWAY_ACCOUNT.read(gateway.metadata)
+            endings += (f"/{waypoint.namespace}{part}{account or waypoint.name}" for part in ("/", "/sa/"))
+        values = (f"/{value}".removesuffix(",*") for each in conditions for value in each.values)
+        return any(value.endswith(tuple(endings)) for value in values)
 
     def _misread(self, ctx: Context, info: ServiceInfo, policies: Iterable[EnvoyPolicy]) -> Diagnostic | None:
         mesh = self._mesh.of(ctx)
@@ -137,10 +154,3 @@ class Protections:
                         info.where, ATTACHED_FIELD, str(policy), each.field, change
                     )
         return None
-
-
-def _admits_by_name(condition: Condition) -> bool:
-    """Whether *condition* admits only exact identities. It then admits no waypoint by accident."""
-    is_exact = condition.attribute in {PRINCIPAL, ACCOUNT}
-    has_wildcard = any("*" in value.removesuffix(",*") for value in condition.values)
-    return not condition.refuses and is_exact and not has_wildcard

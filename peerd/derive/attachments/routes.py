@@ -13,10 +13,20 @@ from peerd.model.address import Locality
 from peerd.model.kube.attached import Attached
 from peerd.model.kube.meta import TargetReference
 from peerd.model.mesh import LocalityLbSetting
+from peerd.model.protection import RequestPart, union_of
 from peerd.model.record import Record
 
 _Tree = Mapping[str, Any]
 _PLACES = keys.REGION, keys.ZONE, keys.CLUSTER, keys.NETWORK
+_KNOWN_FILTERS = {
+    "type", "urlRewrite", "requestHeaderModifier", "responseHeaderModifier", "requestMirror",
+    "requestRedirect", "cors",
+}  # fmt: skip
+_SPECIAL_HEADERS = {
+    "host": RequestPart.HOST,
+    ":authority": RequestPart.HOST,
+    "authorization": RequestPart.TOKEN,
+}
 _ISTIO_MATCHES = {"uri": ":path", "method": ":method", "authority": ":authority"}
 
 
@@ -86,12 +96,18 @@ class TrafficObject(Record, frozen=True):
     passes_through: bool = False  # Envoys dial the address that the caller chose
     digest: int = 0  # equal for objects that do the same to a request; 0 if it does nothing
     has_ingress: bool = False  # a gateway runs it
-    delegates: bool = False  # some of its rules are in other objects, which `digest` does not cover
     detects_outliers: bool = False
     prefers_own_zone: bool | None = None  # with outlier detection. None: the mesh's setting decides
     distributes: bool = False  # it gives localities fixed shares
     names_network: bool = False  # it selects or prefers a network by its name
     renews_connections: bool = False  # it limits the requests on one connection
+    delegates: tuple[str, ...] = ()  # the objects with its other rules, which `digest` does not cover
+    mirrors: tuple[str, ...] = ()  # the hosts that get copies of its requests
+    changes: int = 0  # the RequestParts that it rewrites
+
+    @property
+    def destinations(self) -> set[str]:
+        return {*self.mirrors, *(backend.host for backend in self.backends)}
 
     @property
     def backends(self) -> tuple[Backend, ...]:
@@ -155,7 +171,13 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
             tuple(_istio_rules(spec, namespace, domain)),
             digest=digest(*(spec.get(protocol, ()) for protocol in ("http", "tls", "tcp"))),
             has_ingress=gateways != {"mesh"},
-            delegates=any("delegate" in rule for rule in spec.get("http", ())),
+            delegates=tuple(
+                f"{to.get('namespace') or namespace}/{to.get('name')}"
+                for rule in spec.get("http", ())
+                if (to := rule.get("delegate"))
+            ),
+            mirrors=tuple(_full(host, namespace, domain) for host in _istio_mirrors(spec)),
+            changes=union_of(_istio_changes(spec)),
         )
     if "parentRefs" not in spec:
         return TrafficObject(*head, "spec.targetRefs", targets_of(obj.references, namespace))
@@ -172,7 +194,53 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
         tuple(rules),
         digest=digest(ports, spec.get("rules", ())),
         has_ingress=any(each.get("kind") not in {SERVICE, SERVICE_ENTRY} for each in spec["parentRefs"]),
+        mirrors=tuple(
+            _full(to["name"], to.get("namespace", namespace), domain)
+            for each in _filters(spec)
+            if (to := each.get("requestMirror", {}).get("backendRef"))
+        ),
+        changes=union_of(_gateway_changes(spec)),
     )
+
+
+def _istio_mirrors(spec: _Tree) -> Iterator[str]:
+    for rule in spec.get("http", ()):
+        copies = rule.get("mirror"), *(each.get("destination") for each in rule.get("mirrors", ()))
+        yield from (to["host"] for to in copies if to)
+
+
+def _istio_changes(spec: _Tree) -> Iterator[int]:
+    """Yield the parts of a request that a VirtualService rewrites."""
+    for rule in spec.get("http", ()):
+        yield from (
+            RequestPart.HOST if key == "authority" else RequestPart.PATH for key in rule.get("rewrite", ())
+        )
+        for owner in (rule, *rule.get("route", ())):
+            edits = owner.get("headers", {}).get("request", {}).values()
+            yield from (_part_of_header(name) for names in edits for name in names)
+
+
+def _filters(spec: _Tree) -> Iterator[_Tree]:
+    for rule in spec.get("rules", ()):
+        yield from (
+            each for owner in (rule, *rule.get("backendRefs", ())) for each in owner.get("filters", ())
+        )
+
+
+def _gateway_changes(spec: _Tree) -> Iterator[int]:
+    """Yield the parts of a request that a route's filters rewrite. An unknown filter may rewrite all."""
+    for each in _filters(spec):
+        if not each.keys() <= _KNOWN_FILTERS:
+            yield ~RequestPart(0)
+        yield from (
+            RequestPart.HOST if key == "hostname" else RequestPart.PATH for key in each.get("urlRewrite", ())
+        )
+        for headers in each.get("requestHeaderModifier", {}).values():
+            yield from (_part_of_header(to if isinstance(to, str) else to["name"]) for to in headers)
+
+
+def _part_of_header(name: str) -> int:
+    return RequestPart.HEADERS | _SPECIAL_HEADERS.get(name.lower(), 0)
 
 
 def _hashes(owner: _Tree) -> bool:

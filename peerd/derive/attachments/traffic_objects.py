@@ -25,7 +25,7 @@ class TrafficObjects:
     def __init__(self, engine: Engine, given: Given, *, scoped: Collection[str, ScopedService]) -> None:
         self._domain = given.settings.domain
         self._mesh = given.mesh
-        objects = engine.derive("traffic objects", given.inputs.attached, self._read)
+        self._objects = objects = engine.derive("traffic objects", given.inputs.attached, self._read)
         self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
         self._to_subsets = engine.index("routes by host of their subsets", objects, _hosts_of_subsets)
         self.behind_ingress = engine.distinct(
@@ -55,6 +55,12 @@ class TrafficObjects:
         namespaces = dict.fromkeys((namespace, *of_waypoints, self._mesh.of(ctx).config.root_namespace))
         targets = (own, *(target for each in namespaces for target in host_targets(host, each)))
         return list(dict.fromkeys(each for target in targets for each in ctx.find(self._by_target, target)))
+
+    def with_delegates(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
+        """Return the objects for *host*, and the VirtualServices to which they delegate."""
+        own = self.of(ctx, info, host)
+        others = (ctx.get(self._objects, f"VirtualService/{key}") for each in own for key in each.delegates)
+        return [*own, *filter(None, others)]
 
     def of_ingresses(self, ctx: Context, host: str) -> tuple[TrafficObject, ...]:
         """Return the objects of any namespace that lead to a subset of *host*, or choose its cluster."""

@@ -14,8 +14,9 @@ import msgspec
 
 from peerd.derive.addresses import GLOBAL_POOL
 from peerd.derive.attachments.closed_names import ClosedNames, closed_service
-from peerd.derive.attachments.protections import Pairing, Protections
+from peerd.derive.attachments.protections import Protections
 from peerd.derive.attachments.traffic_objects import TrafficObjects
+from peerd.derive.attachments.waypoint_pairs import WaypointPairs
 from peerd.derive.combined.alias_owners import AliasOwners
 from peerd.derive.combined.external_names import dead_aliases
 from peerd.derive.combined.named_imports import NamedImports
@@ -45,7 +46,7 @@ from peerd.derive.problems import keyed
 from peerd.model.address import Mode, ServicePorts
 from peerd.model.address import Service as WireService
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import Allocation, FederatedService
+from peerd.model.federation import Allocation
 from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
 from peerd.model.routing import WHOLE
@@ -91,6 +92,9 @@ class GlobalServices:
         self.protections = protections
         self.closed = ClosedNames(engine, protections, scoped.table, self.narrow.table)
         self.traffic = TrafficObjects(engine, given, scoped=scoped.table)
+        self.pairs = WaypointPairs(
+            engine, given, hostnames, protections=protections, traffic=self.traffic, scoped=scoped.table
+        )
         # Finds the Service of a waypoint that is given by its IP address. ServiceEntries are left out,
         # because their authors can claim any address. A Service's address is allocated by Kubernetes.
         self.by_address = engine.index(
@@ -99,7 +103,12 @@ class GlobalServices:
             lambda _key, info: info.service.addresses if info.source == SERVICE else (),
         )
         accepted = Imports(
-            engine, given, segments=segments, gateways=gateways, admissions=admissions, pairing=self._pairing
+            engine,
+            given,
+            segments=segments,
+            gateways=gateways,
+            admissions=admissions,
+            pairing=self.pairs.as_caller,
         )
         self._named = NamedImports(given.settings, scoped.table)
         narrowed = NarrowImports(
@@ -213,11 +222,6 @@ class GlobalServices:
 
     def is_closed(self, ctx: Context, key: str) -> bool:
         return ctx.get(self.closed.names, key) is not None
-
-    def _pairing(self, ctx: Context, theirs: FederatedService) -> Pairing:
-        own = ctx.get(self.scoped, theirs.resource_name)
-        key = f"{theirs.namespace}/{theirs.local_host}" if own is None else own.info.key
-        return self.protections.compare(ctx, key, theirs.protection)
 
     def imports_of(self, ctx: Context, key: str) -> list[Import]:
         """Return the imports that define the name with the resource name *key*."""
@@ -396,7 +400,8 @@ class GlobalServices:
 
 def _is_guarded(imported: Import) -> bool:
     """Return whether the peer's waypoint or policies can keep some of our callers from the import."""
-    return bool(imported.service.waypoint) or imported.service.protection.needs_single_uri
+    service, told = imported.service, imported.service.protection
+    return bool(service.waypoint or told.route_parents or told.needs_single_uri or imported.pairing.skipped)
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:

@@ -29,6 +29,7 @@ class Bridges:
 
     def __init__(self, engine: Engine, given: GivenWorkloads, audiences: Audiences) -> None:
         self._policies = BridgePolicies(engine, given)
+        self._kinds = given.kinds.kinds
         self._mesh = given.mesh
         self._mode = given.settings.mode
         self._narrow = given.global_services.narrow.table
@@ -69,10 +70,20 @@ class Bridges:
     def _check(self, ctx: Context, key: str, answer: Bridge | Diagnostic) -> dict[str, Diagnostic]:
         if not isinstance(answer, Bridge):
             return keyed([answer])
-        narrowed = ctx.get(self._narrow, key)
-        if narrowed is None or not narrowed.services:
-            return {}
-        return keyed([ExportProblem.BridgeSkipsNames(f"{SERVICE}/{key}", BRIDGE.field)])
+        problems = []
+        narrowed, scoped = ctx.get(self._narrow, key), ctx.get(self._scoped, key)
+        if narrowed is not None and narrowed.services:
+            problems.append(ExportProblem.BridgeSkipsNames(f"{SERVICE}/{key}", BRIDGE.field))
+        if scoped is not None and (ports := self._undeclared_ports(ctx, scoped)):
+            problems.append(ExportProblem.BridgePortUndeclared(f"{SERVICE}/{key}", "spec.ports", ports))
+        return keyed(problems)
+
+    def _undeclared_ports(self, ctx: Context, scoped: ScopedService) -> str:
+        """Name the ports on which a sidecar learns the protocol from ALPN. The bridge always offers TCP."""
+        info = scoped.info
+        if scoped.waypoint or not any(kind.has_sidecar for kind in ctx.find(self._kinds, info.key)):
+            return ""
+        return some_of(str(number) for number, protocol in info.protocols if not protocol)
 
     def _obstacle(self, ctx: Context, scoped: ScopedService) -> Problem[()] | None:
         if self._audiences.of(ctx, scoped) is not None:

@@ -39,18 +39,22 @@ class OwnersRules:
     ) -> None:
         self._where = scoped.info.where
         self._identities = identities
+        own = ctx.get(names.protections.table, scoped.info.key)
+        self._is_misjudged = own is not None and bool(own.misjudged)
         self._groups = [group for each in names.protections.at_waypoint(ctx, scoped.info) for group in each]
         self._found: dict[Problem[str, str], dict[str, list[str]]] = defaultdict(dict)
         self.passing: set[str] = set()
         self.harmless: set[str] = set()
         rules = WaypointRules(ctx, names.traffic, scoped)
-        asking = [policy for group in self._groups for policy in group.with_authorizer]
+        asking = [policy for group in self._groups for policy in group.local_only]
         for peer in peers:
             if asking and not names.protections.allows_gaps(ctx, scoped.info):
                 fails = self._may_refuse_waypoint()
                 kind = (
                     WaypointProblem.AuthorizerHidesCallers if fails else WaypointProblem.AuthorizerAskedAgain
                 )
+                if not all(policy.asks_authorizer for policy in asking):
+                    kind = WaypointProblem.PolicyOnlyHere
                 self._note(kind, peer, asking)
                 continue
             self.harmless.add(peer.origin.cluster)
@@ -80,7 +84,9 @@ class OwnersRules:
     def _may_refuse_waypoint(self) -> bool:
         callers = [parse_spiffe_id(identity) for identity in self._identities]
         policies = (policy for group in self._groups for policy in group.policies)
-        return any(policy.may_refuse(caller) for policy in policies for caller in callers)
+        return self._is_misjudged or any(
+            policy.may_refuse(caller) for policy in policies for caller in callers
+        )
 
     def _note(self, kind: Problem[str, str], peer: Import, objects: Iterable[object]) -> None:
         self._found[kind][peer.origin.cluster] = [str(each) for each in objects]

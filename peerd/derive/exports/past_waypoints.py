@@ -21,6 +21,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.waypoint_pairs import PairVerdict
 from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.owners_rules import OwnersRules
@@ -99,13 +100,11 @@ class PastWaypoints:
     def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
         if not offer.waypoint:
             return offer
-        audience = offer.audience or ctx.get(self._exports.audiences.importers, ONLY)
         grants = ctx.same(self._grants) or ()
         told = replace(
             offer.protection,
             spreads=True,
             grants=grants,
-            restricted=audience is not None,
             only_by_grant=ctx.same(self.last_callers) is not None,
             traffic_digests=ctx.same(self._digests) or (),
         )
@@ -133,10 +132,14 @@ class PastWaypoints:
         ]
         waypoints = self._exports.announced_waypoints(ctx, scoped)
         own = ctx.get(self._names.protections.table, key)
+        verdicts = {
+            each.origin.peer: self._names.pairs.as_owner(ctx, scoped, each.origin.peer, each.service)
+            for each in imports
+        }
         alike = {
             each.origin.cluster
             for each in imports
-            if self._names.protections.are_equal(ctx, key, each.service.protection)
+            if verdicts[each.origin.peer].is_equal
             and (not waypoints or not waypoints.isdisjoint(each.service.identities))
         }
         served = [(pod, pod.services[0]) for pod in ctx.find(self._pods, key)]
@@ -169,8 +172,11 @@ class PastWaypoints:
         if audience.own_issuer:
             way.returns[export.resource_name] = True
         ungranted = [imported for imported in imports if imported.origin.cluster not in audience.names]
-        refused = sorted(self._refused(ctx, export, ungranted, key))
-        if others := tuple(sorted({imported.origin.cluster for imported in ungranted} - alike)):
+        refused = sorted(self._refused(ctx, ungranted, verdicts))
+        # The others do not come at all, and have a problem of their own.
+        is_open = bool(export.open_hosts())
+        entering = [to for to in ungranted if is_open and not verdicts[to.origin.peer].has_own_problem]
+        if others := tuple(sorted({imported.origin.cluster for imported in entering} - alike)):
             kind = (
                 AddonProblem.WaypointTakenForCaller
                 if own and own.names_callers
@@ -178,13 +184,15 @@ class PastWaypoints:
             )
             problem = kind(scoped.info.where, ATTACHED_FIELD, some_of(others))
             way.problems.update(keyed([replace(problem, clusters=others)]))
+        closed = set(export.protection.closed).difference(export.protection.open_by_grant)
+        hosts = tuple(host for host in (export.global_host, export.local_host) if host not in closed)
         for port in export.ports:
             name = f"{PAST_WAYPOINT}{export.resource_name}:{port.number}"
             # The Pods are in place before a grant comes, because Envoy gets rules and endpoints apart.
             pods = (pod for pod, to in reached if port.number in (p.service_port for p in to.ports))
             members = places([Member.of(pod, export.ip_family) for pod in pods])
-            way.endpoints[name] = GatewayEndpoints(name, members, hosts=export.open_hosts())
-            for host in export.open_hosts():
+            way.endpoints[name] = GatewayEndpoints(name, members, hosts=hosts)
+            for host in hosts:
                 authority = f"{PAST_WAYPOINT}{host}:{port.number}"
                 way.clusters[authority] = GatewayCluster(
                     authority,
@@ -207,7 +215,7 @@ class PastWaypoints:
                 yield identity, peer.issuer
 
     def _refused(
-        self, ctx: Context, export: FederatedService, imports: list[Import], key: str
+        self, ctx: Context, imports: list[Import], verdicts: dict[str, PairVerdict]
     ) -> Iterator[RefusedWaypoint]:
         """Yield the waypoints that would not call ours if they were up to date.
 
@@ -216,8 +224,7 @@ class PastWaypoints:
         known = self._exports.audiences.among(ctx, {imported.origin.cluster for imported in imports})
         for imported in imports:
             origin, theirs = imported.origin, imported.service
-            is_equal = self._names.protections.are_equal(ctx, key, theirs.protection)
-            hides = export.protection.needs_caller and not is_equal
+            hides = not verdicts[origin.peer].is_safe
             may_circle = (
                 origin.cluster > self._cluster and count_healthy(theirs.capacity) and not origin.stale
             )

@@ -7,15 +7,19 @@ other Pod is read again (decision D3).
 from collections import Counter
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.outside_endpoints import OutsideEndpoints
+from peerd.derive.exports.waypoint_endpoints import WaypointEndpoints
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
+from peerd.derive.names.global_names import Definition
 from peerd.derive.names.narrow_names import Narrowed, is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.targets import WAYPOINT_CLASS
@@ -23,6 +27,7 @@ from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Workload, WorkloadStatus
 from peerd.model.federation import Capacity, FederatedService, NamedPod, count_healthy
 from peerd.model.identity import SpiffeId
+from peerd.model.protection import Protection
 from peerd.model.record import Record
 
 # Service, network, locality, and whether these endpoints accept calls from a gateway themselves.
@@ -81,6 +86,7 @@ class Summaries:
         self.ownership = given.ownership
         self.bridges = bridges.table
         self.outside = OutsideEndpoints(engine, given)
+        self.behind_waypoints = WaypointEndpoints(engine, given)
         self._mesh = given.mesh
         self._waypoints_know_names = given.settings.mode.waypoints_know_names
         self._has_grants = given.settings.mode.has_mirrors
@@ -126,7 +132,6 @@ class Summaries:
         bridge = ctx.same(self.bridges)
         narrowed = ctx.same(self._global_services.narrow.table) or _NOT_NARROWED
         local_host = self._global_services.local_host(definition.name, definition.namespace)
-        protection = self._global_services.closed.protection(ctx, scoped, local_host)
         return FederatedService(
             name=definition.name,
             namespace=definition.namespace,
@@ -151,10 +156,30 @@ class Summaries:
             pods=tuple(self._named_pods(ctx, narrowed)),
             steering=scoped.steering,
             audience=self.audiences.of(ctx, scoped),
-            protection=self.outside.close_unknown(ctx, scoped, protection, local_host),
+            protection=self._protection(ctx, scoped, definition, local_host),
             no_global_names=not scoped.has_global_names,
             names_unasked=scoped.reach.by_rule,
         )
+
+    def _protection(
+        self, ctx: Context, scoped: ScopedService, definition: Definition, local_host: str
+    ) -> Protection:
+        """Return which names and ports are closed, and what peers must know of the service's policies."""
+        names = self._global_services
+        told = names.pairs.add_to(ctx, scoped, names.closed.protection(ctx, scoped, local_host))
+        told = self.outside.close_unknown(ctx, scoped, told, local_host)
+        is_restricted = self.audiences.of(ctx, scoped) or ctx.get(self.audiences.importers, ONLY)
+        if is_restricted and (scoped.waypoint or not told.enforced.allows_gaps):
+            told = replace(told, restricted=True)
+        if not scoped.waypoint:
+            return told
+        hosts = tuple(sorted({definition.host, local_host, *scoped.aliases, *told.closed}))
+        if ctx.get(self.behind_waypoints.closed, str(scoped.info.object)):
+            return replace(told, closed=hosts)
+        if all(port.number in told.closed_ports for port in definition.ports):
+            # Older peers know only of closed hosts.
+            return replace(told, closed=hosts, open_by_grant=tuple(h for h in hosts if h not in told.closed))
+        return told
 
     def _named_pods(self, ctx: Context, narrowed: Narrowed) -> Iterable[NamedPod]:
         """A name is ready only after it has its address: until then, our ztunnels refuse calls to it."""

@@ -214,7 +214,7 @@ class GatewayConfig:
         scoped = ctx.get(self._global_services.scoped, key)
         if scoped is None:
             return None
-        numbers = [port.number for port in service.ports]
+        numbers = [port.number for port in service.open_ports()]
         prefers = () if scoped.info.service.has_waypoint else preference(service.distribution)
         hosts = service.open_hosts(*self._owned_aliases(ctx, service))
         names: dict[int, str] = {}
@@ -236,7 +236,7 @@ class GatewayConfig:
         self, ctx: Context, scoped: ScopedService, service: FederatedService
     ) -> list[tuple[list[int], list[Member]]]:
         """Return the ports that share their Pods, each time with these Pods."""
-        numbers = [port.number for port in service.ports]
+        numbers = [port.number for port in service.open_ports()]
         waypoints = self._waypoints(ctx, scoped)
         if waypoints is None:
             name = f"{service.namespace}/{service.global_host}"

@@ -10,7 +10,7 @@ from operator import eq
 
 import msgspec
 
-from peerd.derive.attachments.protections import Pairing
+from peerd.derive.attachments.waypoint_pairs import Pairing
 from peerd.derive.given import Given
 from peerd.derive.imports.draining import remaining_share
 from peerd.derive.imports.foreign_accounts import ForeignAccounts
@@ -37,6 +37,7 @@ from peerd.model.federation import (
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import ALLOW_STEERING, ALLOW_TAKEOVER, IMPORT_NAMESPACES, SEGMENT_DOMAINS
 from peerd.model.kube.gateway import Gateway
+from peerd.model.mesh import API_SERVER
 from peerd.model.protection import grant_for
 from peerd.model.record import Record, shared
 from peerd.model.routing import Health, Reason
@@ -76,6 +77,7 @@ class Import(Record, frozen=True):
     bridged: Way | None = None  # the calls that take the peer's bridge now
     pairing: Pairing = Pairing()
     is_waypoint: bool = False  # set only in mode addon, for a peer on our network
+    closed_ports: tuple[int, ...] = ()  # to this cluster
 
     def is_closed(self, key: str) -> bool:
         """Return whether the peer has closed the name with the resource name *key*."""
@@ -83,7 +85,8 @@ class Import(Record, frozen=True):
         return bool(closed) and key.partition("/")[2] in closed
 
     def has_ports(self, ports: Iterable[FederatedPort]) -> bool:
-        return {port.number for port in ports} <= {port.number for port in self.service.ports}
+        served = {port.number for port in self.service.ports}.difference(self.closed_ports)
+        return {port.number for port in ports} <= served
 
     def bridge_of_envoys(self, *, behind_our_waypoint: bool) -> Way | None:
         """Return the way over the peer's bridge that its endpoints would give istiod's Envoys.
@@ -100,7 +103,8 @@ class Import(Record, frozen=True):
 
     @property
     def replaces_waypoint(self) -> bool:
-        return bool(self.service.waypoint) and self.pairing.in_place_of_ours
+        is_open = not self.service.protection.closed_ports
+        return bool(self.service.waypoint) and self.pairing.in_place_of_ours and is_open
 
     @property
     def is_direct(self) -> bool:
@@ -164,7 +168,7 @@ class Imports:
         segments: Segments,
         gateways: NetworkGateways,
         admissions: Collection[str, Admission],
-        pairing: Callable[[Context, FederatedService], Pairing],
+        pairing: Callable[[Context, str, FederatedService], Pairing | None],
     ) -> None:
         self._pairing = pairing
         self._settings = given.settings
@@ -250,8 +254,10 @@ class Imports:
             imported = msgspec.structs.replace(imported, origin=origin)
         if service.capacity and all(place.network != source.network for place in service.capacity):
             imported = self._in_other_networks(ctx, imported)
-        if service.waypoint:
-            imported = msgspec.structs.replace(imported, pairing=shared(self._pairing(ctx, service)))
+        if (pairing := self._pairing(ctx, key[0], service)) is not None:
+            imported = msgspec.structs.replace(imported, pairing=shared(pairing))
+        if service.protection.closed_ports:
+            imported = self._with_closed_ports(imported)
         is_near_mirror = source.origin.flat and self._settings.mode.has_mirrors
         if is_near_mirror and any(port.number == HBONE_PORT for port in service.ports):
             imported = msgspec.structs.replace(imported, is_waypoint=True)
@@ -261,6 +267,17 @@ class Imports:
             return imported
         direct = ctx.get(self.endpoints, key)
         return _with_bridge(imported, has_direct_pods=direct is not None and direct.amount > 0)
+
+    def _with_closed_ports(self, imported: Import) -> Import:
+        """Note the ports that we cannot call. If our waypoint may go past the peer's, there are none."""
+        told, settings = imported.service.protection, self._settings
+        if not settings.mode.has_mirrors or not imported.grants_waypoint_of(settings.cluster_id):
+            return msgspec.structs.replace(imported, closed_ports=told.closed_ports)
+        closed = tuple(host for host in told.closed if host not in told.open_by_grant)
+        told = msgspec.structs.replace(told, closed=closed)
+        return msgspec.structs.replace(
+            imported, service=msgspec.structs.replace(imported.service, protection=told)
+        )
 
     def _by_grant(self, imported: Import, network: str) -> Import:
         """Give an import whose waypoint is down one endpoint, if our waypoint may go past that.
@@ -347,6 +364,7 @@ def accept(source: Source, service: FederatedService, system_namespace: str) -> 
     prefix = f"{service.name}.{service.namespace}"
     if (
         service.namespace == system_namespace
+        or service.resource_name == API_SERVER
         or (source.namespaces is not None and service.namespace not in source.namespaces)
         or service.global_host != f"{prefix}.{source.domain}"
         or not service.local_host.startswith(f"{prefix}.svc.")

@@ -261,7 +261,9 @@ class ServiceEntries:
         binding = self._waypoints.for_service(ctx, meta.namespace, meta.labels, private=private)
         waypoint = binding.waypoint
         weight = CANARY_WEIGHT.read(meta)
-        weighted, canary = self._waypoints.weighted(ctx, meta.namespace, meta.labels, weight, waypoint)
+        weighted, canary = self._waypoints.weighted(
+            ctx, meta.namespace, meta.labels, weight, waypoint, private=private
+        )
         ports = [port for port in spec.ports if _usable_port(port)]
         declared = ((port.number, protocols.declared(port.protocol)) for port in ports)
         of_tcp = tuple((number, protocol) for number, protocol in declared if protocol != "UDP")

@@ -212,10 +212,7 @@ class Waypoints:
         if service_labels.get(keys.GATEWAY_MANAGED) in MANAGED_GATEWAYS:
             return _UNBOUND
         binding = _if_serves(self._target(ctx, namespace, service_labels), _SERVICE_TRAFFIC, "services")
-        waypoint = binding.waypoint
-        if private and waypoint is not None and waypoint.namespace != namespace:
-            return Binding(None, f"waypoint {waypoint} would show the service to another namespace")
-        return binding
+        return _if_in(binding, namespace) if private else binding
 
     def for_workload(self, ctx: Context, namespace: str, workload_labels: Mapping[str, str]) -> Binding:
         """If the namespace's waypoint is for services only, report no waypoint and no problem."""
@@ -241,12 +238,14 @@ class Waypoints:
         service_labels: Mapping[str, str],
         weight: str,
         primary: Waypoint | None,
+        *,
+        private: bool = False,
     ) -> tuple[tuple[WeightedWaypoint, ...], Binding]:
         """Split traffic between *primary* (100 - weight) and its canary (weight).
 
         The namespace's canary and weight are used only if the primary waypoint also comes from the
         namespace's label. If the canary cannot be used, the primary gets all traffic, and the returned
-        binding says why.
+        binding says why. *private* is as in `for_service`.
         """
         if primary is None:
             return (), _UNBOUND
@@ -261,6 +260,7 @@ class Waypoints:
             return (), _UNBOUND
         name = _waypoint_name(canary_labels, keys.CANARY, keys.CANARY_NAMESPACE, namespace) or ""
         canary, share = self._canary(ctx, namespace, name, primary), _weight(weight)
+        canary = _if_in(canary, namespace) if private else canary
         if share is None:
             field = CANARY_WEIGHT.field
             return (), Binding(None, f"{weight!r} is not a whole number from 0 to 100", field)
@@ -276,6 +276,14 @@ class Waypoints:
         if name == str(primary):
             return Binding(None, f"waypoint {name} is both canary and primary")
         return _if_serves(self._resolve(ctx, name, namespace), _SERVICE_TRAFFIC, "services")
+
+
+def _if_in(binding: Binding, namespace: str) -> Binding:
+    """Refuse a waypoint outside *namespace*, for a service that other namespaces must not see."""
+    waypoint = binding.waypoint
+    if waypoint is not None and waypoint.namespace != namespace:
+        return Binding(None, f"waypoint {waypoint} would show the service to another namespace")
+    return binding
 
 
 def _if_serves(binding: Binding, traffic: set[str], clients: str) -> Binding:

@@ -18,17 +18,26 @@ from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.alias_templates import TemplateValues, make_aliases
 from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition, is_distribution
-from peerd.derive.names.scope import Reach, read_reach
+from peerd.derive.names.scope import LOCAL_ONLY, Reach, read_reach
 from peerd.derive.names.segments import Segments
 from peerd.derive.names.sharing_advice import how_to_share, idle_namespace_labels, idle_service_labels
 from peerd.derive.problems import keyed, name_of
 from peerd.model.address import NamespacedHostname, ip_text
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedPort, FederationScope
-from peerd.model.keys import CLUSTER_NAMES, DISTRIBUTION, DISTRIBUTIONS, EXPORT_TO, SCOPE, TAKEOVER
+from peerd.model.keys import (
+    CLUSTER_NAMES,
+    DISTRIBUTION,
+    DISTRIBUTIONS,
+    EXPORT_TO,
+    ISTIO_GLOBAL,
+    SCOPE,
+    TAKEOVER,
+)
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import ObjectMeta
+from peerd.model.mesh import API_SERVER
 from peerd.model.problems.exports import ExportProblem
 from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
@@ -114,6 +123,10 @@ class ScopedServices:
         rules = self._mesh.of(ctx).config.service_scope_configs
         exported = ctx.same(self._exports) is not None
         reach = read_reach(meta, namespace, rules, has_export=exported)
+        if str(info.object) == API_SERVER:
+            is_asked = reach.scope and (exported or SCOPE.text(meta) or ISTIO_GLOBAL in meta.labels)
+            refusal = NameProblem.ApiServerNotShared(where, "metadata.labels")
+            return ScopedService(info, LOCAL_ONLY, None, diagnostics=(refusal,)) if is_asked else None
         requests_takeover = reach.takeover and read_reach(meta, None, rules).takeover
         diagnostics = list(idle_service_labels(where, meta, namespace, rules, reach))
         if reach.takeover and service.spec.cluster_ip == "None" and not self._settings.mode.has_mirrors:

@@ -5,6 +5,8 @@ same attribute and values.
 """
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from ipaddress import ip_network
 
 import msgspec
 
@@ -60,6 +62,14 @@ class Condition(Record, frozen=True):
         """Return whether any value matches *text*."""
         text = _in_one_case(self.attribute, text)
         return any(self._matches(value, text) for value in self.values)
+
+    def overlaps(self, block: str) -> bool:
+        """Return whether any value has an address of the CIDR *block*."""
+        for value in self.values:
+            with suppress(ValueError):
+                if ip_network(value, strict=False).overlaps(ip_network(block, strict=False)):
+                    return True
+        return False
 
     def _matches(self, pattern: str, text: str) -> bool:
         start, star, end = pattern.partition("*")

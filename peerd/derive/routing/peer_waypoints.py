@@ -13,6 +13,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
@@ -35,7 +36,11 @@ class PeerWaypoints:
         self._steering = steering
         bindings = engine.derive_many("services of shared waypoints", self._hostnames, self._bindings)
         self._guarded = engine.index("services that a waypoint guards", bindings, lambda key, _info: key[:1])
+        restricted = engine.filter(
+            "restricted imports", (names.imports,), lambda to: to.service.protection.restricted
+        )
         self.diagnostics = (
+            engine.derive_many("waypoints that would relay", restricted, self._check_relays),
             engine.derive_many("waypoints without a stand-in", self._guarded, self._check_stand_ins),
             engine.derive_many("waypoints that do not spread", names.scoped, self._check_spreading),
             engine.derive_many("sessions that are not sticky", names.scoped, self._check_sessions),
@@ -43,12 +48,17 @@ class PeerWaypoints:
 
     def must_wait(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
         """Return whether the import may get calls only while our service *info* has no ready Pod."""
-        return self._waits_for_grant(ctx, info, imported) or self._loses_sessions(ctx, info, imported)
+        return (
+            self._waits_for_grant(ctx, info, imported)
+            or self._loses_sessions(ctx, info, imported)
+            or self._would_relay(ctx, info, imported)
+            or bool(imported.closed_ports)
+        )
 
     def loses_policy(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether calls to the import would skip a policy. Here, *key* may be any of its names."""
         return self._has_outdated_grant(ctx, imported) or bool(
-            self._unguarded_by(ctx, imported.origin.peer, key)
+            self._unguarded_by(ctx, imported.origin.peer, key) or self._relaying_parents(ctx, imported)
         )
 
     def services_of_waypoints(self, ctx: Context, info: ServiceInfo) -> list[str]:
@@ -59,6 +69,39 @@ class PeerWaypoints:
         if not info.service.has_waypoint or not imported.service.waypoint:
             return False
         return not self._may_pass(ctx, info, imported) or self._is_skipped_by_ingress(ctx, info)
+
+    def _would_relay(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
+        """Return whether the waypoint of *info* could send a third cluster's requests past `export-to`."""
+        if not imported.service.protection.restricted or not info.service.has_waypoint:
+            return False
+        export = ctx.get(self._exports.table, str(info.object))
+        if export is None:
+            return False
+        audience = export.audience or ctx.get(self._exports.audiences.importers, ONLY)
+        return audience is None or not set(audience.names) <= {imported.origin.cluster}
+
+    def _relaying_parents(self, ctx: Context, imported: Import) -> list[ServiceInfo]:
+        """Return our services whose routes would do that. Peers call them only while a Pod is ready."""
+        service = imported.service
+        if not service.protection.restricted or service.protection.enforced.allows_gaps:
+            return []
+        parents = (
+            each.info for each in self._names.pairs.parents(ctx, (service.local_host, *service.aliases))
+        )
+        return [
+            info
+            for info in parents
+            if self._would_relay(ctx, info, imported) and self._exports.count_endpoints(ctx, info.key)
+        ]
+
+    def _check_relays(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Diagnostic]:
+        relays, scoped = self._relaying_parents(ctx, imported), ctx.get(self._names.scoped, key[1])
+        if scoped and not imported.service.waypoint and self._would_relay(ctx, scoped.info, imported):
+            relays.append(scoped.info)
+        about = ATTACHED_FIELD, key[1], imported.origin.cluster
+        return keyed(
+            (WaypointProblem.WaypointWouldRelay(info.where, *about) for info in relays), " ".join(key)
+        )
 
     def _loses_sessions(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
         """Return whether our Envoys hash over the peer's gateway, and nobody hashes over its Pods."""
@@ -80,7 +123,7 @@ class PeerWaypoints:
             and not told.restricted
             and bool(needed)
             and needed.issubset(told.grants)
-            and self._names.protections.are_equal(ctx, info.key, told)
+            and imported.pairing.is_equal
             and (ours := self._rules(ctx, info)) is not None
             and ours.include(told.traffic_digests)
         )
@@ -89,11 +132,7 @@ class PeerWaypoints:
         """Return whether the peer still lets our waypoint pass, although that has other policies now."""
         told = imported.service.protection
         scoped = ctx.get(self._names.scoped, imported.service.resource_name) if told.grants else None
-        if (
-            scoped is None
-            or not told.waypoint_digest
-            or self._names.protections.are_equal(ctx, scoped.info.key, told)
-        ):
+        if scoped is None or not told.waypoint_digest or imported.pairing.is_equal:
             return False
         return not self._grants(ctx, scoped.info).isdisjoint(told.grants)
 
@@ -117,6 +156,8 @@ class PeerWaypoints:
         key = peer, str(info.object)
         shared, imported = ctx.get(self._names.taken_over, key), ctx.get(self._names.imports, key)
         if shared is None or shared.key != info.key or imported is None:
+            return False
+        if imported.service.protection.closed_ports:
             return False
         own = ctx.get(self._names.protections.table, info.key)
         return own is None or not own.digest or own.allows_gaps or imported.replaces_waypoint

@@ -1,13 +1,27 @@
 """Reports the peers that get no calls, or not all, because a policy of theirs or of ours would be lost."""
 
-from peerd.derive.attachments.protections import ATTACHED_FIELD, Pairing
+from collections import defaultdict
+from collections.abc import Iterator
+
+from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.waypoints import WaypointProblem
+from peerd.model.protection import RequestPart
 from peerd.model.routing import Reason
+
+_CHANGES = {
+    RequestPart.CALLER: "hides the caller",
+    RequestPart.TOKEN: "removes the JWT (forwardOriginalToken keeps it)",
+    RequestPart.HOST: "rewrites the host",
+    RequestPart.PATH: "rewrites the path",
+    RequestPart.HEADERS | RequestPart.PROXY_HEADERS: "changes headers",
+    RequestPart.DOTS | RequestPart.SLASHES | RequestPart.ESCAPES: "has another pathNormalization",
+}
 
 
 class PolicyConflicts:
@@ -15,7 +29,9 @@ class PolicyConflicts:
 
     def __init__(self, engine: Engine, names: GlobalServices) -> None:
         self._names = names
-        by_service = engine.index("imports with conflicting policies", names.guarded_imports, _service_of)
+        by_service = engine.index(
+            "guarded imports by service", names.guarded_imports, lambda key, _to: key[1:]
+        )
         self.diagnostics = engine.derive_many("conflicts of policies", by_service, self._check)
 
     def _check(self, ctx: Context, service: str, imports: tuple[Import, ...]) -> dict[str, Diagnostic]:
@@ -24,7 +40,9 @@ class PolicyConflicts:
         serving = [each for each in imports if each.service.capacity or each.service.sidecars]
         concerned = {
             WaypointProblem.PeerMissesCallers: [e for e in serving if e.refusal is Reason.WHOLE_PRINCIPAL],
-            WaypointProblem.WaypointHidesCallers: [e for e in serving if not e.pairing.behind_ours],
+            WaypointProblem.WaypointHidesCallers: [
+                e for e in serving if e.pairing.hidden == RequestPart.CALLER
+            ],
             WaypointProblem.WaypointNotReplaced: [e for e in serving if not e.pairing.in_place_of_ours],
         }
         problems = (
@@ -32,8 +50,41 @@ class PolicyConflicts:
             for problem, peers in concerned.items()
             if peers and (own is not None or problem is WaypointProblem.PeerMissesCallers)
         )
-        return keyed(problems, service)
+        found = (*self._as_caller(service, where, serving), *self._as_owner(ctx, own, imports))
+        return keyed((*problems, *found), service)
+
+    def _as_caller(self, service: str, where: str, imports: list[Import]) -> Iterator[Diagnostic]:
+        if skipping := [each for each in imports if each.pairing.skipped]:
+            parents = some_of({name for each in skipping for name in each.pairing.skipped})
+            clusters = some_of(each.origin.cluster for each in skipping)
+            yield WaypointProblem.RouteSkipsPeerPolicy(where, ATTACHED_FIELD, service, clusters, parents)
+        if hidden := {
+            to.origin.cluster: to.pairing.hidden for to in imports if to.pairing.hidden > RequestPart.CALLER
+        }:
+            yield WaypointProblem.WaypointChangesRequests(where, ATTACHED_FIELD, service, *_describe(hidden))
+
+    def _as_owner(
+        self, ctx: Context, own: ScopedService | None, imports: tuple[Import, ...]
+    ) -> Iterator[Diagnostic]:
+        """Yield why peers' waypoints may not call us. A route parent gets the problem of its backend too."""
+        if own is None or own.definition is None:
+            return
+        pairs, hidden = self._names.pairs, {}
+        skipping: dict[str, set[str]] = defaultdict(set)
+        for each in imports:
+            verdict = pairs.as_owner(ctx, own, each.origin.peer, each.service)
+            for parent in pairs.find(ctx, verdict.skipped):
+                skipping[parent.where].add(each.origin.cluster)
+            if verdict.hidden and verdict.has_own_problem:
+                hidden[each.origin.cluster] = verdict.hidden
+        for place, clusters in skipping.items():
+            about = ATTACHED_FIELD, some_of(clusters), str(own.info.object), place.partition("/")[2]
+            yield from (WaypointProblem.PeerRouteSkipsPolicy(at, *about) for at in (place, own.info.where))
+        if hidden:
+            yield WaypointProblem.PeerChangesRequests(own.info.where, ATTACHED_FIELD, *_describe(hidden))
 
 
-def _service_of(key: tuple[str, str], imported: Import) -> tuple[str, ...]:
-    return key[1:] if imported.pairing != Pairing() or imported.refusal is Reason.WHOLE_PRINCIPAL else ()
+def _describe(hidden: dict[str, int]) -> tuple[str, str]:
+    """Return the clusters, and what a waypoint does to their requests."""
+    changes = (text for parts, text in _CHANGES.items() if any(parts & each for each in hidden.values()))
+    return some_of(hidden), " and ".join(changes)

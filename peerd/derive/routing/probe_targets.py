@@ -72,7 +72,7 @@ class ProbeTargets:
         is_shared = ctx.same(self._taken_over) is not None or ctx.get(self._shared, imported.key) is not None
         if imported.is_direct:
             return shared(ProbedService(is_shared))
-        ports = tuple(port.number for port in service.ports if port.protocol == "TCP")
+        ports = tuple(port.number for port in service.open_ports() if port.protocol == "TCP")
         hosts = service.open_hosts()
         if (
             not ports

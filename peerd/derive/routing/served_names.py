@@ -88,6 +88,15 @@ class ServedNames:
             sorted({(host, who.cluster, who.identity) for way in ways if way for who in way.refused})
         )
 
+    def closed_ports(self, service: str) -> tuple[int, ...]:
+        """Return the ports of an export on which our gateway leads nobody into its waypoint."""
+        export = self._exports.get(service)
+        if export is None or not export.waypoint:
+            return ()
+        return (
+            export.protection.closed_ports if export.open_hosts() else tuple(p.number for p in export.ports)
+        )
+
     def hop_obstacle(self, key: str) -> str:
         delivery = self._deliveries.get(key)
         return "" if delivery is None else delivery.why_past_hop

@@ -88,11 +88,15 @@ class Ownership:
         takes_calls = workload.sidecar or any(takes_names(workload, entry) for entry in workload.services)
         if not takes_calls or workload.network != self._mesh.of(ctx).network:
             return workload  # other clusters do not get it anyway
-        for address in workload.addresses:
-            place = NetworkAddress(workload.network, address)
-            if why := self._withheld(ctx, workload.namespace, place, any_port=workload.sidecar):
-                return replace(workload, withheld=why)
-        return workload
+        why = self.why_withheld(ctx, workload)
+        return replace(workload, withheld=why) if why else workload
+
+    def why_withheld(self, ctx: Context, workload: Workload) -> Withheld | None:
+        """Return why other clusters may not reach an address that a user wrote, or None if they may."""
+        # An Envoy dials an address directly if its network has no gateway, so the network does not count.
+        places = (NetworkAddress(self._mesh.of(ctx).network, address) for address in workload.addresses)
+        reasons = (self._withheld(ctx, workload.namespace, to, any_port=workload.sidecar) for to in places)
+        return next(filter(None, reasons), None)
 
     def _withheld(
         self, ctx: Context, namespace: str, place: NetworkAddress, *, any_port: bool = False

@@ -126,7 +126,8 @@ class AddonProblem(Area):
     )
     WaypointsInSeries = Warn[str](
         "requests from {clusters} pass a waypoint there and ours, so routes run twice",
-        "check that both waypoints have the same name and policies, that all Pods are in ambient, and that"
+        "check that both waypoints have the same name, policies, port protocols and mesh settings, that the"
+        " same routes lead to the Service, that all Pods are in ambient, and that"
         " the links are pinned, as `peerd join` does",
     )
     WaypointTakenForCaller = Error[str](

@@ -216,6 +216,16 @@ class CheckProblem(Area):
         "if only this cluster is meant, write principals such as {own_domain}/ns/NAMESPACE/*",
         means="a rule names no trust domain, so it also matches callers of other trust domains",
     )
+    UpgradeCloses = Warn[str, str, str](
+        "the upgrade stops calls to {service}: {problem}",
+        "{fix}",
+        means="a cluster runs an older peerd, and this release would stop calls that skip a policy today",
+        remedy="before you upgrade, make the change that the warning names",
+    )
+    UpgradeNotPreviewed = Warn[str](
+        "the upgrade may close Services that are not listed: {cause}",
+        "name the contexts of all linked clusters, with the right to list their objects",
+    )
     PoliciesDiffer = Warn[str, str, str, str](
         "{service} has {differences}",
         "make them equal, or annotate the Service with {annotation}. To see the difference: {commands}",

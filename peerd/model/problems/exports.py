@@ -196,6 +196,11 @@ class ExportProblem(Area):
         "the bridge is closed: istiod configures an east-west gateway",
         "use only gateways of class istio-eastwest",
     )
+    BridgePortUndeclared = Warn[str](
+        "sidecars take bridged calls to port {ports} for TCP, because it declares no protocol. Rules on"
+        " paths, methods and tokens then refuse all these calls, and HTTP filters are skipped",
+        "set appProtocol on that port, for example to http or tcp",
+    )
     BridgeSkipsNames = Warn[()](
         "the names of one cluster or Pod have no bridge, so sidecars and ambient Pods do not call each other"
         " by them",

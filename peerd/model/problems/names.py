@@ -85,6 +85,10 @@ class NameProblem(Area):
         "{kind} of the system namespace are not shared with other clusters",
         "move it to another namespace, or remove the label",
     )
+    ApiServerNotShared = Error[()](
+        "the API server is never shared with other clusters",
+        "remove any label or ServiceExport that shares this Service alone",
+    )
     OnlyTcpCrosses = Warn[str](
         "{ports} can be called only in this cluster: only TCP crosses clusters",
         "offer it over TCP too, if other clusters need it",

@@ -4,9 +4,14 @@ from peerd.model.problems.base import Area, Error, Warn
 
 _ADMIT = (
     "let each rule that names callers admit the waypoint's account, set forwardOriginalToken in each"
-    " RequestAuthentication, and use no rule for IP addresses"
+    " RequestAuthentication, declare each port's protocol, and use no rule for ports or IP addresses"
 )
 _RESTORE = "; or accept the gap with the annotation peering.peerd.io/policy-gaps=allow"
+_DECLARE = "set appProtocol on that port in each cluster, for example to http or tcp"
+_UNCHANGED = (
+    "end that change, or remove the calling waypoint; or, without an external authorizer, give both waypoints"
+    " the same policies, port protocols and mesh settings" + _RESTORE
+)
 
 
 class ClosedProblem(Area):
@@ -47,6 +52,49 @@ class ClosedProblem(Area):
         " admits callers that it should refuse",
         "in its {path}, {change}" + _RESTORE,
     )
+    RuleMissesPeers = Error[str, str, str](
+        "its waypoint is closed to other clusters, because {policy} cannot check {path} on a call through the"
+        " east-west gateway",
+        "{edit}" + _RESTORE,
+        remedy="write the rule without ports and IP addresses, or give the calling clusters the same waypoint"
+        " and policies" + _RESTORE,
+    )
+    PortClosedToPeers = Warn[str, str, str, str](
+        "its waypoint is closed to other clusters on port {ports}, because {policy} cannot check {path} on a"
+        " call through the east-west gateway",
+        "{edit}" + _RESTORE,
+        remedy="give these ports a Service of their own, whose rules name no port" + _RESTORE,
+    )
+    PortNeedsProtocol = Error[str, str](
+        "its waypoint is closed to other clusters on port {ports}, which declares no protocol: it would take"
+        " their calls for TCP, and skip {policies}",
+        _DECLARE + _RESTORE,
+    )
+    PolicyFieldUnproven = Error[str, str](
+        "it is closed to other clusters, because {policy} has {name}, which may mean something else for their"
+        " calls",
+        "write the policy without it, or upgrade peerd" + _RESTORE,
+    )
+    WaypointAddressNotAllowed = Error[str, str](
+        "it is closed to other clusters, because its waypoint would lead them to the address of {owners},"
+        " which that namespace may not share",
+        "correct the address, or let an operator add {entry} to peerd's --endpoint-ranges",
+    )
+    RouteToApiServer = Error[()](
+        "it is closed to other clusters, because one of its routes leads to the API server",
+        "remove the backend kubernetes.default from that route",
+    )
+
+
+CLOSED_TO_PEERS = (
+    ClosedProblem.RuleMissesPeers,
+    ClosedProblem.PortClosedToPeers,
+    ClosedProblem.PortNeedsProtocol,
+    ClosedProblem.PolicyFieldUnproven,
+    ClosedProblem.WaypointAddressNotAllowed,
+    ClosedProblem.RouteToApiServer,
+)
+"""These stop no local caller."""
 
 
 class WaypointProblem(Area):
@@ -82,6 +130,48 @@ class WaypointProblem(Area):
         " would see only our waypoint",
         "give both waypoints the same policies, or remove ours" + _RESTORE + " there",
     )
+    RuleRefusesPeers = Warn[str, str, str](
+        "{policy} may refuse requests of other clusters that it admits here, because it cannot check {path}"
+        " on a call through the east-west gateway",
+        "{edit}",
+        remedy="write the rule without ports and IP addresses",
+    )
+    PortReadAsTcp = Warn[str, str](
+        "port {ports} declares no protocol, so the waypoint takes the calls of other clusters for TCP, and"
+        " {policies} may refuse them all",
+        _DECLARE,
+    )
+    RouteSkipsPeerPolicy = Warn[str, str, str](
+        "our waypoints and ingress gateways do not call {service} in {clusters}: our routes lead there from"
+        " {parents}, past the policies that it has there",
+        "apply the same policies here, with the same port protocols and mesh settings; or, there, give the"
+        " backend the same waypoint and policies" + _RESTORE + " there",
+    )
+    PeerRouteSkipsPolicy = Warn[str, str, str](
+        "the waypoint of {clusters} may not call {backend} here: its routes lead there from {parent}, past"
+        " our policies for that Service",
+        "apply the same policies there, with the same port protocols and mesh settings; or, here, give the"
+        " backend the same waypoint and policies, which an external authorizer always needs" + _RESTORE,
+    )
+    WaypointChangesRequests = Warn[str, str, str](
+        "our waypoint does not call {service} in {clusters}: it {changes} before the policies there can read"
+        " the request",
+        _UNCHANGED + " there",
+    )
+    PeerChangesRequests = Warn[str, str](
+        "the waypoint of {clusters} may not call it: that waypoint {changes} before our policies can read the"
+        " request",
+        _UNCHANGED,
+    )
+    PolicyOnlyHere = Warn[str, str](
+        "the waypoint of {clusters} may not go past ours, because {policies} may give another answer there",
+        "use no destination.ip, and let peerd read all policies" + _RESTORE,
+    )
+    WaypointWouldRelay = Warn[str, str](
+        "while a Pod is ready here, no call goes to {service} in {cluster}: that cluster sets export-to or"
+        " importers, and our waypoint would pass on the requests of any other",
+        "set peering.peerd.io/export-to on this Service to that cluster alone" + _RESTORE + " there",
+    )
     WaypointNotReplaced = Warn[str, str](
         "the waypoint of {service} in {clusters} cannot replace ours, because it may lack our policies."
         " So calls there pass the routes of both, and fail while ours is down",
@@ -110,12 +200,12 @@ class WaypointProblem(Area):
     )
     AuthorizerAskedAgain = Warn[str, str](
         "requests from {clusters} pass a waypoint there and ours, because {policies} must ask our own"
-        " authorizer. They come only while that cluster has no ready Pod",
+        " authorizer or JWKS server. They come only while that cluster has no ready Pod",
         "let the authorizer admit that waypoint as the caller" + _RESTORE,
     )
     AuthorizerHidesCallers = Error[str, str](
         "our policies may refuse requests from {clusters}: they come from a waypoint there, and must pass"
-        " ours too, because {policies} must ask our own authorizer",
+        " ours too, because {policies} must ask our own authorizer or JWKS server",
         "in both clusters, " + _ADMIT + _RESTORE,
     )
     SessionsNotSticky = Warn[str, str](

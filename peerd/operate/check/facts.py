@@ -215,12 +215,14 @@ class ClusterFacts(Record, frozen=True):
 class Mesh(Record, frozen=True):
     """All clusters that are checked together. `precheck` means that they are not linked yet.
 
-    `joining` is what `peerd join` would say, if that was asked.
+    `joining` is what `peerd join` would say, if that was asked. `closures` has the warnings of
+    `upgrade_closures`, each with its context.
     """
 
     clusters: tuple[ClusterFacts, ...]
     precheck: bool = False
     joining: tuple[Finding, ...] = ()
+    closures: tuple[tuple[str, Diagnostic], ...] = ()
 
     @property
     def contexts(self) -> list[str]:

@@ -25,14 +25,15 @@ from peerd.operate.pages import DIAGNOSTICS
 from peerd.sources.validation import without_nulls
 
 
-def policy(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
-    """Name the rules that listed trust domains widen. All other problems of policies, peerd reports."""
+def policy(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
+    """Name the rules that listed trust domains widen, and what an upgrade closes. peerd reports the rest."""
     here.page(DIAGNOSTICS)
     own = here.basics.trust_domain
     listed = {domain.name for domain in here.listed} - {own}
     trees = here.items("policies") if listed else ()
     written = (msgspec.convert(without_nulls(tree), AuthorizationPolicy) for tree in trees)
     findings = [finding for each in written for finding in _changed(each, own, listed)]
+    findings += (found(problem) for context, problem in mesh.closures if context == here.context)
     yield line_of(findings, "peerd reports no problem with a policy")
 
 

@@ -28,6 +28,7 @@ from peerd.operate.join.replacement import global_services
 from peerd.operate.join.site import NO_EFFECT, CardPeer, Other, Plan, Site
 from peerd.operate.links import problem_of
 from peerd.operate.plan.steps import Later, Write
+from peerd.operate.upgrade_closures import upgrade_closures
 
 _FEW_ROOTS = 3
 
@@ -69,6 +70,9 @@ async def _plan_peerds(plan: Plan, sites: Sequence[Site]) -> None:
     choosing.choose(plan, installed)
     releases.choose_images(installed)
     planned = {site: await releases.plan_install(plan, site, live) for site, live in installed.items()}
+    if any(site.peerd and not site.has_foreign_peerd and not site.journal.installed for site in sites):
+        closures = await upgrade_closures([site.cluster for site in sites if site.peerd])
+        plan.notes += (f"{context}: {each.message}; {each.fix}" for context, each in closures)
     for site, after in planned.items():
         await reach.check(plan, site, after)
         if after:

@@ -9,6 +9,7 @@ from google.protobuf.message import DecodeError as ProtobufDecodeError
 from peerd.api.peering.v1 import peering_pb2 as pb
 from peerd.limits import (
     PEER_METADATA_CHARACTERS,
+    ROUTE_PARENTS,
     TOLD_ROOTS,
     TRUSTED_DOMAINS,
     VIEW_CHARACTERS,
@@ -31,7 +32,7 @@ from peerd.model.federation import (
     SharedView,
     Trust,
 )
-from peerd.model.protection import UNPROTECTED, Protection
+from peerd.model.protection import UNPROTECTED, Enforcement, Protection
 from peerd.model.record import shared
 from peerd.model.resource import FEDERATED_SERVICE, MEMBER, PEER_INFO, SEGMENT, VIEW, DecodeError, Resource
 from peerd.model.steering import parse_steering
@@ -92,9 +93,7 @@ def service_payload(service: FederatedService) -> bytes:
                 pb.NamedPod(hostname=p.hostname, ready=p.ready, workloads=p.workloads) for p in service.pods
             ],
             policies=None if service.policies is None else encode_digests(service.policies),
-            protection=None
-            if service.protection == UNPROTECTED
-            else msgspec.structs.asdict(service.protection),
+            protection=None if service.protection == UNPROTECTED else msgspec.to_builtins(service.protection),
         ),
         capacity=[_encode_capacity(c, service.offered) for c in service.capacity if c.healthy],
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
@@ -149,6 +148,8 @@ def decode_federated_service(payload: bytes) -> FederatedService:
 
 
 def _decode_protection(told: pb.Protection) -> Protection:
+    if len(told.route_parents) > ROUTE_PARENTS.value + 1:  # the last one stands for all others
+        raise DecodeError(f"summary.protection has more than {ROUTE_PARENTS.value + 1} route_parents")
     return Protection(
         closed=tuple(told.closed),
         waypoint_digest=told.waypoint_digest,
@@ -160,6 +161,25 @@ def _decode_protection(told: pb.Protection) -> Protection:
         restricted=told.restricted,
         only_by_grant=told.only_by_grant,
         traffic_digests=tuple(told.traffic_digests),
+        enforcement=_decode_enforcement(told.enforcement) if told.HasField("enforcement") else None,
+        route_parents=tuple(map(_decode_enforcement, told.route_parents)),
+        open_by_grant=tuple(told.open_by_grant),
+    )
+
+
+def _decode_enforcement(told: pb.Enforcement) -> Enforcement:
+    return Enforcement(
+        service=told.service,
+        policies=told.policies,
+        settings=told.settings,
+        http_ports=tuple(told.http_ports),
+        tcp_ports=tuple(told.tcp_ports),
+        closed_ports=tuple(told.closed_ports),
+        local_only=told.local_only,
+        allows_gaps=told.allows_gaps,
+        changes=told.changes,
+        reads=told.reads,
+        reads_locally=told.reads_locally,
     )
 
 

@@ -85,7 +85,7 @@ _FORMS: dict[type[Record], dict[str, Form | None]] = {
     Capacity: {"network": _NETWORK, "locality": None},
     Locality: dict.fromkeys(("region", "zone", "subzone"), _PLACE),
     NamedPod: {"hostname": _LABEL, "workloads": _TEXT},
-    Protection: {"closed": _LONG},
+    Protection: {"closed": _LONG, "open_by_grant": _LONG},
     Workload: {
         "uid": _LONG,
         "name": forms.OBJECT,

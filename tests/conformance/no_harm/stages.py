@@ -25,7 +25,7 @@ KINDS = {
 }
 """The CRDs that the API server needs besides the usual ones."""
 
-_FLAGS = {
+QUIET_FLAGS = {
     "AMBIENT_ENABLE_STATUS": "false",
     "ENABLE_LEADER_ELECTION": "false",  # the second istiod would wait for the first one's Lease
     "PILOT_ENABLE_ALPHA_GATEWAY_API": "true",
@@ -87,12 +87,12 @@ def served(api, root, meshes, *, has_network=True):
     )
     api.admin.create(SIDECAR_SCOPE)
     with _Istiod(
-        api, root, network=EAST.network if has_network else "", flags=_FLAGS | _NOT_JOINED
+        api, root, network=EAST.network if has_network else "", flags=QUIET_FLAGS | _NOT_JOINED
     ) as istiod:
         istiod.settle()  # a busy istiod once gave no listener to a Gateway that it read during its start
         stored.show(first.objects)
         yield first, istiod.everything(api, meshes)
-    with ServedMirrors({}) as mirrors, _Istiod(api, root, flags=_FLAGS) as istiod:
+    with ServedMirrors({}) as mirrors, _Istiod(api, root, flags=QUIET_FLAGS) as istiod:
         for stage in later:
             mirrors.show(stage.mirrored)
             ids = {peer.name: peer.name for peer in PEERS} | {IDENTITY_MIRROR: IDENTITIES}

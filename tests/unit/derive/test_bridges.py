@@ -9,7 +9,7 @@ from peerd import limits
 from peerd.model.changes import TrustChange
 from peerd.model.config import ServeConfig
 from peerd.model.federation import Trust
-from peerd.model.keys import EXPORT_TO, IMPORTERS
+from peerd.model.keys import BRIDGE, EXPORT_TO, IMPORTERS
 from peerd.model.mode import RunMode
 from tests.support.builders import kube_objects
 from tests.support.builders.policies import allow, deny, make, rule
@@ -60,6 +60,18 @@ def test_istiod_gets_the_bridge_to_sidecars_for_waypoints_and_its_own_ztunnels(m
     ours = (*WAYPOINT, service("old", GLOBAL | USES_WAYPOINT)) if mode is RunMode.SPLIT else ()
     importer = east(west(SIDECAR), *ours, mode=mode)
     assert [(mode, spec["network"]) for mode, spec in endpoints(importer)] == [("disabled", "west-net")]
+
+
+@pytest.mark.provokes("BridgePortUndeclared")
+def test_a_bridge_to_sidecars_asks_for_the_protocol_of_each_port():
+    ports = [{"port": 80, "targetPort": 8080, "appProtocol": "http"}]
+    declared = service("old", GLOBAL, ports=ports, annotations={BRIDGE.name: "web/front"})
+    clusters = west(SIDECAR), west(SIDECAR, declared), west(AMBIENT)
+    assert ["BridgePortUndeclared" in each.codes("Service/shop/old") for each in clusters] == [
+        True,
+        False,
+        False,
+    ]
 
 
 def test_sidecars_reach_ambient_pods_over_the_bridge_on_both_ports():

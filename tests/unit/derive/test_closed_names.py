@@ -144,7 +144,8 @@ def test_what_only_looks_like_the_fix_opens_nothing(objects):
 def test_a_rule_that_refuses_only_the_ordinary_name_closes_the_global_one(tree, missing):
     east, west = clusters(tree)
     assert ways(east, west) == {False}
-    assert problems(west) == [Reported("RuleMissesName", missing)]
+    to_peers = [Reported("RuleMissesPeers")] if "destination.ip" in str(tree) else []
+    assert problems(west) == [Reported("RuleMissesName", missing), *to_peers]
 
 
 @pytest.mark.provokes("AllowMissesName")
@@ -208,7 +209,10 @@ def test_a_global_service_entry_keeps_its_waypoint_and_its_policies():
 @pytest.mark.provokes("PolicyKindForbidden", "WaypointPolicyUnreadable")
 def test_what_cannot_be_read_closes():
     _, west = clusters(attached("AuthorizationPolicy", targetRefs=[TO_WAYPOINT], doubtful=True))
-    assert (west.generated[ENTRY].ports, codes(west)) == ((), ["WaypointPolicyUnreadable"])
+    assert (west.generated[ENTRY].ports, codes(west)) == (
+        (),
+        ["PolicyFieldUnproven", "WaypointPolicyUnreadable"],
+    )
     west.apply(
         [gone("AuthorizationPolicy", "shop", "rule"), ObjectChange("HTTPRoute", ALL_UNREADABLE, Attached())]
     )

@@ -3,6 +3,7 @@
 import pytest
 
 from peerd.limits import ENTRY_PORTS
+from peerd.model import keys
 from peerd.model.address import HealthPolicy, Mode, NetworkAddress, Visibility, Workload
 from peerd.model.changes import AllocationChange
 from peerd.model.federation import Allocation
@@ -136,6 +137,11 @@ def test_an_entry_that_others_cannot_see_has_no_waypoint_in_another_namespace(tr
     seen = derive(VISIBLE % trusted + entry("resolution: STATIC", label) + gateway)
     assert (service(seen, KEY).waypoint is not None) is bound
     assert (Reported("WaypointBypassed", "another namespace") in diagnostics(seen)) is not bound
+    main = gateway.replace(f"{home}, name: wp", "shop, name: main").replace("10.0.1.1", "10.0.1.2")
+    label = f"istio.io/use-waypoint: main, {keys.CANARY}: wp, {keys.CANARY_NAMESPACE}: {home}"
+    seen = derive(VISIBLE % trusted + entry("resolution: STATIC", label) + gateway + main)
+    assert bool(service(seen, KEY).weighted_waypoints) is bound
+    assert any("another namespace" in each.message for each in diagnostics(seen)) is not bound
 
 
 @pytest.mark.provokes("HostDefinedTwice")

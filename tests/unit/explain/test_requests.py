@@ -59,14 +59,14 @@ def result(*arguments, **options):
         (
             attached("RequestAuthentication", targetRefs=[TO_ENTRY], jwtRules=[{"presence": "REQUIRED"}]),
             "GET /",
-            "unknown",
+            "failed",
         ),
-        (policy(TO_WAYPOINT, notPorts=["80"]), "", "ok"),
+        (policy(TO_WAYPOINT, notPorts=["80"]), "", "unknown"),
         (policy(TO_WAYPOINT, source={"serviceAccounts": ["cl.ent"]}), "", "ok"),
         (policy(TO_WAYPOINT, source={"serviceAccounts": ["client"]}), "", "failed"),
         (policy(TO_WAYPOINT, source={"notNamespaces": ["shop"]}), "", "ok"),
         (policy(TO_WAYPOINT, source={"notRequestPrincipals": ["*"]}), "GET /", "failed"),
-        (policy(TO_WAYPOINT, source={"ipBlocks": ["10.0.0.0/8"]}), "GET /", "unknown"),
+        (policy(TO_WAYPOINT, source={"ipBlocks": ["10.0.0.0/8"]}), "GET /", "failed"),
         (TOKENS, "GET /", "ok"),
         (attached("WasmPlugin", targetRefs=[TO_WAYPOINT]), "GET /", "unknown"),
     ],
@@ -74,6 +74,15 @@ def result(*arguments, **options):
 @pytest.mark.provokes("WaypointDenies", "WaypointDoesNotAllow")
 def test_policies(tree, line, expected):
     assert result([tree], line) == expected
+
+
+def test_a_waypoint_that_is_closed_to_peers_shows_the_owners_problem():
+    assert explain([policy(TO_WAYPOINT, ports=["80"])]).decisive.code == "RuleMissesPeers"
+    two_ports = reviews(
+        ports=[{"name": f"http-{port}", "port": port, "targetPort": 8080} for port in (80, 81)]
+    )
+    assert explain([policy(TO_WAYPOINT, ports=["80"]), two_ports]).decisive.code == "PortClosedToPeers"
+    assert result([policy(TO_WAYPOINT, ports=["81"]), two_ports]) == "ok"
 
 
 def test_headers():

@@ -85,7 +85,7 @@ class Summary(_message.Message):
     def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ..., no_global_names: _Optional[bool] = ..., names_unasked: _Optional[bool] = ..., suspect: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
-    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning")
+    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning", "enforcement", "route_parents", "open_by_grant")
     CLOSED_FIELD_NUMBER: _ClassVar[int]
     WAYPOINT_DIGEST_FIELD_NUMBER: _ClassVar[int]
     NEEDS_CALLER_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +96,9 @@ class Protection(_message.Message):
     ONLY_BY_GRANT_FIELD_NUMBER: _ClassVar[int]
     TRAFFIC_DIGESTS_FIELD_NUMBER: _ClassVar[int]
     WAYPOINT_MEANING_FIELD_NUMBER: _ClassVar[int]
+    ENFORCEMENT_FIELD_NUMBER: _ClassVar[int]
+    ROUTE_PARENTS_FIELD_NUMBER: _ClassVar[int]
+    OPEN_BY_GRANT_FIELD_NUMBER: _ClassVar[int]
     closed: _containers.RepeatedScalarFieldContainer[str]
     waypoint_digest: int
     needs_caller: bool
@@ -106,7 +109,36 @@ class Protection(_message.Message):
     only_by_grant: bool
     traffic_digests: _containers.RepeatedScalarFieldContainer[int]
     waypoint_meaning: int
-    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ..., only_by_grant: _Optional[bool] = ..., traffic_digests: _Optional[_Iterable[int]] = ..., waypoint_meaning: _Optional[int] = ...) -> None: ...
+    enforcement: Enforcement
+    route_parents: _containers.RepeatedCompositeFieldContainer[Enforcement]
+    open_by_grant: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ..., only_by_grant: _Optional[bool] = ..., traffic_digests: _Optional[_Iterable[int]] = ..., waypoint_meaning: _Optional[int] = ..., enforcement: _Optional[_Union[Enforcement, _Mapping]] = ..., route_parents: _Optional[_Iterable[_Union[Enforcement, _Mapping]]] = ..., open_by_grant: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class Enforcement(_message.Message):
+    __slots__ = ("service", "policies", "settings", "http_ports", "tcp_ports", "closed_ports", "local_only", "allows_gaps", "changes", "reads", "reads_locally")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    POLICIES_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    HTTP_PORTS_FIELD_NUMBER: _ClassVar[int]
+    TCP_PORTS_FIELD_NUMBER: _ClassVar[int]
+    CLOSED_PORTS_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_ONLY_FIELD_NUMBER: _ClassVar[int]
+    ALLOWS_GAPS_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
+    READS_FIELD_NUMBER: _ClassVar[int]
+    READS_LOCALLY_FIELD_NUMBER: _ClassVar[int]
+    service: int
+    policies: int
+    settings: int
+    http_ports: _containers.RepeatedScalarFieldContainer[int]
+    tcp_ports: _containers.RepeatedScalarFieldContainer[int]
+    closed_ports: _containers.RepeatedScalarFieldContainer[int]
+    local_only: bool
+    allows_gaps: bool
+    changes: int
+    reads: int
+    reads_locally: int
+    def __init__(self, service: _Optional[int] = ..., policies: _Optional[int] = ..., settings: _Optional[int] = ..., http_ports: _Optional[_Iterable[int]] = ..., tcp_ports: _Optional[_Iterable[int]] = ..., closed_ports: _Optional[_Iterable[int]] = ..., local_only: _Optional[bool] = ..., allows_gaps: _Optional[bool] = ..., changes: _Optional[int] = ..., reads: _Optional[int] = ..., reads_locally: _Optional[int] = ...) -> None: ...
 
 class Policies(_message.Message):
     __slots__ = ("scheme", "authorization", "authentication", "selectors", "unlisted", "at_waypoint", "in_namespace", "may_differ")

@@ -13,12 +13,12 @@ from google.protobuf.json_format import MessageToDict
 @lru_cache(maxsize=20_000)
 def tree_of(type_url: str, payload: bytes) -> Any:
     """Equal payloads share one tree, so do not change it."""
-    kind = _message_type(type_url.rpartition("/")[2])
+    kind = message_type(type_url.rpartition("/")[2])
     return payload.decode("latin-1") if kind is None else _plain(kind.FromString(payload))
 
 
 @lru_cache
-def _message_type(name: str) -> Any:
+def message_type(name: str) -> Any:
     package = name.rpartition(".")[0]
     try:
         if name.startswith(("envoy.", "udpa.", "xds.")):

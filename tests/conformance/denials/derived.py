@@ -1,0 +1,78 @@
+"""What the peerds of both clusters make of a batch."""
+
+import json
+
+from peerd.model.mode import RunMode
+from peerd.peering.core.resources import decode_federated_service, service_payload
+from peerd.xds.core.address import address_payload, decode_address
+from tests.support.builders.audiences import key_of
+from tests.support.builders.kube_objects import kube_object
+from tests.support.oracles.beside import manifests, objects
+from tests.support.oracles.istiod_model.envoys import remote_endpoints
+from tests.support.rigs.addon import istiods_of, mirrors, of_users
+from tests.support.rigs.clusters import Cluster, config_map, eastwest_gateway, put
+from tests.support.rigs.gateways import ACCOUNT
+
+
+class Derived:
+    """*issuer_of* returns the SHA-256 of a cluster's CA."""
+
+    def __init__(self, batch, issuer_of=key_of):
+        self._trees, self.clusters = {}, {}
+        for site, peer in (batch.sites, batch.sites[::-1]):
+            notes = {
+                "peering.peerd.io/issuer-sha256": issuer_of(peer.name),
+                "gateway.istio.io/service-account": ACCOUNT,
+            }
+            self._trees[site] = trees = [*batch.trees(site), peer.link(annotations=notes)]
+            changes = [
+                istiods_of((1, 31, 0)),
+                config_map(json.dumps(batch.mesh[site])),
+                eastwest_gateway(site.gateway),
+            ]
+            changes += [put(tree["kind"], tree) for tree in trees]
+            self.clusters[site] = Cluster(site.name, changes, mode=RunMode.ADDON, only_asked_names=True)
+        self.east, self.west = self.clusters.values()
+        for cluster, peer in [(self.east, self.west), (self.west, self.east)] * 2:
+            for name, export in peer.exports.items():
+                peer.exports[name] = decode_federated_service(service_payload(export))
+            for uid, pod in peer.segment_flat_exports.items():
+                peer.segment_flat_exports[uid] = decode_address(address_payload(pod))
+            cluster.pull(peer.info.cluster, peer)
+
+    def trees(self, site):
+        """Return the objects of users, and those that peerd would write."""
+        generated = manifests(self.clusters[site].generated).items()
+        written = [kube_object(key.partition("/")[0], "") | tree for key, tree in generated]
+        for number, entry in enumerate((tree for tree in written if tree["kind"] == "ServiceEntry"), 1):
+            entry["spec"]["addresses"] = [f"240.240.{site.number}.{number}"]
+        return [*self._trees[site], *written]
+
+    def problems(self, setup):
+        """Return the codes that each Service of a set-up reports, in either cluster."""
+        return {
+            name: sorted(
+                {
+                    code
+                    for each in self.clusters.values()
+                    for code in each.codes(f"Service/{setup.name}/{name}")
+                }
+            )
+            for name in (setup.app, setup.backend)
+        }
+
+    def open_ways(self, setups):
+        """Return what west's gateway does with each name, and the names by which east's Envoys call west."""
+        local, remote = [*of_users(self.east).values(), *objects(self.east.generated)], mirrors(self.east)
+        hosts = (
+            host
+            for each in setups
+            for host in (each.host(each.app), each.host(each.backend), each.global_host)
+        )
+        ways = [f"east calls {host}" for host in hosts if remote_endpoints(local, remote, host, 80)]
+        for name, way in self.west.gateway_clusters.items():
+            verdict = (
+                "granted" if way.audience and way.audience.names else "refused" if way.refused else "enters"
+            )
+            ways.append(f"{name} {verdict}")
+        return sorted(ways)

@@ -1,0 +1,76 @@
+"""Compares what a request gets in the owner's cluster with what it gets from a peer. It reads no policy."""
+
+from typing import NamedTuple
+
+from tests.conformance.denials.setups import Batch, Question, Setup
+
+HOLE, UNEXPLAINED = "refused at home, but reaches the Pods", "admitted at home, but fails without a reason"
+REFUSED, PASSED, STAYED = "refused", "reaches west", "served or refused by east"
+EXPLAINED = "fails, and the Service says why"
+
+_WHY_REFUSED = {"RuleRefusesPeers", "WaypointTakenForCaller", "AuthorizerHidesCallers"}
+_NAME_CLOSED = "AddedNameClosed, for the called name"
+_WHY_NO_WAY = {
+    "RuleMissesPeers", "PortClosedToPeers", "PolicyFieldUnproven", "WaypointHidesCallers",
+    "WaypointChangesRequests", "RouteSkipsPeerPolicy", "PortNeedsProtocol", "PortReadAsTcp", _NAME_CLOSED,
+}  # fmt: skip
+_REFUSALS = {401, 403}
+
+
+class Answer(NamedTuple):
+    status: int  # 0: the connection ended
+    refuser: str
+    reached_west: bool
+
+
+class Verdict(NamedTuple):
+    kind: str
+    batch: Batch
+    setup: Setup
+    question: Question
+    home: Answer
+    remote: Answer
+
+    def __str__(self):
+        where = f"batch {self.batch.seed}, {self.setup.app}"
+        return f"{where}: {self.kind}: {self.question}: {self.home}, {self.remote}; {self.setup.traits}"
+
+
+def judge(batch, record):
+    """Yield a verdict on each request. What the ordinary name refuses, the global name must refuse too."""
+    for setup, problems, *sides in zip(
+        batch.setups, record["problems"], record["home"], record["remote"], strict=True
+    ):
+        home, remote = (
+            {q: Answer(*to) for q, to in zip(setup.questions(), each, strict=True)} for each in sides
+        )
+        global_name_answers = any(
+            to.status in {200, *_REFUSALS} for q, to in home.items() if q.host == setup.global_host
+        )
+        for question, answer in remote.items():
+            name = question.host.partition(".")[0]
+            usual = home[question._replace(host=setup.host(name))]
+            codes = {
+                *problems[name],
+                *(problems[setup.backend] if setup.traits["route"] == "backend" else ()),
+            }
+            # A global name that peerd has closed gives no answer of a policy, not even at home.
+            if question.host == setup.global_host and "AddedNameClosed" in codes and not global_name_answers:
+                is_admitted, codes = usual.reached_west, {*codes, _NAME_CLOSED}
+            else:
+                is_admitted = home[question].reached_west and usual.reached_west
+            yield Verdict(
+                _kind(answer, codes, is_admitted=is_admitted), batch, setup, question, home[question], answer
+            )
+
+
+def _kind(answer, codes, *, is_admitted):
+    if not is_admitted:
+        return HOLE if answer.reached_west else REFUSED
+    if answer.status == 200:
+        return PASSED if answer.reached_west else STAYED
+    if answer.status in _REFUSALS and answer.refuser == "east":
+        return STAYED
+    # On a TCP port, a refusal ends the connection, just as a missing way does.
+    reasons = _WHY_REFUSED if answer.status in _REFUSALS else _WHY_REFUSED | _WHY_NO_WAY
+    return EXPLAINED if codes & reasons else UNEXPLAINED

@@ -1,0 +1,180 @@
+"""`run FIRST END FILE`: sends the requests of these batches through real proxies, and writes the answers.
+
+Run it in a network namespace of its own. Each cluster keeps one API server and one istiod for all batches.
+"""
+
+import asyncio
+import json
+import lzma
+import subprocess
+import sys
+from contextlib import AsyncExitStack
+from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import yaml
+
+from peerd.gateway.open_tunnels import encode_rules
+from peerd.identity.pem import read_certificates
+from peerd.model.address import ip_text
+from peerd.model.gateway_config import PAST_WAYPOINT
+from peerd.transport.tls import public_key_sha256
+from tests.conformance.denials import proxies
+from tests.conformance.denials.calls import Applications, Callers
+from tests.conformance.denials.derived import Derived
+from tests.conformance.denials.policies import PROXIES
+from tests.conformance.denials.setups import AUTHORIZER_PORT, Batch, owner_of
+from tests.conformance.no_harm.stages import KINDS, QUIET_FLAGS
+from tests.support.apiserver import ApiServer, crds, find
+from tests.support.builders.identities import cluster_bundle, material, new_root
+from tests.support.rigs.bare_istiod import ServedMirrors
+from tests.support.rigs.bare_istiod.istiod import MESH
+from tests.support.rigs.drafted import Stored
+from tests.support.rigs.envoys import StaticEnvoy
+from tests.support.waiting import eventually
+
+_NUMBERS = count()
+_QUIET = 5  # looks at istiod's log, half a second apart
+
+
+class RealCluster:
+    """The programs that outlast a batch."""
+
+    def __init__(self, site, folder, root):
+        self.site, self.folder = site, folder / site.name
+        self.ca = cluster_bundle(root, site.name)
+        self.applications = Applications(site.name)
+        self._timeouts = count(100)
+
+    async def start(self, stack, batch):
+        self.folder.mkdir()
+        address = batch.edge.selected(self.site, "authorizer")[0].address, AUTHORIZER_PORT
+        stack.callback((await asyncio.start_server(self.applications.serve, *address)).close)
+        pods = [setup.members[self.site][0].address for setup in batch.setups]
+        config = proxies.ztunnels(pods, address, self._material("app"))
+        await stack.enter_async_context(proxies.running(self.folder / "pods.json", config))
+        api = ApiServer(self.folder, find())
+        stack.callback(api.stop)
+        api.start()
+        crds.install(
+            api.admin,
+            crds.wanted(api.binaries.crds, {*KINDS, ("security.istio.io", "RequestAuthentication")}),
+        )
+        self._stored = Stored(api)
+        self._stored.show(self.site.base())
+        # Through this proxy, the same jwksUri leads each istiod to its own cluster's keys.
+        flags = QUIET_FLAGS | {
+            "HTTP_PROXY": "http://{}:{}".format(*address),
+            "GOGC": "400",
+            "PILOT_ENABLE_METADATA_EXCHANGE": "false",  # upstream Envoy lacks that filter
+            "PILOT_DEBOUNCE_AFTER": "500ms",
+        }
+        self._istiod = stack.enter_context(
+            proxies.ConfiguringIstiod(
+                api, self.folder, self.site.name, network=self.site.network, flags=flags
+            )
+        )
+
+    def show(self, trees, mesh):
+        """Replace all objects and settings, and wait until istiod has taken them."""
+        timeout, istiod, sizes = next(self._timeouts), self._istiod, []
+        self._stored.show(trees)
+        text = yaml.safe_dump(MESH | mesh | {"connectTimeout": f"{timeout}s"})
+        (self.folder / f"mesh-{self.site.name}.yaml").write_text(text)
+
+        def is_quiet():
+            assert all(cluster["syncStatus"] == "synced" for cluster in istiod.debug("clusterz"))
+            sizes.append(istiod.log.read_bytes().count(b"Push debounce stable"))
+            return sizes[-_QUIET:] == sizes[-1:] * _QUIET
+
+        eventually(lambda: istiod.connect_timeout() == timeout, "istiod has the mesh settings", pause=1)
+        eventually(is_quiet, "istiod keeps pushing", pause=0.5)
+
+    async def callers(self, stack, batch):
+        """Start the waypoint and the ingress gateway."""
+        for kind, name in (("waypoint", "waypoint"), ("router", "ingress")):
+            (pod,), defaults = (
+                batch.edge.selected(self.site, name),
+                batch.mesh[self.site].get("defaultConfig", {}),
+            )
+            config = await asyncio.to_thread(
+                self._istiod.bootstrap, kind, pod, self._material(name), defaults
+            )
+            await stack.enter_async_context(proxies.running(self.folder / f"{name}.pb", config))
+        callers = Callers(self.site, self.ca, self._istiod.ztunnel().values(), (pod.address, 8000))
+        stack.push_async_callback(callers.close)
+        return callers
+
+    def _material(self, account):
+        return material(self.ca, f"spiffe://cluster.local/ns/shop/sa/{account}")
+
+
+async def _start_gateway(stack, west, derived):
+    ways, folder = derived.gateway_clusters, Path(stack.enter_context(TemporaryDirectory()))
+    places = {name: derived.gateway_endpoints[way.endpoints].places for name, way in ways.items()}
+    gateway = StaticEnvoy(
+        folder, {name: [ip_text(to.address) for at in places[name] for to in at.endpoints] for name in ways}
+    )
+    gateway.ca, gateway.block = west.ca, west.site.gateway.removesuffix(".1")
+    (folder / "root-cert.pem").write_bytes(west.ca.roots_pem)
+    await stack.enter_async_context(gateway.running())
+    past = [way for name, way in ways.items() if name.startswith(PAST_WAYPOINT)]
+    await gateway.load_rules(encode_rules((), None, {}, (), (), past_waypoints=past))
+
+
+async def _ask(batch, east, west, mirrors):
+    """Return the record of one batch. An answer is a status, who gave it, and whether it reached west."""
+    issuers = {
+        each.site.name: public_key_sha256(read_certificates(each.ca.intermediates_pem)[0])
+        for each in (east, west)
+    }
+    derived = Derived(batch, issuers.get)
+    mirrors.show(derived.east.mirrored)
+    trees = {east: [*derived.trees(east.site), mirrors.secret()], west: derived.trees(west.site)}
+    await asyncio.gather(
+        *(asyncio.to_thread(each.show, trees[each], batch.mesh[each.site]) for each in trees)
+    )
+
+    async def send(callers, setup):
+        numbered = [(each, next(_NUMBERS)) for each in setup.questions()]
+        return [(*await callers.send(each, number), number) for each, number in numbered]
+
+    async with AsyncExitStack() as stack:
+        await _start_gateway(stack, west, derived.west)
+        callers = {"remote": await east.callers(stack, batch), "home": await west.callers(stack, batch)}
+        sent = {
+            side: await asyncio.gather(*(send(callers[side], each) for each in batch.setups))
+            for side in callers
+        }
+    reached = west.applications.reached
+    record = {
+        side: [[(*answer, n in reached) for *answer, n in each] for each in sent[side]] for side in sent
+    }
+    return record | {
+        "ways": derived.open_ways(batch.setups),
+        "problems": [*map(derived.problems, batch.setups)],
+    }
+
+
+async def main(seeds, output):
+    records = {}
+    for owner in dict.fromkeys(map(owner_of, seeds)):
+        batches = [Batch(seed) for seed in seeds if owner_of(seed) == owner]
+        async with AsyncExitStack() as stack:
+            folder, root = Path(stack.enter_context(TemporaryDirectory())), new_root()
+            mirrors = stack.enter_context(ServedMirrors({}))
+            clusters = [RealCluster(site, folder, root) for site in batches[0].sites]
+            for cluster in clusters:
+                await cluster.start(stack, batches[0])
+            for batch in batches:
+                records[batch.seed] = await _ask(batch, *clusters, mirrors)
+                output.write_bytes(lzma.compress(json.dumps(records).encode()))
+
+
+if __name__ == "__main__":
+    assert not subprocess.check_output(["ip", "route"]), "run this in a network namespace of its own"
+    subprocess.run(["ip", "address", "add", PROXIES, "dev", "lo"], check=True)
+    for block in ("10.0.0.0/12", "198.51.101.0/24"):
+        subprocess.run(["ip", "route", "add", "local", block, "dev", "lo", "src", PROXIES], check=True)
+    asyncio.run(main(range(int(sys.argv[1]), int(sys.argv[2])), Path(sys.argv[3])))

@@ -1,0 +1,93 @@
+"""What a cluster refuses at home never reaches its Pods from a peer. What it admits passes, or it says why.
+
+`PEERD_TEST_BATCHES=20-40` tries other set-ups, and `PEERD_TEST_RECORD=1` writes `answers.json.xz` anew. Both
+need PEERD_TEST_ISTIO. `answers-0.6.0.json.xz` was recorded in the same way with that release.
+"""
+
+import json
+import lzma
+import os
+import subprocess
+import sys
+from collections import Counter
+from functools import cache
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from peerd.derive.policy.conditions import FIELDS, conditions_of
+from peerd.derive.policy.remote_calls import JWT_FIELDS, MEANINGS, row_of
+from peerd.model.kube.istio import AuthorizationPolicy
+from tests.conformance.denials import policies
+from tests.conformance.denials.derived import Derived
+from tests.conformance.denials.judge import HOLE, PASSED, REFUSED, UNEXPLAINED, judge
+from tests.conformance.denials.setups import Batch
+from tests.support.rigs.bare_istiod import needs_istiod
+from tests.support.rigs.namespaces import alone
+
+HERE = Path(__file__).parent
+RECORDED = HERE / "answers.json.xz"
+
+
+def read(path):
+    return {int(seed): record for seed, record in json.loads(lzma.decompress(path.read_bytes())).items()}
+
+
+def verdicts(path):
+    return [each for seed, record in read(path).items() for each in judge(Batch(seed), record)]
+
+
+def assert_right(found):
+    assert not [str(each) for each in found if each.kind in {HOLE, UNEXPLAINED}]
+
+
+@cache
+def attributes(batch, setup):
+    """Return the rows of peerd's table that west's policies use."""
+    trees = (tree for tree in setup.others[batch.west] if tree["kind"] == "AuthorizationPolicy")
+    written = (
+        msgspec.convert(tree, AuthorizationPolicy) for tree in trees if tree["spec"]["action"] != "AUDIT"
+    )
+    return {row_of(each.attribute) for policy in written for each in conditions_of(policy)}
+
+
+@needs_istiod
+@pytest.mark.timeout(3600)
+@pytest.mark.usefixtures("api_binaries")
+def test_real_requests(tmp_path):
+    path = RECORDED if os.environ.get("PEERD_TEST_RECORD") else tmp_path / RECORDED.name
+    batches = os.environ.get("PEERD_TEST_BATCHES", "0-20").split("-")
+    command = [sys.executable, "-m", "tests.conformance.denials.run", *batches, str(path)]
+    subprocess.run(alone(command), cwd=HERE.parents[2], check=True)
+    found = verdicts(path)
+    print(kinds := Counter(each.kind for each in found))
+    assert_right(found)
+    assert kinds[PASSED]
+    assert kinds[REFUSED]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_peerd_still_opens_the_ways_that_were_recorded_as_safe(seed):
+    batch, record = Batch(seed), read(RECORDED)[seed]
+    derived = Derived(batch)
+    assert derived.open_ways(batch.setups) == record["ways"], "send real requests, and record them anew"
+    assert_right(judge(batch, record | {"problems": [*map(derived.problems, batch.setups)]}))
+
+
+def test_requests_have_passed_and_been_refused_under_each_row_of_the_table():
+    found = verdicts(RECORDED)
+    for kind in (PASSED, REFUSED):
+        rows = {row for each in found if each.kind == kind for row in attributes(each.batch, each.setup)}
+        assert rows >= MEANINGS.keys()
+
+
+def test_each_field_is_drawn():
+    known = {
+        field.encode_name
+        for fields in FIELDS.values()
+        for (_, negated), field in fields.items()
+        if not negated
+    }
+    assert known == {*policies.SOURCE, *policies.OPERATION}
+    assert {*policies.JWT_RULE, "issuer", "jwks", "jwksUri", "jwks_uri"} == JWT_FIELDS
