@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from peerd.derive.names.generated_names import detour_name
 from peerd.model.generated import DETOUR_PREFIX, Generated, GeneratedWorkloadEntry
 from peerd.model.keys import AUTO_ALLOCATE, ENTRY_LABEL
-from peerd.model.mirror import IDENTITIES, Mirrored, MirrorKey, MirrorSlice
+from peerd.model.mirror import IDENTITIES, NO_PORT, Mirrored, MirrorKey, MirrorSlice
 from peerd.model.private_networks import is_private_network
 from peerd.publish.generated_facts import Facts
 
@@ -136,7 +136,8 @@ def _subject(key: str, entry: Facts | GeneratedWorkloadEntry) -> _Subject:
 
 
 def _shown_by(key: MirrorKey, shown: MirrorSlice | None) -> Iterator[_Subject]:
-    if shown is not None and shown.endpoints:
+    """Yield the Service and the addresses to which a slice leads any caller."""
+    if shown is not None and shown.endpoints and (shown.for_ztunnels or shown.ports != NO_PORT):
         cluster, _, namespace, _ = key
         yield cluster, namespace, shown.service
         yield from ((cluster, namespace, endpoint.address) for endpoint in shown.endpoints)

@@ -79,7 +79,7 @@ class NearPods:
             (cluster, "pods", target.namespace, copy): pod for copy in names
         }
         objects[cluster, "endpointslices", target.namespace, name] = MirrorSlice(
-            target.name, shared(ports) if member.for_envoys else NO_PORT, endpoints
+            target.name, shared(ports) if member.for_envoys else NO_PORT, endpoints, member.for_ztunnels
         )
         return objects
 
