@@ -34,13 +34,13 @@ LONGEST_SECONDS = 600.0
 """It shows a peer that keeps flapping after this time."""
 
 _FAILING = frozenset({Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE})
-_PROBED = _FAILING | {Reason.RECOVERING}
+PROBE_FAULTS = _FAILING | {Reason.RECOVERING}
 _STANDING_BY = frozenset({Reason.STANDBY, Reason.FARTHER, Reason.NO_WEIGHT, Reason.SMALL_SHARE})
 
 
 def without_noise(shown: FederatedName | None, name: FederatedName | None) -> FederatedName | None:
     """Return *name* without the results of probes that move no call. So far, its status says *shown*."""
-    if name is None or not any(to.route.reason in _PROBED for to in name.unusual):
+    if name is None or not any(to.route.reason in PROBE_FAULTS for to in name.unusual):
         return name
     if len(name.unusual) >= STATUS_NAMES.value:
         return name  # the list is cut, so it cannot tell whether calls have moved
@@ -54,7 +54,7 @@ def without_noise(shown: FederatedName | None, name: FederatedName | None) -> Fe
 
 def _kept(old: ClusterRoute | None, new: ClusterRoute) -> ClusterRoute:
     """Return the *old* route of a peer if the *new* one differs only in what probes say."""
-    if old is None or new.route.reason not in _PROBED:
+    if old is None or new.route.reason not in PROBE_FAULTS:
         return new
     if new.route.is_called:  # as the last path
         return old if old.route.reason in _FAILING and old.route.part == new.route.part else new

@@ -9,6 +9,7 @@ import math
 
 from peerd.model.federation import FederatedName
 from peerd.model.routing import Effect
+from peerd.publish.peer_faults import PROBE_FAULTS
 
 SETTLE_SECONDS = 10.0
 _RELAPSE_SECONDS = 30.0  # a fault that begins so soon after the last one has come back
@@ -80,7 +81,8 @@ class SteadyNames:
 
 
 def _faulty(name: FederatedName) -> set[str]:
-    return {to.peer for to in name.unusual if to.peer and to.route.effect is not Effect.NONE}
+    """Return the links whose probes are not good."""
+    return {to.peer for to in name.unusual if to.route.reason in PROBE_FAULTS}
 
 
 def _lacks(name: FederatedName) -> set[object]:
