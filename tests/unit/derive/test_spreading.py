@@ -2,7 +2,7 @@
 
 import pytest
 
-from peerd.limits import SPREAD_ENDPOINTS_TOTAL
+from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL
 from peerd.model.changes import PortOverrideChange
 from peerd.model.mirror import MirrorPod, PortOverride
 from peerd.model.mode import RunMode
@@ -157,7 +157,7 @@ def test_a_peer_with_very_many_ports_takes_no_endpoint_from_another():
 
 def test_a_peer_with_more_pods_than_the_limit_is_reported():
     mesh = behind_ingress()
-    scale(mesh, "west", 65)
+    scale(mesh, "west", SPREAD_ENDPOINTS.value + 1)
     assert (len(of_west(mesh)), mesh.east.codes(SERVICE)) == (64, ["RequestsDoNotSpread"])
 
 
