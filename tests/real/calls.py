@@ -36,7 +36,7 @@ class Calls(list[Call]):
         return Calls(call for call in self if call.error)
 
     def answered_by(self, cluster):
-        return Calls(call for call in self if call.answer == cluster.context)
+        return Calls(call for call in self if call.answer.partition(" ")[0] == cluster.context)
 
     def answering(self):
         """Return the contexts of the clusters that answered."""
