@@ -52,18 +52,20 @@ def ingress_route(name):
     return route
 
 
-def deployment(cluster, replicas):
+def deployment(cluster, replicas, pod_rate=POD_RATE):
     probe = {"tcpSocket": {"port": 8080}, "periodSeconds": 2, "timeoutSeconds": 5}
     cpu = {"requests": {"cpu": "20m"}}
-    pod = pod_spec(LIMITED, cluster.context, image=NEW_IMAGE, readinessProbe=probe, resources=cpu)
+    pod = pod_spec(
+        LIMITED, cluster.context, str(pod_rate), image=NEW_IMAGE, readinessProbe=probe, resources=cpu
+    )
     template = {"metadata": {"labels": _APP}, "spec": pod}
     spec = {"replicas": replicas, "selector": {"matchLabels": _APP}, "template": template}
     return named("apps/v1", "Deployment", LIMITED) | {"spec": spec}
 
 
-def scale(cluster, replicas):
+def scale(cluster, replicas, pod_rate=POD_RATE):
     """Run so many servers, and return the names of their Pods."""
-    cluster.apply(tree := deployment(cluster, replicas))
+    cluster.apply(tree := deployment(cluster, replicas, pod_rate))
     cluster.settle(tree)
     return sorted(pod["metadata"]["name"] for pod in cluster.pods(tree))
 

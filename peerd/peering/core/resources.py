@@ -204,7 +204,7 @@ def has_summary(rest: bytes) -> bool:
 
 
 def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | None:
-    """Return a copy of *known* whose capacity is read from *rest*, or None if `has_summary(rest)`.
+    """Return a copy of *known* with the endpoints that *rest* describes, or None if `has_summary(rest)`.
 
     *rest* comes from `split_summary`. Raises DecodeError.
     """
@@ -216,6 +216,7 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
         known,
         capacity=_decode_capacity(message.capacity, "capacity", share),
         sidecars=_decode_capacity(message.sidecars, "sidecars", share),
+        endpoints_digest=message.endpoints_digest,
     )
 
 

@@ -18,6 +18,8 @@ from tests.real.with_istiod.shop import BEHIND_WAYPOINT, WITH_GLOBAL_NAME, expec
 from tests.support.rigs.documented import ROOT
 
 RATE = 0.6 * 6 * POD_RATE
+SLOW_POD_RATE = 8
+"""For rollouts, in which two cores must also start Pods and make the handshakes of new connections."""
 PLAIN = f"{LIMITED}-plain"
 """Has the same Pods and no waypoint, which would spread the requests of an ingress by itself."""
 WAYS = {
@@ -50,10 +52,10 @@ def caller(staged):
         yield started
 
 
-def run_pods(team, *replicas):
+def run_pods(team, *replicas, pod_rate=POD_RATE):
     """Scale east, west and north, and return west's Pods."""
     pairs = list(zip(team.clusters, replicas, strict=True))
-    pods = at_once(lambda pair: scale(*pair), pairs)
+    pods = at_once(lambda pair: scale(*pair, pod_rate), pairs)
     time.sleep(ANNOUNCED_WITHIN)
     return pods[1]
 
@@ -99,8 +101,8 @@ def test_new_pods_get_their_share_within_a_minute(staged, caller):
 
 def test_faults_and_rollouts_lose_at_most_one_request_in_a_thousand(staged, caller):
     east, west, north = staged.clusters
-    run_pods(staged, 1, 6, 0)
-    caller.begin(USUAL_WAYS, RATE)
+    run_pods(staged, 1, 6, 0, pod_rate=SLOW_POD_RATE)
+    caller.begin(USUAL_WAYS, 0.6 * 6 * SLOW_POD_RATE)
     assert shown("beside one Pod in east", caller.watch(10)).answered_by(east)
     steps = {}
 
@@ -110,10 +112,10 @@ def test_faults_and_rollouts_lose_at_most_one_request_in_a_thousand(staged, call
         time.sleep(ANNOUNCED_WITHIN + 5)
         steps[title] = shown(title, caller.since(began))
 
-    step("east loses its last Pod", lambda: scale(east, 0))
+    step("east loses its last Pod", lambda: scale(east, 0, SLOW_POD_RATE))
     step("the application rolls", lambda: west.roll_out(west.get("deployment", LIMITED)))
     step("the gateway rolls", lambda: west.roll_out(west.gateways()[0]))
-    step("north gets Pods", lambda: scale(north, 6))
+    step("north gets Pods", lambda: scale(north, 6, SLOW_POD_RATE))
     assert steps["north gets Pods"].answered_by(north)
     allowed = documented_costs()["a peer's packets vanish"].direct
     with faults.cut_off(north, faults.VANISH, [east, west]) as fault:

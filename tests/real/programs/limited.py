@@ -1,7 +1,7 @@
-"""A server that handles two requests at a time, in 0.1 s each: HTTP/1.1 on port 8080, and gRPC on 9000.
+"""A server that handles two requests at a time: HTTP/1.1 on port 8080, and gRPC on 9000.
 
-It answers with its first argument and its Pod's name. While the file `BROKEN` exists, it answers 503 or
-UNAVAILABLE. It needs grpcio, so it runs in peerd's image.
+It answers with its first argument and its Pod's name, as often in a second as its second argument says.
+While the file `BROKEN` exists, it answers 503 or UNAVAILABLE. It needs grpcio, so it runs in peerd's image.
 """
 
 import http.server
@@ -22,7 +22,7 @@ workers, stopping = ThreadPoolExecutor(2), threading.Event()
 
 def work(deadline):
     if is_awaited := time.monotonic() < deadline:
-        time.sleep(0.1)
+        time.sleep(2 / int(sys.argv[2]))
     return is_awaited
 
 
