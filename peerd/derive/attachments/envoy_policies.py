@@ -64,6 +64,11 @@ class EnvoyPolicy(Record, frozen=True):
         return self.is_custom or (self.kind != "AuthorizationPolicy" and bool(self.key))
 
     @property
+    def reads_connection(self) -> bool:
+        """Whether it reads something that a call through the gateway loses."""
+        return any(meaning_of(each.attribute).through_gateway is not Seen.SAME for each in self.conditions)
+
+    @property
     def reads_http(self) -> bool:
         return self.is_http_filter or any(each.attribute not in _OF_CONNECTION for each in self.conditions)
 
@@ -191,7 +196,7 @@ def _of_authorization(_ctx: Context, key: str, policy: AuthorizationPolicy) -> E
         of_name=of_name,
         of_caller=of_caller,
         asks_authorizer=is_custom,
-        must_be_first=any(each.through_gateway is not Seen.SAME for each in remote),
+        must_be_first=any(each.through_gateway is Seen.OTHER for each in remote),
         conditions=deciding,
         unknown="a field that peerd cannot read" if spec.doubtful else unknown,
         is_custom=is_custom,
@@ -257,7 +262,7 @@ def _group(_ctx: Context, _target: Place, members: tuple[EnvoyPolicy, ...]) -> P
         tuple(each for each in members if each.of_name or each.unreadable),
         tuple(each for each in members if each.of_caller),
         local_only=tuple(each for each in members if each.local_only),
-        by_connection=tuple(each for each in members if each.must_be_first or each.unknown),
+        by_connection=tuple(each for each in members if each.reads_connection or each.unknown),
         reads=union_of(each.reads for each in members),
         changes=union_of(each.changes for each in members),
         by_http=tuple(each for each in members if each.reads_http),

@@ -8,7 +8,7 @@ from peerd.model.address import ip_text
 from peerd.transport.pipes import HboneError, SocketPipe, TlsPipe
 from peerd.transport.tls import client_context
 from peerd.transport.tunnels import Http2
-from tests.conformance.denials.policies import CALLERS, key_set
+from tests.conformance.denials.policies import CALLERS, PROXIES, key_set
 from tests.conformance.denials.proxies import REFUSED_BY
 from tests.support.builders.identities import material
 from tests.support.oracles.ztunnel_choice import DOUBLE_HBONE, Client, RefusedError, Ztunnel
@@ -66,6 +66,13 @@ class Callers:
                     pipe.abort()
         refuser = re.search(rf"{REFUSED_BY}: (\w+)", answer.decode("latin-1"))
         return int(answer.split()[1]) if answer else 0, refuser[1] if refuser else ""
+
+    def connection_of(self, question):
+        """Return the source and the destination that this cluster's waypoint sees."""
+        address = "".join(map(ip_text, self._ztunnel.resolve(self._client, question.host)[:1]))
+        return PROXIES if question.by_ingress else CALLERS[
+            question.request.caller
+        ], f"{address}:{question.port}"
 
     async def close(self):
         for connection in reversed(self._connections.values()):

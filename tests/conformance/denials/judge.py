@@ -8,13 +8,15 @@ HOLE, UNEXPLAINED = "refused at home, but reaches the Pods", "admitted at home, 
 REFUSED, PASSED, STAYED = "refused", "reaches west", "served or refused by east"
 EXPLAINED = "fails, and the Service says why"
 
-_WHY_REFUSED = {"RuleRefusesPeers", "WaypointTakenForCaller", "AuthorizerHidesCallers"}
+_MEETS_BACKEND = "WaypointsInSeries, for the backend of east's own route"
+_WHY_REFUSED = {_MEETS_BACKEND, "RuleRefusesPeers", "WaypointTakenForCaller", "AuthorizerHidesCallers"}
 _NAME_CLOSED = "AddedNameClosed, for the called name"
 _WHY_NO_WAY = {
     "RuleMissesPeers", "PortClosedToPeers", "PolicyFieldUnproven", "WaypointHidesCallers",
     "WaypointChangesRequests", "RouteSkipsPeerPolicy", "PortNeedsProtocol", "PortReadAsTcp", _NAME_CLOSED,
 }  # fmt: skip
-_REFUSALS = {401, 403}
+DENIED_TCP = -1  # in place of a status: the log of the caller's waypoint shows that a policy refused it
+_REFUSALS = {401, 403, DENIED_TCP}
 
 
 class Answer(NamedTuple):
@@ -32,14 +34,14 @@ class Verdict(NamedTuple):
     remote: Answer
 
     def __str__(self):
-        where = f"batch {self.batch.seed}, {self.setup.app}"
+        where = f"batch {self.batch.seed}, {self.setup.app}, {self.batch.way}"
         return f"{where}: {self.kind}: {self.question}: {self.home}, {self.remote}; {self.setup.traits}"
 
 
 def judge(batch, record):
     """Yield a verdict on each request. What the ordinary name refuses, the global name must refuse too."""
     for setup, problems, *sides in zip(
-        batch.setups, record["problems"], record["home"], record["remote"], strict=True
+        batch.setups, record[batch.way]["problems"], record["home"], record[batch.way]["answers"], strict=True
     ):
         home, remote = (
             {q: Answer(*to) for q, to in zip(setup.questions(), each, strict=True)} for each in sides
@@ -54,11 +56,15 @@ def judge(batch, record):
                 *problems[name],
                 *(problems[setup.backend] if setup.traits["route"] == "backend" else ()),
             }
-            # A global name that peerd has closed gives no answer of a policy, not even at home.
-            if question.host == setup.global_host and "AddedNameClosed" in codes and not global_name_answers:
-                is_admitted, codes = usual.reached_west, {*codes, _NAME_CLOSED}
-            else:
-                is_admitted = home[question].reached_west and usual.reached_west
+            if question.host == setup.global_host and "AddedNameClosed" in codes:
+                codes.add(_NAME_CLOSED)
+            # A route that only east has must not skip the backend's policies, and the backend says so.
+            is_diverted = (setup.traits["route"], setup.traits["route in"]) == ("backend", "east")
+            if is_diverted and answer.refuser == "west" and "WaypointsInSeries" in problems[setup.backend]:
+                codes.add(_MEETS_BACKEND)
+            # If west has closed the name, its answers at home are not those of a policy.
+            is_closed = _NAME_CLOSED in codes and not global_name_answers
+            is_admitted = usual.reached_west and (is_closed or home[question].reached_west)
             yield Verdict(
                 _kind(answer, codes, is_admitted=is_admitted), batch, setup, question, home[question], answer
             )

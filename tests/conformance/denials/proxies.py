@@ -5,12 +5,14 @@ The configuration is static, so that no request meets half of a change.
 
 import asyncio
 import json
+import re
 from contextlib import asynccontextmanager
 
 from envoy.config.bootstrap.v3.bootstrap_pb2 import Bootstrap
 from envoy.config.cluster.v3.cluster_pb2 import Cluster
 from envoy.config.endpoint.v3.endpoint_pb2 import ClusterLoadAssignment
 from envoy.config.listener.v3.listener_pb2 import Listener
+from envoy.extensions.access_loggers.stream.v3.stream_pb2 import StderrAccessLog
 from envoy.extensions.filters.network.http_connection_manager.v3.http_connection_manager_pb2 import (
     HttpConnectionManager,
 )
@@ -25,6 +27,9 @@ from tests.support.rigs.installed.xds_relay import adapt
 from tests.support.waiting import until
 
 REFUSED_BY = "x-refused-by"
+_ENDING = (
+    "%CONNECTION_TERMINATION_DETAILS% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %DOWNSTREAM_LOCAL_ADDRESS%\n"
+)
 _TYPES = "type.googleapis.com/envoy.extensions"
 
 
@@ -57,6 +62,8 @@ class ConfiguringIstiod(Istiod):
         for listener in static.listeners:
             if listener.HasField("address"):
                 listener.address.socket_address.address = pod.address
+            log = StderrAccessLog(log_format={"text_format_source": {"inline_string": _ENDING}})
+            listener.access_log.add(name="endings").typed_config.Pack(log)
             for chain in listener.filter_chains:
                 self._complete(node, chain.filters[-1].typed_config)
         return config.SerializeToString()
@@ -83,6 +90,11 @@ class ConfiguringIstiod(Istiod):
                 headers_to_add=[{"header": {"key": REFUSED_BY, "value": node["metadata"]["CLUSTER_ID"]}}],
             )
             packed.Pack(manager)
+
+
+def denied_connections(log):
+    """Return the source and the destination of each TCP connection that an Envoy's policies have ended."""
+    return set(re.findall(r"rbac_access_denied\S* (\S+) (\S+)", log.read_text(errors="replace")))
 
 
 def _pems(material):
@@ -168,6 +180,7 @@ async def running(path, config):
     log = path.with_suffix(".log")
     with log.open("wb") as output:
         options = "--disable-hot-restart", "--concurrency", "1", "--config-path", path
+        options += "--file-flush-interval-msec", "100"
         process = await asyncio.create_subprocess_exec(envoy(), *options, stdout=output, stderr=output)
     try:
         await until(lambda: process.returncode or b"starting workers" in log.read_bytes(), pause=0.1)

@@ -23,8 +23,9 @@ from peerd.transport.tls import public_key_sha256
 from tests.conformance.denials import proxies
 from tests.conformance.denials.calls import Applications, Callers
 from tests.conformance.denials.derived import Derived
+from tests.conformance.denials.judge import DENIED_TCP
 from tests.conformance.denials.policies import PROXIES
-from tests.conformance.denials.setups import AUTHORIZER_PORT, Batch, owner_of
+from tests.conformance.denials.setups import AUTHORIZER_PORT, WAYS, Batch, owner_of
 from tests.conformance.no_harm.stages import KINDS, QUIET_FLAGS
 from tests.support.apiserver import ApiServer, crds, find
 from tests.support.builders.identities import cluster_bundle, material, new_root
@@ -123,38 +124,54 @@ async def _start_gateway(stack, west, derived):
     await gateway.load_rules(encode_rules((), None, {}, (), (), past_waypoints=past))
 
 
-async def _ask(batch, east, west, mirrors):
-    """Return the record of one batch. An answer is a status, who gave it, and whether it reached west."""
+async def _send(stack, cluster, batch, west):
+    """Return each set-up's answers: a status, who gave it, and whether the request reached west's Pods."""
+    callers = await cluster.callers(stack, batch)
+
+    async def send(setup):
+        numbered = [(each, next(_NUMBERS)) for each in setup.questions()]
+        return [(each, number, await callers.send(each, number)) for each, number in numbered]
+
+    sent = await asyncio.gather(*map(send, batch.setups))
+    await asyncio.sleep(0.5)  # a mirrored request or a line of the log may come after the answer
+    denied = proxies.denied_connections(cluster.folder / "waypoint.log")
+
+    def complete(question, number, answer):
+        is_denied = answer[0] in {0, 503} and callers.connection_of(question) in denied
+        return *(
+            (DENIED_TCP, cluster.site.name) if is_denied else answer
+        ), number in west.applications.reached
+
+    return [[complete(*one) for one in each] for each in sent]
+
+
+async def _ask(seed, east, west, mirrors):
+    """Return the answers to one batch: at home, and by each way from east."""
     issuers = {
         each.site.name: public_key_sha256(read_certificates(each.ca.intermediates_pem)[0])
         for each in (east, west)
     }
-    derived = Derived(batch, issuers.get)
-    mirrors.show(derived.east.mirrored)
-    trees = {east: [*derived.trees(east.site), mirrors.secret()], west: derived.trees(west.site)}
-    await asyncio.gather(
-        *(asyncio.to_thread(each.show, trees[each], batch.mesh[each.site]) for each in trees)
-    )
-
-    async def send(callers, setup):
-        numbered = [(each, next(_NUMBERS)) for each in setup.questions()]
-        return [(*await callers.send(each, number), number) for each, number in numbered]
-
-    async with AsyncExitStack() as stack:
-        await _start_gateway(stack, west, derived.west)
-        callers = {"remote": await east.callers(stack, batch), "home": await west.callers(stack, batch)}
-        sent = {
-            side: await asyncio.gather(*(send(callers[side], each) for each in batch.setups))
-            for side in callers
-        }
-    reached = west.applications.reached
-    record = {
-        side: [[(*answer, n in reached) for *answer, n in each] for each in sent[side]] for side in sent
-    }
-    return record | {
-        "ways": derived.open_ways(batch.setups),
-        "problems": [*map(derived.problems, batch.setups)],
-    }
+    record = {}
+    async with AsyncExitStack() as of_batch:
+        for way in WAYS:
+            batch = Batch(seed, way)
+            derived = Derived(batch, issuers.get)
+            mirrors.show(derived.east.mirrored)
+            trees = {east: [*derived.trees(east.site), mirrors.secret()]}
+            trees |= {} if record else {west: derived.trees(west.site)}
+            await asyncio.gather(
+                *(asyncio.to_thread(to.show, trees[to], batch.mesh[to.site]) for to in trees)
+            )
+            if not record:
+                record["home"] = await _send(of_batch, west, batch, west)
+            async with AsyncExitStack() as stack:
+                await _start_gateway(stack, west, derived.west)
+                record[way] = {
+                    "answers": await _send(stack, east, batch, west),
+                    "open": derived.open_ways(batch.setups),
+                    "problems": [*map(derived.problems, batch.setups)],
+                }
+    return record
 
 
 async def main(seeds, output):
@@ -168,7 +185,7 @@ async def main(seeds, output):
             for cluster in clusters:
                 await cluster.start(stack, batches[0])
             for batch in batches:
-                records[batch.seed] = await _ask(batch, *clusters, mirrors)
+                records[batch.seed] = await _ask(batch.seed, *clusters, mirrors)
                 output.write_bytes(lzma.compress(json.dumps(records).encode()))
 
 

@@ -10,6 +10,7 @@ from tests.conformance.denials.policies import ALIAS, ODD_PATHS, PLAIN_REQUESTS,
 from tests.support.builders.drafts import BY_RULE, EAST, PLAIN, Draft, Site
 
 BATCH = 15  # set-ups
+WAYS = STRAIGHT, EQUAL, UNEQUAL = "straight", "equal waypoint", "unequal waypoint"
 AUTHORIZER_PORT = 9000
 _BOUND = {"istio.io/use-waypoint": "waypoint"}
 _TO_WAYPOINT = {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "waypoint"}
@@ -57,17 +58,15 @@ class Question(NamedTuple):
 class Setup(Draft):
     """`traits` say in words what was drawn."""
 
-    def __init__(self, chance, number, west):
+    def __init__(self, chance, number, west, way):
         super().__init__("shop", number)
         self.app, self.backend = f"app-{number}", f"backend-{number}"
-        self._chance, self._west = chance, west
+        self._chance, self._west, self._way = chance, west, way
         self.ports = chance.choice(((80,), (80,), (80, 9090)))
         self.global_host = f"{self.app}.{self.name}.mesh.internal"
         self.traits = {
-            "east's waypoint": chance.choice(
-                ("none", "none", "equal", "equal", "equal", "bare", "bare", "other")
-            ),
-            "east has Pods": chance.random() < 0.4,
+            "unequal policies": chance.choice(("none", "none", "others")),
+            "east has Pods": chance.random() < 0.25,
             "route": chance.choice(("", "", "", "", "backend", "backend", "backend", "app", "mirror")),
             "route in": chance.choice(("both",) * 4 + ("east", "west")),
             "backend": chance.choice(("bare", "bare", "same policies", "own policies", "no waypoint")),
@@ -104,7 +103,7 @@ class Setup(Draft):
                 {"name": f"{name}-{port}", "port": port, "targetPort": 8080}
                 for port, name in protocols.items()
             ]
-            bound = {} if site == EAST and traits["east's waypoint"] == "none" else _BOUND
+            bound = {} if site == EAST and self._way == STRAIGHT else _BOUND
             is_used = site != EAST or traits["ingress"] == "uses waypoint"
             of_app = {
                 "solo.io/service-scope": "global",
@@ -134,9 +133,8 @@ class Setup(Draft):
         of_app += self._draw(self.app) if self._chance.random() < 0.15 else []
         of_backend = self._draw(self.backend) if backend == "own policies" else []
         tokens = [each for each in of_app if each[0] == "RequestAuthentication"]
-        in_east = {"equal": of_app, "other": tokens + self._draw(self.app)}.get(
-            self.traits["east's waypoint"], []
-        )
+        others = tokens + self._draw(self.app) if self.traits["unequal policies"] == "others" else []
+        in_east = {STRAIGHT: [], EQUAL: of_app, UNEQUAL: others}[self._way]
         for site, policies in ((self._west, of_app), (EAST, in_east)):
             for number, (kind, spec) in enumerate(policies + of_backend):
                 self.add(site, kind, f"{self.app}-{number}", spec)
@@ -180,12 +178,13 @@ class Setup(Draft):
 
 
 class Batch:
-    """`mesh` has the mesh configuration of each cluster."""
+    """`mesh` has the mesh configuration of each cluster. The *way* changes only east's objects."""
 
-    def __init__(self, seed):
+    def __init__(self, seed, way=STRAIGHT):
+        self.way = way
         chance, self.seed, self.west = Random(seed), seed, owner_of(seed)
         self.sites = EAST, self.west
-        self.setups = [Setup(chance, number, self.west) for number in range(1, BATCH + 1)]
+        self.setups = [Setup(chance, number, self.west, way) for number in range(1, BATCH + 1)]
         self.edge = _edge(self.sites)
         of_west = _mesh(chance)
         self.mesh = {self.west: of_west, EAST: _mesh(chance) if chance.random() < 0.5 else of_west}

@@ -1,6 +1,6 @@
 """What a cluster refuses at home never reaches its Pods from a peer. What it admits passes, or it says why.
 
-`PEERD_TEST_BATCHES=20-40` tries other set-ups, and `PEERD_TEST_RECORD=1` writes `answers.json.xz` anew. Both
+`PEERD_TEST_BATCHES=40-60` tries other set-ups, and `PEERD_TEST_RECORD=1` writes `answers.json.xz` anew. Both
 need PEERD_TEST_ISTIO. `answers-0.6.0.json.xz` was recorded in the same way with that release.
 """
 
@@ -22,7 +22,7 @@ from peerd.model.kube.istio import AuthorizationPolicy
 from tests.conformance.denials import policies
 from tests.conformance.denials.derived import Derived
 from tests.conformance.denials.judge import HOLE, PASSED, REFUSED, UNEXPLAINED, judge
-from tests.conformance.denials.setups import Batch
+from tests.conformance.denials.setups import STRAIGHT, UNEQUAL, WAYS, Batch
 from tests.support.rigs.bare_istiod import needs_istiod
 from tests.support.rigs.namespaces import alone
 
@@ -34,8 +34,14 @@ def read(path):
     return {int(seed): record for seed, record in json.loads(lzma.decompress(path.read_bytes())).items()}
 
 
+@cache
 def verdicts(path):
-    return [each for seed, record in read(path).items() for each in judge(Batch(seed), record)]
+    return [
+        each
+        for seed, record in read(path).items()
+        for way in WAYS
+        for each in judge(Batch(seed, way), record)
+    ]
 
 
 def assert_right(found):
@@ -57,7 +63,7 @@ def attributes(batch, setup):
 @pytest.mark.usefixtures("api_binaries")
 def test_real_requests(tmp_path):
     path = RECORDED if os.environ.get("PEERD_TEST_RECORD") else tmp_path / RECORDED.name
-    batches = os.environ.get("PEERD_TEST_BATCHES", "0-20").split("-")
+    batches = os.environ.get("PEERD_TEST_BATCHES", "20-40").split("-")
     command = [sys.executable, "-m", "tests.conformance.denials.run", *batches, str(path)]
     subprocess.run(alone(command), cwd=HERE.parents[2], check=True)
     found = verdicts(path)
@@ -67,19 +73,35 @@ def test_real_requests(tmp_path):
     assert kinds[REFUSED]
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(20, 40))
 def test_peerd_still_opens_the_ways_that_were_recorded_as_safe(seed):
-    batch, record = Batch(seed), read(RECORDED)[seed]
+    """Each batch is derived for one of the ways, to save time."""
+    batch, record = Batch(seed, WAYS[seed // 3 % 3]), read(RECORDED)[seed]
     derived = Derived(batch)
-    assert derived.open_ways(batch.setups) == record["ways"], "send real requests, and record them anew"
-    assert_right(judge(batch, record | {"problems": [*map(derived.problems, batch.setups)]}))
+    assert derived.open_ways(batch.setups) == record[batch.way]["open"], "record real answers anew"
+    record[batch.way]["problems"] = [*map(derived.problems, batch.setups)]
+    assert_right(judge(batch, record))
 
 
 def test_requests_have_passed_and_been_refused_under_each_row_of_the_table():
-    found = verdicts(RECORDED)
+    assert_right(found := verdicts(RECORDED))
     for kind in (PASSED, REFUSED):
         rows = {row for each in found if each.kind == kind for row in attributes(each.batch, each.setup)}
         assert rows >= MEANINGS.keys()
+
+
+def test_requests_have_passed_by_each_way():
+    ways = {
+        (
+            to.batch.west.is_far,
+            to.batch.way,
+            to.question.by_ingress,
+            to.question.host == to.setup.global_host,
+        )
+        for to in verdicts(RECORDED)
+        if to.kind == PASSED
+    }
+    assert len(ways) == 2 * len(WAYS) * 2 * 2
 
 
 def test_each_field_is_drawn():
@@ -91,3 +113,16 @@ def test_each_field_is_drawn():
     }
     assert known == {*policies.SOURCE, *policies.OPERATION}
     assert {*policies.JWT_RULE, "issuer", "jwks", "jwksUri", "jwks_uri"} == JWT_FIELDS
+
+
+def test_the_judge_finds_the_holes_of_an_earlier_release():
+    holes = {(to.batch, to.setup) for to in verdicts(HERE / "answers-0.6.0.json.xz") if to.kind == HOLE}
+    found = [
+        (attributes(batch, setup) - {"path"}, batch.way, (setup.traits["route"], setup.traits["route in"]))
+        for batch, setup in holes
+        if setup.others[batch.west][0]["spec"]["action"] == "DENY"
+    ]
+    assert any(rows == {"destination.port"} and way == STRAIGHT for rows, way, _ in found)
+    assert any(
+        rows <= {"method", "host"} and way == UNEQUAL and to == ("backend", "both") for rows, way, to in found
+    )
