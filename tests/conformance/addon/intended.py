@@ -5,6 +5,7 @@ shares no code with peerd. Where remote secrets give nothing to start from, a ru
 recordings cover those.
 """
 
+import re
 from collections import Counter
 from copy import deepcopy
 from fractions import Fraction
@@ -180,7 +181,8 @@ def _subsets_of_sidecars(case):
 
 @difference("A peer that lacks one of our ports")
 def _fewer_ports(case):
-    case.drop(lambda site: case.ready(EAST) and case.ports(EAST).keys() - case.ports(site).keys())
+    if case.caller == ZTUNNEL:
+        case.drop(lambda site: case.ready(EAST) and case.ports(EAST).keys() - case.ports(site).keys())
 
 
 @difference("A port with another name in a peer")
@@ -284,6 +286,25 @@ def _nearest(case):
         if case.detects_outliers:
             whole = sum(path.weight for path in case.actual)
             case.actual = [p for p in case.actual if site_of(p) != NORTH or p.weight * 900 > whole]
+
+
+@difference("A peer's zone, with outlier detection")
+def _no_zone(case):
+    def is_far(path):
+        return site_of(path).is_far and path.way == "double-hbone"
+
+    def without_zone(path):
+        return path._replace(details=re.sub(r"/\S*", "", path.details, count=1)) if is_far(path) else path
+
+    def by_distance(path):
+        place = path.details.partition(" ")[0].split("/")
+        return path._replace(priority=(place[0] != EAST.region) + (place != [EAST.region, "a"]))
+
+    if case.detects_outliers:
+        case.expected = [*map(without_zone, case.expected)]
+        case.actual = [p._replace(details=re.sub(r"//gateway-\w+", "", p.details)) for p in case.actual]
+        if "trafficDistribution" not in case.spec(EAST):
+            case.expected = [*map(by_distance, case.expected)]
 
 
 @difference("A peer with more accounts than ready Pods")
