@@ -172,6 +172,8 @@ async def test_a_large_peer_that_is_linked_again_meanwhile_counts_as_new(cluster
 
 
 async def test_a_large_peer_expires_in_small_batches(cluster):
+    cluster.source.sink.apply([gateway(LARGE, annotations={"peering.peerd.io/expire-after": "24h"})])
+    await cluster.quiet()
     async with _beside(cluster):
         cluster.importer._peers[LARGE].last_heartbeat -= 90_000
     assert cluster.importer.counts(LARGE).freshness.value == "expired"
