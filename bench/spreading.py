@@ -1,7 +1,7 @@
 """The memory that spreading requests costs a real istiod and a real Envoy as ingress gateway.
 
-Three clusters have 500 Services of five Pods each. Routes lead to a fifth of them, or to all. The Envoy gets
-all clusters and endpoints, but no listener and no request.
+Three clusters have 500 Services of five Pods each. Routes lead to none of them, or to as many as the limit
+lets spread, which costs istiod most. The Envoy gets all clusters and endpoints, but no listener or request.
 
 Set PEERD_TEST_ISTIO to a checkout of Istio that has `out/pilot-discovery`.
 """
@@ -29,6 +29,7 @@ from bench._kube_cluster import api_server
 from bench._peerd import make_cas
 from bench.figures import Figures
 from peerd.gateway.companion import find_envoy
+from peerd.limits import SPREAD_ENDPOINTS_TOTAL
 from peerd.model.changes import PortOverrideChange
 from peerd.model.mirror import Mirrored, MirrorKey, PortOverride
 from tests.support.apiserver import ApiServer
@@ -41,6 +42,7 @@ from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import eventually
 
 SERVICES, PODS, STARTS = 500, 5, 3
+ROUTES = SPREAD_ENDPOINTS_TOTAL.value // 4  # two endpoints for each of two peers
 SETTLE_SECONDS = 5
 _HTTP2 = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
 _SDS = "envoy.service.secret.v3.SecretDiscoveryService"
@@ -173,14 +175,11 @@ def main() -> int:
         create(server, *system("east"), kube_objects.namespace("shop", IN_MESH))
         for application in applications():
             create(server, *with_slice(*application))
-        for routes in (0, SERVICES // 5, SERVICES):
+        for routes in (0, ROUTES):
             with ServedMirrors(mirrors(routes)) as served:
                 create(server, served.secret())
                 samples = [memory(server, Path(folder)) for _ in range(STARTS)]
             medians[routes] = list(map(statistics.median, zip(*samples, strict=True)))
-    without = medians.pop(0)
-    for routes, sizes in medians.items():
-        for program, size, usual in zip(("istiod", "ingress"), sizes, without, strict=True):
-            unit = f"x ({size:.0f} to {usual:.0f} MiB)"
-            figures.figure(f"{program}-with-{routes}-routes", size / usual, unit, at_most=1.25)
+    for program, size, usual in zip(("istiod", "ingress"), medians[ROUTES], medians[0], strict=True):
+        figures.figure(f"{program}-memory", size / usual, f"x ({size:.0f} to {usual:.0f} MiB)", at_most=1.25)
     return figures.finish()

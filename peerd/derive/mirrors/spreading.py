@@ -243,7 +243,8 @@ def _cap(_ctx: Context, _is_failover: object, sizes: Sequence[tuple[int, int, in
     """
 
     def added(cap: int) -> int:
-        return sum((min(most, _for_each_port(cap, ports)) - 1) * ports * n for most, ports, n in sizes)
+        granted = ((min(most, _for_each_port(cap, ports)), ports * times) for most, ports, times in sizes)
+        return sum(endpoints * ports for endpoints, ports in granted if endpoints > 1)
 
     cap = 1 << SPREAD_ENDPOINTS_TOTAL.value.bit_length()
     while added(cap) > SPREAD_ENDPOINTS_TOTAL.value:
