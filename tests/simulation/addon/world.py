@@ -128,7 +128,8 @@ class AddonWorld(BaseWorld):
 
     def expects_error(self, _process, event):
         if event.get("code") in {"WriteRefused", "GlobalNameNotWritten"}:  # only by an injected answer
-            return any(text in event["problem"] for text in ("410 Expired", "by chance", "bad gateway"))
+            injected = "410 Expired", "429 : too many", "by chance", "bad gateway"
+            return any(text in event["problem"] for text in injected)
         return event.get("code") in _PROVOKED
 
     def _ports(self, _service):

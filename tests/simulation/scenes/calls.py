@@ -76,9 +76,11 @@ async def control_plane_away(world):
     await world.replicas["north"].start()
 
 
-@scenario("a link flaps", "calls stay away until it is stable", **THREE)
+@scenario("a link flaps", "calls stay away until it is stable, if another peer can carry them", **THREE)
 async def flapping(world):
     await serve_elsewhere(world)
+    world.scale("west", "cart", 4)
+    await world.quiesce()
     for _ in range(8):
         world.fabric.blocked["north"] = "refuse"
         await world.pass_time(2)
