@@ -64,7 +64,7 @@ capabilities:
 {{- define "peerd.resources" -}}
 {{- $sizes := dict
   "small" (dict "cpu" "250m" "memory" "192Mi" "limit" "768Mi")
-  "medium" (dict "cpu" "500m" "memory" "512Mi" "limit" "1536Mi")
+  "medium" (dict "cpu" "250m" "memory" "512Mi" "limit" "1536Mi")
   "large" (dict "cpu" "1" "memory" "1536Mi" "limit" "3Gi") }}
 {{- if .Values.resources }}
 {{- toYaml .Values.resources -}}
