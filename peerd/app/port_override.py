@@ -11,9 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from peerd.derive.local.pod_facts import is_ready
-from peerd.derive.objects.istiod_flags import has_istiods_labels
 from peerd.gateway.dialled_port import clusters_request, read_answer
+from peerd.mirror.readers import is_ready_istiod
 from peerd.model import keys
 from peerd.model.changes import Change, ObjectChange, PortOverrideChange
 from peerd.model.config import ServeConfig
@@ -125,7 +124,7 @@ class PortOverrideCheck:
 
 def _ready_istiod(pod: Pod) -> _IstiodPod | None:
     labels = pod.metadata.labels
-    if not (has_istiods_labels(labels) and is_ready(pod) and pod.status.pod_ip):
+    if not (is_ready_istiod(pod) and pod.status.pod_ip):
         return None
     template = labels.get("pod-template-hash") or pod.metadata.uid
     return _IstiodPod(template, labels.get(keys.REVISION, ""), pod.status.pod_ip)

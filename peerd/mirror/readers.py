@@ -38,7 +38,7 @@ class Readers:
         """Follow the Pods of istiod, so that we notice an istiod that reads no mirror."""
         for change in changes:
             if change.kind == "Pod" and change.key.namespace == self._namespace:
-                is_istiod = isinstance(change.object, Pod) and _is_ready_istiod(change.object)
+                is_istiod = isinstance(change.object, Pod) and is_ready_istiod(change.object)
                 (self.pods.add if is_istiod else self.pods.discard)(change.key.name)
 
     def stored(self, reports: Mapping[str, Report]) -> None:
@@ -87,7 +87,7 @@ class Readers:
         return is_reported and any(name not in report.unheard for report in self._reports.values())
 
 
-def _is_ready_istiod(pod: Pod) -> bool:
+def is_ready_istiod(pod: Pod) -> bool:
     return (
         has_istiods_labels(pod.metadata.labels)
         and not pod.metadata.deletion_timestamp

@@ -2,6 +2,8 @@
 
 from collections.abc import Hashable
 
+from xxhash import xxh32_intdigest
+
 from peerd.model.address import Locality, ip_text
 from peerd.model.record import Record
 
@@ -99,6 +101,11 @@ class MirrorPod(Record, frozen=True):
 def unused_address(number: int) -> str:
     """Return an address in 248.0.0.0/6, which is reserved, and apart from the addresses of global names."""
     return ip_text(((248 << 24) + number % (1 << 26)).to_bytes(4))
+
+
+def unused_address_for(text: str) -> str:
+    """Return an unused address that depends only on *text*, so that all replicas choose the same."""
+    return unused_address(xxh32_intdigest(text.encode()))
 
 
 class MirrorEndpoint(Record, frozen=True):

@@ -7,7 +7,6 @@ A Pod costs it several times as much as an address, so Pods give only the identi
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
 
-import xxhash
 from msgspec.structs import replace
 
 from peerd.derive.mirrors.networks import network_of_envoys, sidecar_network
@@ -26,7 +25,7 @@ from peerd.model.mirror import (
     MirrorKey,
     MirrorPod,
     MirrorSlice,
-    unused_address,
+    unused_address_for,
 )
 from peerd.model.record import shared
 
@@ -97,7 +96,7 @@ class FarPods:
         key = share.cluster, "pods", plain.namespace, plain.pod
         usual, place = self.objects[key], main_locality(share.places.items())
         assert isinstance(usual, MirrorPod)  # noqa: S101 (`_pod` has put it there)
-        if share.split_by:  # that rule finds the plain endpoints in their zones, and these sort later
+        if share.split_by:  # a rule selects zones, so the plain endpoints keep theirs
             place = Locality(usual.locality.region)
         elif spread.has_fallback:
             self.objects[key] = replace(usual, locality=spread.fallback_locality(place))
@@ -106,7 +105,7 @@ class FarPods:
         labels = dict(usual.labels) | {keys.NETWORK: spread.network(share.cluster, network_of_envoys(share))}
         pod = replace(usual, locality=spread.locality(place), labels=tuple(labels.items()), service="")
         name = mirrored_name(self._target.name, repr((plain.pod, pod.locality, pod.labels)))
-        added = MirrorEndpoint(_unused_address(name), plain.namespace, name, only_for_envoys=True)
+        added = MirrorEndpoint(unused_address_for(name), plain.namespace, name, only_for_envoys=True)
         self.objects[share.cluster, "pods", plain.namespace, name] = replace(pod, addresses=(added.address,))
         return {**called, added: weight}
 
@@ -153,7 +152,7 @@ class FarPods:
         kind = repr((self._target.namespace, identity, place, labels, address))
         self._numbers[kind] += 1
         name = mirrored_name(self._target.name, f"{kind} {self._numbers[kind]}")
-        who, address = parse_spiffe_id(identity), address or _unused_address(name)
+        who, address = parse_spiffe_id(identity), address or unused_address_for(name)
         if keys.TLS_MODE not in dict(labels):
             # Unless istiod knows that all Pods take HBONE, Envoys send their metadata headers to ours too.
             labels = shared((*labels, (keys.TUNNEL, "http")))
@@ -209,8 +208,4 @@ def behind_routes(place: Locality) -> Locality:
 
 def _fill(pod: MirrorEndpoint, weight: int) -> list[MirrorEndpoint]:
     """Give a Pod further addresses, until Envoys count *weight*."""
-    return [pod, *(replace(pod, address=_unused_address(f"{pod.pod} {n}")) for n in range(1, weight))]
-
-
-def _unused_address(text: str) -> str:
-    return unused_address(xxhash.xxh32_intdigest(text.encode()))
+    return [pod, *(replace(pod, address=unused_address_for(f"{pod.pod} {n}")) for n in range(1, weight))]

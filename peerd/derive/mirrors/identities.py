@@ -5,8 +5,6 @@ callers could dial it while they still refuse its certificate. This mirror's net
 slices have no port of the Service. So istiod takes the accounts of its Pods, but makes no endpoint of them.
 """
 
-import xxhash
-
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.generated_names import mirrored_name
 from peerd.derive.routing.delivery import Delivery, MirroredName, Share
@@ -23,7 +21,7 @@ from peerd.model.mirror import (
     MirrorKey,
     MirrorPod,
     MirrorSlice,
-    unused_address,
+    unused_address_for,
 )
 from peerd.model.private_networks import PrivateNetwork
 from peerd.model.record import shared
@@ -75,7 +73,7 @@ def _objects(_ctx: Context, _key: str, accepted: _Accepted) -> dict[MirrorKey, M
     endpoints = []
     for identity in identities:
         who, name = parse_spiffe_id(identity), mirrored_name(target.name, f"{target.namespace} {identity}")
-        address = unused_address(xxhash.xxh32_intdigest(name.encode()))
+        address = unused_address_for(name)
         service = target.name if for_ztunnels and who.namespace == target.namespace else ""
         objects[IDENTITIES, "pods", who.namespace, name] = MirrorPod(
             (address,), shared(who.service_account), shared(Locality()), _LABELS, service=service

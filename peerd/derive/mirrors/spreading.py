@@ -28,11 +28,10 @@ from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL
 from peerd.model.address import Locality
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import count_healthy
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.record import Record
 
-_ENDPOINTS_FOR_EACH_POD = 4  # each worker of each gateway replica takes the Pods in a turn of its own
+_ENDPOINTS_FOR_EACH_POD = 4  # each gateway worker has its own round robin, so one would spread unevenly
 
 
 class Spread(Record, frozen=True):
@@ -115,10 +114,13 @@ class Spreading:
         if not shares or not (name.has_waypoint or name.traffic or self._is_routed(ctx, name, host)):
             return {}
         settings = self._settings(ctx, name, host)
-        targets = {share.link: (_pods(share), _generation([share])) for share in shares}
+        targets = {share.link: (share.ready_pods, _generation([share])) for share in shares}
         # The local hop chooses the cluster again, so each of its endpoints may lead to any of these peers.
         if by_hop := [share for share in shares if share.facts.takes_hop and not share.why_past_hop]:
-            of_all = max(map(_pods, by_hop)), _generation(by_hop, [share.weight for share in by_hop])
+            of_all = (
+                max(to.ready_pods for to in by_hop),
+                _generation(by_hop, [share.weight for share in by_hop]),
+            )
             targets |= {share.link: of_all for share in by_hop}
         return {(key, to.cluster): _demand(name, settings, to, *targets[to.link]) for to in shares}
 
@@ -127,7 +129,7 @@ class Spreading:
         namespace = name.service.partition("/")[0]
         by_wildcard = traffic.that_chooses_cluster(ctx, namespace, host)
         rules = [*name.traffic, *traffic.of_ingresses(ctx, host), *filter(None, [by_wildcard])]
-        trusted, of_mesh = (namespace, mesh.root_namespace), distributed_to(mesh.locality_lb_setting)
+        of_mesh = distributed_to(mesh.locality_lb_setting)
         override = ctx.get(self._given.inputs.port_override, ONLY)
         obstacle = override.obstacle if override else ""
         if mesh.locality_lb_setting.names_network:
@@ -135,7 +137,7 @@ class Spreading:
         return _HostSettings(
             istiod_has_answered=override is not None,
             obstacle=obstacle,
-            owners_rules=[to for to in rules if to in name.attached or to.key.partition("/")[0] in trusted],
+            owners_rules=[rule for rule in rules if name.is_owners(rule, mesh.root_namespace)],
             selects_zones=any(area.zone for area in (*of_mesh, *(to for rule in rules for to in rule.areas))),
             distributes=bool(of_mesh) or any(rule.distributes for rule in rules),
             detects_outliers=any(rule.detects_outliers for rule in rules),
@@ -221,13 +223,9 @@ def _plain_networks(share: Share) -> tuple[str, ...]:
     return (network_of_envoys(share),)
 
 
-def _pods(share: Share) -> int:
-    return count_healthy(share.facts.imported.service.capacity)
-
-
 def _generation(shares: Iterable[Share], weights: Sequence[int] = ()) -> str:
-    """Return a hash of all that new connections should follow. An older peer tells only its size."""
-    states = [(to.facts.imported.service.endpoints_digest, _pods(to), to.meets_routes) for to in shares]
+    """Return a hash that changes when Envoys must reconnect. An older peer sends only its number of Pods."""
+    states = [(to.facts.imported.service.endpoints_digest, to.ready_pods, to.meets_routes) for to in shares]
     return xxh32_hexdigest(repr((states, weights)).encode())
 
 

@@ -49,8 +49,7 @@ class Backends:
 
     def _is_owners(self, ctx: Context, route: TrafficObject, name: NameFacts) -> bool:
         """Any namespace can write a route that fails. That must not show as a fault of the Service."""
-        trusted = name.service.partition("/")[0], self._mesh.of(ctx).config.root_namespace
-        return route in name.attached or route.key.partition("/")[0] in trusted
+        return name.is_owners(route, self._mesh.of(ctx).config.root_namespace)
 
     def _find(self, ctx: Context, backend: Backend) -> tuple[Delivery | None, Area | None]:
         """Peers send no labels of Pods, so only a subset that asks for a place can match theirs."""

@@ -9,7 +9,7 @@ from peerd.derive.routing.nearness import Preference
 from peerd.derive.routing.shares import SteeringPlan
 from peerd.derive.routing.weights import spread
 from peerd.model.address import Locality, Workload
-from peerd.model.federation import Capacity
+from peerd.model.federation import Capacity, count_healthy
 from peerd.model.mirror import MirrorService
 from peerd.model.record import Record
 from peerd.model.routing import USUAL, ClusterRoute, Reason, Route
@@ -61,12 +61,17 @@ class NameFacts(Record, frozen=True):
     traffic: tuple[TrafficObject, ...]  # these, and those of ingress gateways
     areas: tuple[tuple[str, Area], ...]  # that a rule selects, each with the name of the rule
     istiod_has_flags: bool
-    may_spread: bool  # any gateway may have many endpoints, by whose number istiod multiplies all weights
+    may_spread: bool  # gateways may have many endpoints, so istiod may multiply all weights by their number
     selects_entries: bool  # as in `Istiod`
     preference: Preference
     plan: SteeringPlan | None
     hop: HopFacts | None
     overruled: tuple[ClusterRoute, ...]  # while it is closed, or our waypoint is down
+
+    def is_owners(self, rule: TrafficObject, root_namespace: str) -> bool:
+        """Return whether a route or rule comes from the Service's owner, or from the mesh's operator."""
+        trusted = self.service.partition("/")[0], root_namespace
+        return rule in self.attached or rule.key.partition("/")[0] in trusted
 
     @property
     def needs_shares(self) -> bool:
@@ -128,6 +133,11 @@ class Share(Record, frozen=True):
     is_steady: bool = False
     borrowed: tuple[str, ...] = ()  # the identities of other clusters, which a retry of the hop may reach
     has_room: bool = True  # in its mirror
+
+    @property
+    def ready_pods(self) -> int:
+        """The number of ready Pods that the peer announces, whether it gets calls or not."""
+        return count_healthy(self.facts.imported.service.capacity)
 
     @property
     def accounts(self) -> tuple[str, ...]:

@@ -27,7 +27,7 @@ from peerd.model.routing import USUAL, WHOLE, ClusterRoute, Reason, Route
 _BEFORE_STANDBYS = 1000  # the weight in Envoys of the peers that get calls, while a standby has the weight 1
 _NEAREST = 10_000  # the weight in an entry of each Pod of the nearest peers
 _NEARER = 30  # that of a farther peer in our region; one in another region has 1
-# The weight of a name's entries, so that istiod can multiply it by the endpoints of a gateway within 32 bits.
+# The largest total weight of a name's entries. istiod multiplies it, and the result must fit into 32 bits.
 _MOST_WHILE_SPREADING = 10 * ALL_PEERS // SPREAD_ENDPOINTS.value
 _IN_UNUSED_DETOUR = 2  # peers
 _STILL_WORKS = Reason.DRAINED, Reason.RECOVERING, Reason.STANDBY, Reason.NO_WEIGHT
@@ -285,7 +285,7 @@ def _weigh_entries(name: NameFacts, shares: list[Share]) -> list[Share]:
     behind = outdone([share.facts.imported for share in shares if not share.is_direct], name.preference)
     plan = name.plan if name.plan and (name.plan.weighted or name.plan.standbys) else None
 
-    pods = sum(count_healthy(to.facts.imported.service.capacity) for to in shares if to.link not in behind)
+    pods = sum(to.ready_pods for to in shares if to.link not in behind)
     total = ALL_PEERS if plan else pods * (_NEAREST if behind else 1)
     divisor = 1 << (total // _MOST_WHILE_SPREADING).bit_length() if name.may_spread else 1
 
@@ -295,7 +295,7 @@ def _weigh_entries(name: NameFacts, shares: list[Share]) -> list[Share]:
         if plan is not None:
             weight = weight_of(share.facts.imported, route)
             return ceil(weight / (1 if route.part is None else divisor)) or int(share.link in plan.standbys)
-        usual = route.weight(count_healthy(share.facts.imported.service.capacity))
+        usual = route.weight(share.ready_pods)
         if usual and share.link in behind:
             return _NEARER if behind[share.link] else 1
         return min(ceil(usual * (_NEAREST if behind else 1) / divisor), 10 * ALL_PEERS)

@@ -31,7 +31,9 @@ class StandbyLoad:
 
     def _check(self, ctx: Context, key: str, delivery: Delivery) -> dict[str, Diagnostic]:
         name, ours = delivery.name, count_healthy(delivery.name.ours)
-        larger = [share for share in delivery.shares if _pods(share) > ours] if ours and name.serves else []
+        larger = (
+            [share for share in delivery.shares if share.ready_pods > ours] if ours and name.serves else []
+        )
         info = ctx.get(self._given.hostnames.table, key) if larger and not name.overruled else None
         if info is None or _asks_for_standbys(name, ctx.get(self._steering, key)):
             return {}
@@ -42,8 +44,8 @@ class StandbyLoad:
         if not by_cause:
             return {}
         standbys = [share for shares in by_cause.values() for share in shares]
-        every = ours + sum(map(_pods, delivery.shares))
-        factor = every // (every - sum(map(_pods, standbys)))
+        every = ours + sum(share.ready_pods for share in delivery.shares)
+        factor = every // (every - sum(share.ready_pods for share in standbys))
         # A power of two rarely changes, so scaling does not rewrite the status.
         load = f"at least {1 << (factor.bit_length() - 1)} times" if factor > 1 else "more than"
         facts = load, some_of(share.cluster for share in standbys), some_of(by_cause)
@@ -70,7 +72,3 @@ def _asks_for_standbys(name: NameFacts, policy: SteeringPolicy | None) -> bool:
     if policy is not None and policy.binds_us:
         return not (policy.steering.weights or policy.steering.min_ready)
     return bool(name.preference.scopes or name.preference.stays_on_node)
-
-
-def _pods(share: Share) -> int:
-    return count_healthy(share.facts.imported.service.capacity)
