@@ -66,6 +66,7 @@ from peerd.model.kube.istio import (
 )
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.kube.multicluster import ServiceExport
+from peerd.model.kube.networking import NetworkPolicy
 from peerd.model.mesh import Settings
 from peerd.model.mirror import PortOverride
 from peerd.model.record import shared
@@ -108,6 +109,7 @@ class Inputs:
         self.istio_gateways: Input[str, Attached] = engine.input("gateways of Istio's own API")
         self.segments: Input[str, Segment] = engine.input("segments")
         self.service_exports: Input[str, ServiceExport] = engine.input("service exports")
+        self.network_policies: Input[str, NetworkPolicy] = engine.input("network policies")
         self.allocations: Input[str, Allocation] = engine.input("allocations")
         self.allocated: Input[bytes, str] = engine.input("hosts by allocated address")
         self._rivals: dict[bytes, set[str]] = {}  # by address: the hosts that share it, if there are several
@@ -140,6 +142,7 @@ class Inputs:
             "PeerAuthentication": self.authentications,
             "Segment": self.segments,
             "ServiceExport": self.service_exports,
+            "NetworkPolicy": self.network_policies,
         }
 
     def puts(self, changes: Iterable[Change]) -> Iterator[_Put]:

@@ -31,7 +31,7 @@ from peerd.sources.decode import DecodeError, decode_checked, decode_json, decod
 from peerd.sources.faulty_policies import POLICIES
 
 _FIRST_BATCH_SECONDS = 0.05
-_BUILT_IN_GROUPS = frozenset({"", "discovery.k8s.io"})
+_BUILT_IN_GROUPS = frozenset({"", "discovery.k8s.io", "networking.k8s.io"})
 
 
 class KubernetesSource:

@@ -1,6 +1,6 @@
 """The kinds that peerd reads. The sources, the RBAC rules and the documentation all use this one table."""
 
-from peerd.model.kube import core, gateway, istio, multicluster
+from peerd.model.kube import core, gateway, istio, multicluster, networking
 from peerd.model.kube.meta import KubeObject
 from peerd.model.record import Record
 
@@ -86,6 +86,15 @@ SERVICE_IMPORT = Kind(
     multicluster.ServiceImport,
     optional=True,
 )
+NETWORK_POLICY = Kind(
+    "NetworkPolicy",
+    "networking.k8s.io",
+    ("v1",),
+    "networkpolicies",
+    True,
+    networking.NetworkPolicy,
+    optional=True,
+)
 
 KINDS: tuple[Kind, ...] = (
     NAMESPACE,
@@ -103,6 +112,7 @@ KINDS: tuple[Kind, ...] = (
     SEGMENT,
     SERVICE_EXPORT,
     SERVICE_IMPORT,
+    NETWORK_POLICY,
 )
 KINDS_BY_NAME: dict[str, Kind] = {kind.name: kind for kind in KINDS}
 

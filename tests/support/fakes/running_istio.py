@@ -42,7 +42,6 @@ REMOTE = {"istio/multiCluster": "true"}
 _RECORDINGS = Path(__file__).parents[2] / "conformance/golden/installs"
 _KINDS = (
     Definition("apps", "v1", "daemonsets", "DaemonSet"),
-    Definition("networking.k8s.io", "v1", "networkpolicies", "NetworkPolicy"),
     Definition("networking.istio.io", "v1beta1", "proxyconfigs", "ProxyConfig"),
     Definition(
         "rbac.authorization.k8s.io", "v1", "clusterrolebindings", "ClusterRoleBinding", namespaced=False

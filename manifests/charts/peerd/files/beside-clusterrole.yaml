@@ -27,6 +27,10 @@ rules:
   - apiGroups: [multicluster.x-k8s.io]
     resources: [serviceexports, serviceimports]
     verbs: [list, watch]
+  # To say in a Service's status which NetworkPolicy drops its calls between clusters.
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [list, watch]
   # The policies and routes that istiod applies. peerd closes a global name that would skip a policy.
   - apiGroups: [security.istio.io]
     resources: [requestauthentications]

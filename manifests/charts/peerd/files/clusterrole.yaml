@@ -28,6 +28,10 @@ rules:
   - apiGroups: [multicluster.x-k8s.io]
     resources: [serviceexports, serviceimports]
     verbs: [list, watch]
+  # To say in a Service's status which NetworkPolicy drops its calls between clusters.
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [list, watch]
   # To find out whether a missing kind is not installed, or only not served yet.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]

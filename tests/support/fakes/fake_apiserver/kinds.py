@@ -17,6 +17,7 @@ BUILT_IN = (
     Definition("", "v1", "services", "Service"),
     Definition("", "v1", "serviceaccounts", "ServiceAccount"),
     Definition("discovery.k8s.io", "v1", "endpointslices", "EndpointSlice"),
+    Definition("networking.k8s.io", "v1", "networkpolicies", "NetworkPolicy"),
     Definition("events.k8s.io", "v1", "events", "Event"),
     Definition("coordination.k8s.io", "v1", "leases", "Lease"),
     Definition("apps", "v1", "deployments", "Deployment"),
