@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Mapping, Sequence
@@ -16,7 +15,6 @@ from tests.support.apiserver import ApiServer
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.rigs.bare_istiod import istiod
 
-_ALONE = "PEERD_BENCH_ALONE"
 _ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 
@@ -116,17 +114,3 @@ def run_istiod(root: Path, kubeconfig: Path, cluster: str = "bench", **flags: st
     command = [os.environ["ISTIOD"], *arguments, "--log_output_level=all:error"]
     environment = {**os.environ, **istiod.ENVIRONMENT, "ROOT_CA_DIR": str(root / "certs" / cluster), **flags}
     return Running(command, web, plain, tls, environment, monitoring=monitoring)
-
-
-def prepare_for_istiod(module: str, arguments: Sequence[object]) -> None:
-    """Exit unless ISTIOD is set. Then run the benchmark *module* again, in a network namespace of its own.
-
-    So istiod cannot reach a cloud's metadata server. Making the namespace needs root.
-    """
-    if not os.access(os.environ.get("ISTIOD", ""), os.X_OK):
-        sys.exit("set ISTIOD to the path of Istio's program pilot-discovery")
-    if _ALONE not in os.environ:
-        command = [sys.executable, "-m", module, *map(str, arguments)]
-        setup = 'ip link set lo up && exec "$@"'
-        os.environ[_ALONE] = "1"
-        os.execvp("unshare", ["unshare", "--net", "sh", "-c", setup, "sh", *command])

@@ -3,7 +3,6 @@
 import asyncio
 import shutil
 import ssl
-import sys
 import tempfile
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
@@ -13,7 +12,8 @@ from typing import Any
 
 import aiohttp
 
-from tests.support.apiserver import ApiServer, MissingError, find
+from bench._needs import need_api_server
+from tests.support.apiserver import ApiServer
 
 NODES, SERVICES, PODS = 1_000, 1_000, 50_000
 NAMESPACES = 50
@@ -28,10 +28,7 @@ def api_server(copy_of: ApiServer | None = None) -> Iterator[ApiServer]:
 
     It begins with the objects of the stopped server *copy_of*, which is faster than creating them.
     """
-    try:
-        binaries = find()
-    except MissingError as missing:
-        sys.exit(f"no API server: {missing}")
+    binaries = need_api_server()
     with tempfile.TemporaryDirectory(prefix="bench-") as folder:
         server = ApiServer(Path(folder), binaries)
         if copy_of:

@@ -18,6 +18,8 @@ PEERD = Path(sys.executable).parent / "peerd"
 
 def make_cas(root: Path, clusters: Sequence[str] = ("bench",)) -> None:
     """Create a root and the CAs of *clusters* with `peerd certs`. Benchmarks call this first."""
+    if not PEERD.exists():
+        sys.exit(f"there is no {PEERD}: run `make install`, and use the Python in .venv")
     # Compile bytecode, as `pip install` of a wheel does. An editable install may have no bytecode.
     compileall.compile_dir(Path(peerd.__file__).parent, quiet=1)
     run = [str(PEERD), "certs"]

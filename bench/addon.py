@@ -37,7 +37,7 @@ from bench._addon_clusters import (
     site,
     template,
 )
-from bench._control_planes import prepare_for_istiod
+from bench._needs import prepare_for_istiod
 from bench._peerd import cpu_seconds, make_cas
 from bench._peers import PORT, address, namespace_of
 from bench._processes import Helper

@@ -10,6 +10,7 @@ import tempfile
 import time
 from pathlib import Path
 
+from bench._needs import need_commands
 from bench.figures import Figures
 from tests.real import istio, load, sample
 from tests.real.clusters import SYSTEM, Cluster, at_once
@@ -56,8 +57,9 @@ def _with_remote_secret(east: Cluster, west: Cluster) -> int:
 
 
 def main() -> int:
-    if not (EMPTY and NEW_IMAGE):
+    if len(set(EMPTY)) != 2 or not NEW_IMAGE:
         sys.exit("set PEERD_TEST_EMPTY to two contexts of empty clusters, and PEERD_TEST_NEW_IMAGE")
+    need_commands("kubectl", istio.HELMS[0])
     figures = Figures("failover-load")
     with tempfile.TemporaryDirectory(prefix="bench-") as folder, empty_clusters() as clusters:
         east, west = clusters

@@ -23,9 +23,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bench._application import DOWNLOAD, PORT, UPLOAD, connect, connect_many, request, transfer
-from bench._control_planes import prepare_for_istiod
 from bench._data_path import PEERD, Envoy, Pod, Site, inside, move_apart, tcp_proxy, until, widen_send_buffers
 from bench._istio_gateway import istio_gateway
+from bench._needs import need_envoy, need_program, prepare_for_istiod
 from bench.figures import Figures
 from tests.support.builders import manifests
 from tests.support.rigs.installed.network import Internet, missing
@@ -241,10 +241,10 @@ def _report(samples: dict[tuple[str, str], list[float]]) -> int:
 
 
 def main() -> int:
-    usage = "name a ztunnel: make bench NAME=gateway ZTUNNEL=/path/to/ztunnel"
-    if problem := missing() if os.environ.get("ZTUNNEL") else usage:
-        print(problem, file=sys.stderr)
-        return 2
+    need_program("ZTUNNEL", "the path of a ztunnel")
+    need_envoy()
+    if problem := missing():
+        sys.exit(f"this benchmark needs Linux, root and network namespaces, but {problem}")
     if os.environ.get("ISTIOD"):
         prepare_for_istiod("bench.gateway", ())
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)

@@ -16,6 +16,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from bench._needs import need_envoy
 from bench.figures import Figures
 from peerd.limits import GATEWAY_POD_BUFFER_BYTES
 from peerd.model.gateway_config import MEMORY_BYTES
@@ -78,6 +79,7 @@ async def measure(name: str, directory: Path, figures: Figures) -> None:
 
 
 def main() -> int:
+    need_envoy()
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     figures = Figures("gateway-load")

@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 
 from bench._addon_clusters import like_fake_peers, site
-from bench._control_planes import prepare_for_istiod
+from bench._needs import prepare_for_istiod
 from bench._peerd import make_cas
 from bench.addon import MIRRORS, NAMES, Trial, fake_peers, ratio
 from bench.figures import Figures

@@ -17,7 +17,8 @@ from pathlib import Path
 import aiohttp
 
 from bench import _kube_cluster as cluster
-from bench._control_planes import Running, prepare_for_istiod, run_istiod, run_peerd
+from bench._control_planes import Running, run_istiod, run_peerd
+from bench._needs import prepare_for_istiod
 from bench._peerd import cpu_seconds, make_cas
 from bench._processes import Helper
 from bench.figures import Figures, quantile

@@ -18,7 +18,8 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
 
 from bench import _kube_cluster as cluster
-from bench._control_planes import Running, prepare_for_istiod
+from bench._control_planes import Running
+from bench._needs import prepare_for_istiod
 from bench._peerd import cpu_seconds
 from bench._three_clusters import PODS_OF_A_SERVICE, Site, three_clusters
 from bench._ztunnel import Ztunnel

@@ -7,11 +7,9 @@ Set PEERD_TEST_ISTIO to a checkout of Istio that has `out/pilot-discovery`.
 """
 
 import json
-import os
 import re
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -26,6 +24,7 @@ from envoy.extensions.transport_sockets.tls.v3.secret_pb2 import Secret
 from envoy.service.discovery.v3.discovery_pb2 import DiscoveryRequest, DiscoveryResponse
 
 from bench._kube_cluster import api_server
+from bench._needs import need_envoy, need_program
 from bench._peerd import make_cas
 from bench.figures import Figures
 from peerd.gateway.companion import find_envoy
@@ -167,8 +166,10 @@ def memory(server: ApiServer, root: Path) -> tuple[float, float]:
 
 
 def main() -> int:
-    if not os.environ.get("PEERD_TEST_ISTIO"):
-        sys.exit("set PEERD_TEST_ISTIO to a checkout of Istio that has out/pilot-discovery")
+    need_program(
+        "PEERD_TEST_ISTIO", "a checkout of Istio that has out/pilot-discovery", "out/pilot-discovery"
+    )
+    need_envoy()
     figures, medians = Figures("spreading"), {}
     with tempfile.TemporaryDirectory(prefix="bench-") as folder, api_server() as server:
         make_cas(Path(folder), ["east"])
