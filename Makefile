@@ -43,8 +43,15 @@ test:  ## lint, types, layers, generated code, all tests, the simulation's fixed
 	@export PEERD_TEST_SKIPS=$$(mktemp); trap '$(BIN)/python -m tests.support.skips; rm $$PEERD_TEST_SKIPS' EXIT; \
 		$(MAKE) --no-print-directory --jobs=2 --output-sync --keep-going test-clusters test-alone simulation
 
-quick: lint  ## lint, unit tests without property tests, and promises
-	$(BIN)/pytest tests/unit tests/promises -q -m "not hypothesis" -n 2 --dist worksteal
+# None of these needs a cluster. test_shares.py is the judge of routing: it holds each Service's status to the
+# models of istiod and ztunnel.
+QUICK := tests/unit tests/promises \
+	$(addprefix tests/conformance/,scenarios golden test_golden_multi.py addon/test_recorded.py addon/test_shares.py)
+QUICK_SEEDS := 10
+quick: $(STAMP)  ## about five minutes: lint, types, layers, unit tests, promises, the judge of routing and a few seeds
+	@$(MAKE) --no-print-directory --jobs=2 --output-sync types lint layers
+	$(BIN)/pytest $(QUICK) -q -m "not hypothesis" -n 2 --dist worksteal --durations=10
+	$(BIN)/python -m tests.simulation.simulate --seeds $(QUICK_SEEDS) --from $(TESTED_FROM) --workers 2
 
 lint: $(STAMP)
 	$(BIN)/ruff check .
