@@ -45,15 +45,28 @@ spec:
   - name: ownLabels
     expression: 'variables.isMirrors ? ["peerd.io/mirrors", "istio/multiCluster"] : object.metadata.name in ["istio-ca-root-cert",
       "istio-ca-crl"] ? ["peerd.io/generated", "istio.io/config"] : ["peerd.io/generated"]'
+  - name: managed
+    expression: object.metadata.?managedFields.orValue([]).map(each, each.?fieldsV1[?"f:metadata"].orValue({}))
+  - name: refusedLabels
+    expression: '!(variables.kind in ["ConfigMap", "Secret"]) ? [] : object.metadata.?labels.orValue({}).filter(key,
+      !(key in variables.ownLabels) && (oldObject == null || oldObject.metadata.?labels[?key] != object.metadata.labels[?key])
+      && (key.matches("(^|[.])istio([.]io)?/") || variables.managed.size() == 0 || variables.managed.exists(each,
+      each[?"f:labels"][?("f:" + key)].hasValue())))'
+  - name: refusedAnnotations
+    expression: '!(variables.kind in ["ConfigMap", "Secret"]) ? [] : object.metadata.?annotations.orValue({}).filter(key,
+      !key.matches("(^|[.])peerd[.]io/") && (oldObject == null || oldObject.metadata.?annotations[?key] != object.metadata.annotations[?key])
+      && (variables.managed.size() == 0 || variables.managed.exists(each, each[?"f:annotations"][?("f:" + key)].hasValue())))'
   validations:
   - message: peerd may set only its own labels on a ConfigMap or Secret
+    messageExpression: '"peerd may set only its own labels on a ConfigMap or Secret, not " + variables.refusedLabels[0]
+      + "; if a webhook adds that label, exempt the requests of " + request.userInfo.username + " from it"'
     reason: Forbidden
-    expression: '!(variables.kind in ["ConfigMap", "Secret"]) || !has(object.metadata.labels) || object.metadata.labels.all(key,
-      key in variables.ownLabels || (oldObject != null && oldObject.metadata.?labels[?key] == object.metadata.labels[?key]))'
+    expression: variables.refusedLabels.size() == 0
   - message: peerd may set only its own annotations on a ConfigMap or Secret
+    messageExpression: '"peerd may set only its own annotations on a ConfigMap or Secret, not " + variables.refusedAnnotations[0]
+      + "; if a webhook adds that annotation, exempt the requests of " + request.userInfo.username + " from it"'
     reason: Forbidden
-    expression: '!(variables.kind in ["ConfigMap", "Secret"]) || !has(object.metadata.annotations) || object.metadata.annotations.all(key,
-      key.matches("(^|[.])peerd[.]io/") || (oldObject != null && oldObject.metadata.?annotations[?key] == object.metadata.annotations[?key]))'
+    expression: variables.refusedAnnotations.size() == 0
   - message: peerd may create only the Secrets of its mirrors and of its CA, with their usual types
     reason: Forbidden
     expression: 'variables.kind != "Secret" || oldObject != null || (variables.isMirrors ? object.type == "Opaque"

@@ -58,6 +58,8 @@ _DIRECTORY = "/var/run/peerd-gateway"
 _NAME = re.compile(r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?")
 """Names that are valid both for a Service and as a label's value."""
 _ACCOUNT = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
+_OUTSIDE_MESH = {keys.DATAPLANE_MODE: "none", "sidecar.istio.io/inject": "false"}
+"""The gateway speaks HBONE itself, and a sidecar would want its ports."""
 _COMMON_SHAPE: Mapping[str, Any] = {"metadata": {"labels": {}, "annotations": {}}, "status": {}}
 
 
@@ -396,7 +398,7 @@ def _deployment(
     }
     template = {
         "metadata": {
-            "labels": selector | network | marks | {"istio.io/dataplane-mode": "none"},
+            "labels": selector | network | marks | _OUTSIDE_MESH,
             "annotations": {
                 "prometheus.io/scrape": "true",
                 "prometheus.io/port": str(STATS_PORT),

@@ -298,7 +298,7 @@ class ServeConfig(Record, frozen=True):
         Setting(
             "IMAGE", "The image of an unmodified Envoy for the gateways, 1.36 or newer.", form=forms.IMAGE
         ),
-    ] = "envoyproxy/envoy:distroless-v1.40.2"
+    ] = "docker.io/envoyproxy/envoy:distroless-v1.40.2"
     http_addr: Annotated[
         str,
         Setting(

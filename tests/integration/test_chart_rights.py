@@ -4,6 +4,7 @@ from contextlib import closing
 
 from peerd.mirror.secret import LABELS, TAKEN
 from tests.support.apiserver import ApiFailure
+from tests.support.apiserver.webhook import adding_keys
 from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace, remote_gateway, service
 from tests.support.rigs.mirroring import grant
 from tests.support.waiting import eventually_equal
@@ -133,3 +134,46 @@ def test_the_account_can_do_only_what_the_chosen_features_need(new_api_server):
             eventually_equal(possible, both | more)
         grant(api_server, settings={"linking": "manual"})
         eventually_equal(possible, both | ADDON | {"write a link", "delete istiod"})
+
+
+def test_a_webhook_may_add_the_keys_that_peerd_may_not_write(new_api_server, tmp_path):
+    api_server = new_api_server(with_policies=True)
+    admin, issuers = api_server.admin, own("ConfigMap", "peerd-issuers", data={"a": "b"})
+    for tree in (namespace(SYSTEM), kube_object("ServiceAccount", "peerd", SYSTEM), issuers):
+        admin.apply(tree)
+    grant(api_server)
+
+    def write(tree, kind="apply-patch+yaml"):
+        """Return the metadata that would be stored, or the refusal."""
+        query = "?dryRun=All&fieldManager=peerd" + "&force=true" * kind.startswith("apply")
+        try:
+            answer = peerd.request(
+                "PATCH", admin.path(tree) + query, tree, content_type=f"application/{kind}"
+            )
+        except ApiFailure as failure:
+            return str(failure)
+        return answer["metadata"]
+
+    added = {"labels": {"cost-center": "42"}, "annotations": {"example.com/owner": "platform"}}
+    with closing(api_server.client(api_server.token(SYSTEM, "peerd"))) as peerd:
+        eventually_equal(
+            lambda: "not team;" in write(own("ConfigMap", "peerd-imports", labels={"team": "a"})), True
+        )
+        with adding_keys(admin, tmp_path, added):
+            for answer in (write(MIRRORS), write(issuers), write(issuers, "merge-patch+json")):
+                assert answer["labels"]["cost-center"] == "42", answer
+                assert answer["annotations"]["example.com/owner"] == "platform"
+            # peerd's own key is refused, whatever it says about the managers of fields.
+            other = {
+                "manager": "x",
+                "operation": "Update",
+                "fieldsType": "FieldsV1",
+                "fieldsV1": {"f:data": {}},
+            }
+            for managers in (None, [{}], [other | {"apiVersion": "v1"}], [other | {"apiVersion": "a/b/c"}]):
+                for field in added:
+                    tree = own("ConfigMap", "peerd-issuers", **{field: {"copy": "cacerts"}})
+                    tree["metadata"] |= {"managedFields": managers} if managers else {}
+                    assert "peerd may set only its own" in write(tree, "merge-patch+json")
+            added["labels"] |= DEFAULTS
+            assert "not gateway.istio.io/defaults-for-class; if a webhook adds that label" in write(issuers)

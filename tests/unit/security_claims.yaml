@@ -219,6 +219,7 @@ rbac-own:
 rbac-lease:
   - tests/integration/test_chart_rights.py::test_the_account_can_do_only_what_the_chosen_features_need
 rbac-policy:
+  - tests/integration/test_chart_rights.py::test_a_webhook_may_add_the_keys_that_peerd_may_not_write
   - tests/integration/test_chart_rights.py::test_the_account_can_do_only_what_the_chosen_features_need
 rbac-mirrors:
   - tests/integration/test_chart_rights.py::test_the_account_can_do_only_what_the_chosen_features_need

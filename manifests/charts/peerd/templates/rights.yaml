@@ -34,21 +34,41 @@ spec:
         variables.isMirrors ? ["peerd.io/mirrors", "istio/multiCluster"] :
         object.metadata.name in ["istio-ca-root-cert", "istio-ca-crl"] ? ["peerd.io/generated", "istio.io/config"] :
         ["peerd.io/generated"]
+    # The API server notes who wrote each field before it calls the mutating webhooks, so a webhook's key has no manager.
+    # A writer cannot hide one key there. It can only clear all notes, and then each key counts as its own.
+    - name: managed
+      expression: >-
+        object.metadata.?managedFields.orValue([]).map(each, each.?fieldsV1[?"f:metadata"].orValue({}))
+    - name: refusedLabels
+      expression: >-
+        !(variables.kind in ["ConfigMap", "Secret"]) ? [] :
+        object.metadata.?labels.orValue({}).filter(key, !(key in variables.ownLabels) &&
+        (oldObject == null || oldObject.metadata.?labels[?key] != object.metadata.labels[?key]) &&
+        (key.matches("(^|[.])istio([.]io)?/") || variables.managed.size() == 0 ||
+        variables.managed.exists(each, each[?"f:labels"][?("f:" + key)].hasValue())))
+    - name: refusedAnnotations
+      expression: >-
+        !(variables.kind in ["ConfigMap", "Secret"]) ? [] :
+        object.metadata.?annotations.orValue({}).filter(key, !key.matches("(^|[.])peerd[.]io/") &&
+        (oldObject == null || oldObject.metadata.?annotations[?key] != object.metadata.annotations[?key]) &&
+        (variables.managed.size() == 0 ||
+        variables.managed.exists(each, each[?"f:annotations"][?("f:" + key)].hasValue())))
   validations:
     # A label makes istiod take a Secret for a remote cluster, or a ConfigMap for the template of all waypoints.
+    # So not even a webhook may add one of Istio's labels.
     - message: peerd may set only its own labels on a ConfigMap or Secret
+      messageExpression: >-
+        "peerd may set only its own labels on a ConfigMap or Secret, not " + variables.refusedLabels[0] +
+        "; if a webhook adds that label, exempt the requests of " + request.userInfo.username + " from it"
       reason: Forbidden
-      expression: >-
-        !(variables.kind in ["ConfigMap", "Secret"]) || !has(object.metadata.labels) ||
-        object.metadata.labels.all(key, key in variables.ownLabels ||
-        (oldObject != null && oldObject.metadata.?labels[?key] == object.metadata.labels[?key]))
+      expression: variables.refusedLabels.size() == 0
     # An annotation can make other controllers copy another Secret into one that peerd may read.
     - message: peerd may set only its own annotations on a ConfigMap or Secret
+      messageExpression: >-
+        "peerd may set only its own annotations on a ConfigMap or Secret, not " + variables.refusedAnnotations[0] +
+        "; if a webhook adds that annotation, exempt the requests of " + request.userInfo.username + " from it"
       reason: Forbidden
-      expression: >-
-        !(variables.kind in ["ConfigMap", "Secret"]) || !has(object.metadata.annotations) ||
-        object.metadata.annotations.all(key, key.matches("(^|[.])peerd[.]io/") ||
-        (oldObject != null && oldObject.metadata.?annotations[?key] == object.metadata.annotations[?key]))
+      expression: variables.refusedAnnotations.size() == 0
     # Kubernetes would fill a Secret of another type with the token of any account.
     - message: peerd may create only the Secrets of its mirrors and of its CA, with their usual types
       reason: Forbidden

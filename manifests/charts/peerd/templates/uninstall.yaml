@@ -76,6 +76,7 @@ spec:
         app.kubernetes.io/name: peerd-uninstall
         app.kubernetes.io/part-of: peerd
         istio.io/dataplane-mode: none
+        sidecar.istio.io/inject: "false"
     spec:
       serviceAccountName: {{ $name }}
       restartPolicy: Never

@@ -61,6 +61,7 @@ spec:
         gateway.networking.k8s.io/gateway-name: istio-eastwest
         topology.istio.io/network: east-net
         istio.io/dataplane-mode: none
+        sidecar.istio.io/inject: 'false'
       annotations:
         prometheus.io/scrape: 'true'
         prometheus.io/port: '15020'
