@@ -42,6 +42,7 @@ from peerd.model.changes import (
     ImportChange,
     ImportedWorkloadChange,
     IstiodChange,
+    MirrorSyncChange,
     ObjectChange,
     PeerChange,
     PortOverrideChange,
@@ -49,7 +50,6 @@ from peerd.model.changes import (
     RenewalChange,
     TakeoverChange,
     TrustChange,
-    UptakeChange,
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
@@ -183,11 +183,11 @@ class Inputs:
         | GatewayHistoryChange
         | ProbeChange
         | FailedTunnelsChange
-        | UptakeChange
+        | MirrorSyncChange
         | PortOverrideChange
         | RenewalChange,
     ) -> Iterator[_Put]:
-        if isinstance(change, UptakeChange):
+        if isinstance(change, MirrorSyncChange):
             yield self.taken, ONLY, change.taken
         elif isinstance(change, PortOverrideChange):
             yield self.port_override, ONLY, change.override

@@ -68,13 +68,13 @@ from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import UnlistedDomains
 from peerd.derive.problems import fault, keyed
 from peerd.derive.routing.backends import Backends
-from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.hop_routes import HopRoutes
 from peerd.derive.routing.istiod_hop_routes import IstiodHopRoutes
 from peerd.derive.routing.name_status import NameStatus
 from peerd.derive.routing.probe_targets import ProbeTargets
 from peerd.derive.routing.served_names import ServedNames
+from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import affected_by_links, by_link, unusual_routes
 from peerd.derive.routing.weights import Weights
 from peerd.derive.workloads.endpoints import Endpoints
@@ -110,18 +110,18 @@ class World:
         self._outputs: list[tuple[str, Output[Any, Any]]] = []
         given = self._derive_workloads(self._derive_names(self._read_cluster(settings)))
         exports = self._export(given)
-        calls = self._route(given, exports)
-        obstacles = Obstacles(self.engine, given, exports, calls.routing.ranks.has)
+        tables = self._route(given, exports)
+        obstacles = Obstacles(self.engine, given, exports, tables.routing.ranks.has)
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics, exports.outside.diagnostics)
         self._report(exports.behind_waypoints.diagnostics)
         suspects = self._choose_probes(given)
-        offers = suspects.add_to(self.engine, calls.drained.offers)
+        offers = suspects.add_to(self.engine, tables.drained.offers)
         if settings.mode.has_mirrors:
             offers = with_endpoint_digests(self.engine, given, exports, suspects.gateway_pods, offers)
-            self.served_names = self._with_mirrors(given, calls, offers, obstacles)
+            self.served_names = self._with_mirrors(given, tables, offers, obstacles)
         else:
-            self.served_names = self._without_mirrors(given, calls, offers, obstacles)
+            self.served_names = self._without_mirrors(given, tables, offers, obstacles)
         self._configure_gateways(given, exports)
         self.engine.submit([(self.mesh.anchor, ONLY, "mesh")])
 
@@ -261,30 +261,30 @@ class World:
         self._report(*links.diagnostics, replicas.diagnostics)
         return targets
 
-    def _route(self, given: GivenWorkloads, exports: Summaries) -> Calls:
+    def _route(self, given: GivenWorkloads, exports: Summaries) -> RoutingTables:
         engine, cluster, names = self.engine, given.settings.cluster_id, self.global_services
         hop_targets = self._offer_hop(given)
         self._placement = Placement(engine, given, exports.outside.table)
-        calls = Calls(engine, given, exports, hop_targets, self._placement.selects_ours)
-        self.flat = flat = FlatEndpoints(engine, given, calls.routing)
+        tables = RoutingTables(engine, given, exports, hop_targets, self._placement.selects_ours)
+        self.flat = flat = FlatEndpoints(engine, given, tables.routing)
         services = engine.union(
-            "all services", calls.stand_ins.services, names.local_wire, calls.for_machines, names.wire
+            "all services", tables.stand_ins.services, names.local_wire, tables.for_machines, names.wire
         )
         gateways = engine.union("all gateway workloads", flat.gateways, given.endpoints.outside.gateways)
-        workloads = (*given.workloads, calls.remote.wire, flat.wire)
+        workloads = (*given.workloads, tables.remote.wire, flat.wire)
         self._weights = weights = Weights(
-            engine, cluster=cluster, plans=calls.routing.plans, services=services, workloads=workloads
+            engine, cluster=cluster, plans=tables.routing.plans, services=services, workloads=workloads
         )
         replaced: list[Collection[str, Any]] = [weights.services]
         if given.settings.mode.serves_ztunnels:
-            hop = HopRoutes(engine, given, calls, weights)
+            hop = HopRoutes(engine, given, tables, weights)
             self._commit_as("hop_routes", hop.table)
             replaced.insert(0, hop.services)
         services = engine.union("services as ztunnels get them", *replaced, services)
         self._commit_as("addresses", services, gateways, *workloads, weights.copies)
-        self._report(calls.remote.diagnostics, calls.drained.diagnostics, *flat.diagnostics)
-        self._report(*calls.steering.diagnostics, *calls.routing.diagnostics, calls.conflicts.diagnostics)
-        return calls
+        self._report(tables.remote.diagnostics, tables.drained.diagnostics, *flat.diagnostics)
+        self._report(*tables.steering.diagnostics, *tables.routing.diagnostics, tables.conflicts.diagnostics)
+        return tables
 
     def _choose_probes(self, given: GivenWorkloads) -> Suspects:
         """Commit what we probe, and return what peers should probe."""
@@ -297,58 +297,58 @@ class World:
         return suspects
 
     def _with_mirrors(
-        self, given: GivenWorkloads, calls: Calls, offers: _Offers, obstacles: Obstacles
+        self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers, obstacles: Obstacles
     ) -> ServedNames:
-        engine, past = self.engine, calls.past
+        engine, past = self.engine, tables.past
         self._commit_as("gateway_clusters", past.clusters)
         self._commit_as("gateway_endpoints", past.endpoints)
         if given.settings.sends_digests:
             offers = past.add_to(engine, offers)
-        differences = self._compare_policies(given, calls, offers)
-        generation = self._generation(given, calls)
-        deliveries, mirrors = generation.for_addon(self.flat.owned)
+        differences = self._compare_policies(given, tables, offers)
+        generation = self._generation(given, tables)
+        assignments, mirrors = generation.for_addon(self.flat.owned)
         self._commit_as("mirrors", mirrors.networks.mirrors)
         self._commit_as("mirrored", *mirrors.tables)
         self._commit_as("mirror_uses", mirrors.uses)
-        routes = engine.derive("unusual routes by name", deliveries, lambda _c, _k, to: to.routes or None)
-        backends = Backends(engine, given, calls.routing, deliveries)
-        status = NameStatus(engine, given, calls, obstacles, routes, backends=backends.table)
+        routes = engine.derive("unusual routes by name", assignments, lambda _c, _k, to: to.routes or None)
+        backends = Backends(engine, given, tables.routing, assignments)
+        status = NameStatus(engine, given, tables, obstacles, routes, backends=backends.table)
         self._commit_objects(given, generation, status)
-        self._commit_as("hop_routes", IstiodHopRoutes(engine, given, calls, deliveries).table)
+        self._commit_as("hop_routes", IstiodHopRoutes(engine, given, tables, assignments).table)
         self._commit_routes(engine.derive_many("unusual routes", routes, by_link))
         self._report(past.diagnostics, backends.diagnostics)
-        return ServedNames(given, calls, differences, routes, deliveries.values)
+        return ServedNames(given, tables, differences, routes, assignments.values)
 
     def _without_mirrors(
-        self, given: GivenWorkloads, calls: Calls, offers: _Offers, obstacles: Obstacles
+        self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers, obstacles: Obstacles
     ) -> ServedNames:
-        mode, differences = given.settings.mode, self._compare_policies(given, calls, offers)
-        unusual = unusual_routes(self.engine, self.global_services, calls.routing, calls.overruled)
+        mode, differences = given.settings.mode, self._compare_policies(given, tables, offers)
+        unusual = unusual_routes(self.engine, self.global_services, tables.routing, tables.overruled)
         routes = self.engine.index("unusual routes by name", unusual, lambda key, _route: (key[0],))
         if mode.writes_objects:
-            generation = self._generation(given, calls)
+            generation = self._generation(given, tables)
             if not mode.has_istiod:
                 generation.without_istiod()
             elif mode.istiod_serves_only_envoys:
                 generation.for_split()
             else:
                 generation.for_beside()
-            self._commit_objects(given, generation, NameStatus(self.engine, given, calls, obstacles, routes))
+            self._commit_objects(given, generation, NameStatus(self.engine, given, tables, obstacles, routes))
         else:
             self._commit_as("takeovers", self.global_services.takeovers)
         self._commit_routes(unusual)
-        return ServedNames(given, calls, differences, routes, {})
+        return ServedNames(given, tables, differences, routes, {})
 
     def _commit_routes(self, routes: Collection[tuple[str, str], ClusterRoute]) -> None:
         self._commit_as("routes", routes)
         self._commit_as("affected", affected_by_links(self.engine, routes))
 
-    def _compare_policies(self, given: GivenWorkloads, calls: Calls, offers: _Offers) -> Differences:
+    def _compare_policies(self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers) -> Differences:
         engine = self.engine
         groups = Groups(engine, given)
-        digests = Digests(engine, given, groups=groups, summaries=calls.exports)
+        digests = Digests(engine, given, groups=groups, summaries=tables.exports)
         self._commit_as("exports", digests.add_to(engine, offers) if given.settings.sends_digests else offers)
-        return Differences(engine, given, groups, digests, calls.exports)
+        return Differences(engine, given, groups, digests, tables.exports)
 
     def _configure_gateways(self, given: GivenWorkloads, exports: Summaries) -> None:
         own = GatewayConfig(
@@ -368,13 +368,13 @@ class World:
         self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, bypasses.diagnostics)
 
-    def _generation(self, given: GivenWorkloads, calls: Calls) -> Generation:
+    def _generation(self, given: GivenWorkloads, tables: RoutingTables) -> Generation:
         return Generation(
             self.engine,
             given,
             segments=self._segments,
             placement=self._placement,
-            calls=calls,
+            tables=tables,
             flat=self.flat.wire,
             weights=self._weights,
         )

@@ -19,7 +19,7 @@ from peerd.mirror.probe_notes import ExchangeNotes, ProbeNotes
 from peerd.mirror.readers import Readers
 from peerd.mirror.secret import LINKS, RETRIED, TAKEN, TO_RESTART, MirrorSecret, Report
 from peerd.mirror.store import MirrorStore
-from peerd.model.changes import Change, UptakeChange
+from peerd.model.changes import Change, MirrorSyncChange
 from peerd.model.clock import Clock
 from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
@@ -199,7 +199,7 @@ class Mirrors:
     def _tell_derivation(self) -> None:
         if self._told != self.secret.taken:
             self._told = self.secret.taken
-            self._emit([UptakeChange(self._told)])
+            self._emit([MirrorSyncChange(self._told)])
 
     def _secret_changed(self) -> None:
         self._tell_derivation()

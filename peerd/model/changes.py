@@ -101,7 +101,7 @@ class PortOverrideChange(Record, frozen=True):
     override: PortOverride
 
 
-class UptakeChange(Record, frozen=True):
+class MirrorSyncChange(Record, frozen=True):
     """`taken` has each cluster whose mirror an istiod has read, and whether all istiods follow it."""
 
     taken: dict[str, bool]
@@ -133,7 +133,7 @@ Change = (
     | AllocationChange
     | TakeoverChange
     | IstiodChange
-    | UptakeChange
+    | MirrorSyncChange
     | PortOverrideChange
     | TrustChange
     | RenewalChange

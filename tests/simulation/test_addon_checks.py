@@ -61,7 +61,7 @@ def fills_the_twin(patch):
 
 
 def gives_each_peer_one_pod(patch):
-    for rounding in ("beside_ours", "without_ours"):
+    for rounding in ("counts_with_local_pods", "counts_without_local_pods"):
         wrap(patch, rules, rounding, lambda real, *args: dict.fromkeys(real(*args), 1))
 
 

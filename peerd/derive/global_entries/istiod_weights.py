@@ -11,11 +11,11 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.global_entries.placement import Placement
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.problems import keyed
-from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.pod_counts import most_pods
-from peerd.derive.routing.shares import SteeringPlan
+from peerd.derive.routing.pod_counts import max_mirrored_pods
+from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.routing.steering_policies import SteeringPolicy
-from peerd.derive.routing.weights import ALL_PEERS, Weights, spread
+from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.routing.weights import ALL_PEERS, Weights, split_weight
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.routing import SteeringProblem
@@ -27,13 +27,13 @@ class IstiodWeights:
     """`workloads` replace the remote Workloads of names that are weighted or have standbys, by uid."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, calls: Calls, placement: Placement, weights: Weights
+        self, engine: Engine, given: GivenNames, tables: RoutingTables, placement: Placement, weights: Weights
     ) -> None:
         self._cluster = given.settings.cluster_id
         self._mode = given.settings.mode
         self._global_services = given.global_services
         self._placement = placement
-        steering, plans = calls.steering.table, calls.routing.plans
+        steering, plans = tables.steering.table, tables.routing.plans
         self._weights = weights
         self.workloads = engine.derive_many("workloads with istiod's weights", plans, self._workloads)
         self.diagnostics = engine.derive_many(
@@ -45,7 +45,7 @@ class IstiodWeights:
         ours = sum(each.weight for each in endpoints.get(self._cluster, ()))
         whole = min(ALL_PEERS, plan.whole_weight(ours) or ALL_PEERS)
         if ours and self._mode.has_mirrors:
-            whole = min(whole, ours + most_pods(ours))
+            whole = min(whole, ours + max_mirrored_pods(ours))
         totals = {cluster: round(whole * part) for cluster, part in plan.parts.items()}
         return totals | {self._cluster: ours} if self._cluster in totals else totals
 
@@ -59,7 +59,7 @@ class IstiodWeights:
             else self._without(ctx, workload, plan.service)
             for cluster, total in self._totals(plan, endpoints).items()
             if cluster != self._cluster
-            for workload, weight in spread(total, endpoints.get(cluster, ()))
+            for workload, weight in split_weight(total, endpoints.get(cluster, ()))
         }
 
     def _with_weight(self, workload: Workload, weight: int) -> Workload:

@@ -16,11 +16,13 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.mirrors.far_pods import behind_routes
 from peerd.derive.mirrors.networks import private_network, switched_network
 from peerd.derive.mirrors.spreading import Spread, main_locality
-from peerd.derive.routing.delivery import Delivery, Entry
+from peerd.derive.routing.assignment import EntryAssignment, LoadAssignment
 from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid, remote_workloads
 from peerd.model.address import Locality, ServicePorts, Workload
 
-_Peer = tuple[Import, Entry, bool]  # not the whole Share, whose weight changes with every other peer
+_Peer = tuple[
+    Import, EntryAssignment, bool
+]  # not the whole Share, whose weight changes with every other peer
 
 
 class PeerEntries:
@@ -30,7 +32,7 @@ class PeerEntries:
         self,
         engine: Engine,
         given: GivenNames,
-        deliveries: Collection[str, Delivery],
+        assignments: Collection[str, LoadAssignment],
         switched_off: Collection[str, bool],
         spreads: Collection[tuple[str, str], Spread],
     ) -> None:
@@ -38,7 +40,7 @@ class PeerEntries:
         self._gateways = given.gateways
         self._switched_off = switched_off
         self._spreads = spreads
-        peers = engine.derive_many("peers with an entry", deliveries, _with_entries)
+        peers = engine.derive_many("peers with an entry", assignments, _with_entries)
         self.table = engine.derive_many("entries of peers", peers, self._workload)
 
     def _workload(self, ctx: Context, of: tuple[str, str], peer: _Peer) -> dict[str, Workload]:
@@ -93,9 +95,11 @@ def _spread_over(plain: Workload, spread: Spread, place: Locality) -> list[Workl
     return [replace(plain, locality=spread.fallback_locality(place)), replace(many, uid=uid, name=uid)]
 
 
-def _with_entries(_ctx: Context, key: str, delivery: Delivery) -> dict[tuple[str, str], _Peer]:
+def _with_entries(_ctx: Context, key: str, assignment: LoadAssignment) -> dict[tuple[str, str], _Peer]:
     return {
-        (key, to.link): (to.facts.imported, to.entry, to.meets_routes) for to in delivery.shares if to.entry
+        (key, to.link): (to.facts.imported, to.envoy.entry, to.envoy.passes_peer_routes)
+        for to in assignment.peers
+        if to.envoy.entry
     }
 
 

@@ -29,7 +29,7 @@ from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
-from peerd.derive.routing.shares import SteeringPlan
+from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.model import keys
 from peerd.model.address import ip_text
 from peerd.model.diagnostic import Diagnostic

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from peerd.derive.mirrors.networks import network_of_envoys, sidecar_network
 from peerd.derive.mirrors.spreading import Spread, main_locality
 from peerd.derive.names.generated_names import mirrored_name
-from peerd.derive.routing.delivery import Portion
+from peerd.derive.routing.assignment import MirroredAssignment
 from peerd.model import keys
 from peerd.model.address import Locality, ip_text
 from peerd.model.bridge import Way
@@ -34,44 +34,48 @@ class FarPods:
     """Builds the `objects` of one portion."""
 
     def __init__(
-        self, portion: Portion, own_network: str, istiods: Sequence[Version], spread: Spread | None
+        self,
+        mirrored: MirroredAssignment,
+        own_network: str,
+        istiods: Sequence[Version],
+        spread: Spread | None,
     ) -> None:
-        share = portion.share
-        if share.is_steady:  # the local hop applies the weights, so istiod need not follow them
-            share = replace(share, pods=(), weight=1, envoy_weight=1)
-        self._share = share
+        peer = mirrored.peer
+        if peer.hop.balances:  # the local hop applies the weights, so istiod need not follow them
+            peer = replace(peer, pods=(), weight=1).with_envoy(weight=1)
+        self._peer = peer
         self._spread = spread
-        self._target = portion.target
+        self._target = mirrored.target
         self._numbers: dict[str, int] = defaultdict(int)
         self.objects: dict[MirrorKey, Mirrored] = {}
         # Behind our waypoint, ztunnels need no endpoint. With one, istiod 1.30 would forget the label
         # istio.io/ingress-use-waypoint, and ingress gateways would skip the waypoint's policies.
-        self._for_ztunnels = bool(share.ztunnel_weight) and not self._target.has_waypoint
-        if share.facts.imported.origin.flat:
+        self._for_ztunnels = bool(peer.ztunnel_weight) and not self._target.has_waypoint
+        if peer.facts.imported.origin.flat:
             self._for_ztunnels = False  # they would dial these Pods, so they get entries (gateway_entries.py)
-        envoy_weight = share.envoy_weight if share.for_envoys and not self._target.is_detour else 0
-        if share.weight or envoy_weight or share.sidecar_weight:
+        envoy_weight = peer.envoy.weight if peer.envoy.is_eligible and not self._target.is_detour else 0
+        if peer.weight or envoy_weight or peer.envoy.sidecar_weight:
             self._add_ambient(envoy_weight)
-        if share.sidecar_weight:
+        if peer.envoy.sidecar_weight:
             self._add_sidecars(own_network, istiods)
 
     def _add_ambient(self, envoy_weight: int) -> None:
-        share, imported = self._share, self._share.facts.imported
+        peer, imported = self._peer, self._peer.facts.imported
         bridged = imported.bridge_of_envoys(behind_our_waypoint=self._target.has_waypoint)
-        labels = self._labels(network_of_envoys(share), for_sidecars=bridged is Way.FROM_SIDECARS)
-        weights = dict(sorted(share.places.items(), key=lambda item: item[0].path))
+        labels = self._labels(network_of_envoys(peer), for_sidecars=bridged is Way.FROM_SIDECARS)
+        weights = dict(sorted(peer.locality_weights.items(), key=lambda item: item[0].path))
         first = next(iter(weights), Locality())
         # istiod lists the gateway once for each locality, and Envoy keeps only the first. So that one needs
         # the whole weight. The others would only take from it where a rule distributes requests by region.
-        shown = (weights if share.split_by else {}) | {first: envoy_weight}
-        pods = {kind: self._pod(*kind, labels) for kind in _kinds_of_pods(share.accounts, weights, shown)}
+        shown = (weights if peer.status.splitting_rule else {}) | {first: envoy_weight}
+        pods = {kind: self._pod(*kind, labels) for kind in _kinds_of_pods(peer.identities, weights, shown)}
         in_place = {place: pod for (_, place), pod in reversed(pods.items())}
         called = {in_place[place]: weight for place, weight in shown.items()}
-        if share.may_meet_routes:
+        if peer.envoy.may_pass_peer_routes:
             # This Pod exists in advance. If it came with the slice, Envoys could be left without an endpoint.
-            kind = share.accounts[0], behind_routes(first)
+            kind = peer.identities[0], behind_routes(first)
             pods[kind] = self._pod(*kind, labels)
-            if share.meets_routes:
+            if peer.envoy.passes_peer_routes:
                 called = {pods[kind]: envoy_weight}
         ports = self._ports() if envoy_weight else ()
         if self._spread and ports:
@@ -80,10 +84,10 @@ class FarPods:
         others = [pod for pod in pods.values() if pod not in called]
         self._slice("accounts", NO_PORT, others, for_ztunnels=self._for_ztunnels)
         self._slice("pods", ports or NO_PORT, endpoints, for_ztunnels=self._for_ztunnels)
-        if self._for_ztunnels and share.weight > len(pods):
+        if self._for_ztunnels and peer.weight > len(pods):
             # Envoys would give a bare address no identity or locality. They ignore a slice without ports.
             self.objects[self._key("weight")] = MirrorSlice(
-                self._target.name, (), (), bare=share.weight - len(pods)
+                self._target.name, (), (), bare=peer.weight - len(pods)
             )
 
     def _spread_over(self, called: Mapping[MirrorEndpoint, int], spread: Spread) -> dict[MirrorEndpoint, int]:
@@ -92,21 +96,21 @@ class FarPods:
         The *called* Pods keep their names, so istiod always has some Pod. It notices their new locality when
         it computes the slice again for the added one.
         """
-        share, (plain, weight) = self._share, next(iter(called.items()))
-        key = share.cluster, "pods", plain.namespace, plain.pod
-        usual, place = self.objects[key], main_locality(share.places.items())
+        peer, (plain, weight) = self._peer, next(iter(called.items()))
+        key = peer.cluster, "pods", plain.namespace, plain.pod
+        usual, place = self.objects[key], main_locality(peer.locality_weights.items())
         assert isinstance(usual, MirrorPod)  # noqa: S101 (`_pod` has put it there)
-        if share.split_by:  # a rule selects zones, so the plain endpoints keep theirs
+        if peer.status.splitting_rule:  # a rule selects zones, so the plain endpoints keep theirs
             place = Locality(usual.locality.region)
         elif spread.has_fallback:
             self.objects[key] = replace(usual, locality=spread.fallback_locality(place))
         else:
             called = {}
-        labels = dict(usual.labels) | {keys.NETWORK: spread.network(share.cluster, network_of_envoys(share))}
+        labels = dict(usual.labels) | {keys.NETWORK: spread.network(peer.cluster, network_of_envoys(peer))}
         pod = replace(usual, locality=spread.locality(place), labels=tuple(labels.items()), service="")
         name = mirrored_name(self._target.name, repr((plain.pod, pod.locality, pod.labels)))
         added = MirrorEndpoint(unused_address_for(name), plain.namespace, name, only_for_envoys=True)
-        self.objects[share.cluster, "pods", plain.namespace, name] = replace(pod, addresses=(added.address,))
+        self.objects[peer.cluster, "pods", plain.namespace, name] = replace(pod, addresses=(added.address,))
         return {**called, added: weight}
 
     def _add_sidecars(self, own_network: str, istiods: Sequence[Version]) -> None:
@@ -116,14 +120,14 @@ class FarPods:
         both cases, its address becomes a Pod of our network. Sidecars get this Pod too, but Envoy keeps the
         first of two equal addresses. Its subzone sorts last.
         """
-        share, first = self._share, self._share.sidecars[0]
-        who, place = share.accounts[0], Locality((first.locality or Locality()).region)
-        far = self._labels(sidecar_network(share.cluster), for_sidecars=True)
+        peer, first = self._peer, self._peer.envoy.sidecar_pods[0]
+        who, place = peer.identities[0], Locality((first.locality or Locality()).region)
+        far = self._labels(sidecar_network(peer.cluster), for_sidecars=True)
         near = self._labels(own_network, for_sidecars=True)
-        endpoints = _fill(self._pod(who, place, far, ambient=False), share.sidecar_weight)
-        if share.facts.imported.origin.flat or INGRESS_MISSES_SIDECARS.affects_any(istiods):
+        endpoints = _fill(self._pod(who, place, far, ambient=False), peer.envoy.sidecar_weight)
+        if peer.facts.imported.origin.flat or INGRESS_MISSES_SIDECARS.affects_any(istiods):
             last = replace(place, subzone="gateway")
-            for address in sorted({ip_text(workload.addresses[0]) for workload in share.sidecars}):
+            for address in sorted({ip_text(workload.addresses[0]) for workload in peer.envoy.sidecar_pods}):
                 endpoints.append(self._pod(who, last, near, address, ambient=False))
         theirs = {port.service_port: port.target_port for entry in first.services for port in entry.ports}
         ports = tuple((name, theirs[number]) for name, number in self._ports() if number in theirs)
@@ -136,7 +140,7 @@ class FarPods:
 
     def _ports(self) -> tuple[tuple[str, int], ...]:
         """Return those of our ports that the peer has too. Its gateway would refuse calls to the others."""
-        theirs = {port.number for port in self._share.facts.imported.service.ports}
+        theirs = {port.number for port in self._peer.facts.imported.service.ports}
         return tuple((port.name, port.number) for port in self._target.service.ports if port.number in theirs)
 
     def _pod(
@@ -159,7 +163,7 @@ class FarPods:
         pod = MirrorPod((address,), shared(who.service_account), shared(place), labels, ambient=ambient)
         if ambient and self._for_ztunnels and who.namespace == self._target.namespace:
             pod = replace(pod, service=self._target.name)
-        self.objects[self._share.cluster, "pods", who.namespace, name] = pod
+        self.objects[self._peer.cluster, "pods", who.namespace, name] = pod
         return MirrorEndpoint(address, who.namespace, name)
 
     def _slice(
@@ -176,7 +180,7 @@ class FarPods:
             )
 
     def _key(self, role: str) -> MirrorKey:
-        return self._share.cluster, "endpointslices", self._target.namespace, f"{self._target.name}.{role}"
+        return self._peer.cluster, "endpointslices", self._target.namespace, f"{self._target.name}.{role}"
 
 
 def _kinds_of_pods(

@@ -10,8 +10,8 @@ from peerd.derive.incremental.engine import Context
 from peerd.derive.mirrors.networks import private_network
 from peerd.derive.names.generated_names import mirrored_name, workload_entry_name
 from peerd.derive.problems import keyed
-from peerd.derive.routing.delivery import Delivery, Portion
-from peerd.derive.routing.rules import can_show
+from peerd.derive.routing.assignment import LoadAssignment, MirroredAssignment
+from peerd.derive.routing.rules import can_mirror
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GeneratedWorkloadEntry
@@ -19,44 +19,49 @@ from peerd.model.identity import parse_spiffe_id
 from peerd.model.problems.addon import AddonProblem
 
 
-def entry_selector(portion: Portion) -> labels.Labels:
-    return ((keys.ENTRY_LABEL, mirrored_name("gateway", f"{portion.share.cluster} {portion.target.name}")),)
+def entry_selector(mirrored: MirroredAssignment) -> labels.Labels:
+    return ((keys.ENTRY_LABEL, mirrored_name("gateway", f"{mirrored.peer.cluster} {mirrored.target.name}")),)
 
 
 def gateway_entries(
-    _ctx: Context, _key: tuple[str, str], portion: Portion
+    _ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment
 ) -> dict[str, GeneratedWorkloadEntry]:
     """Return one entry for each account, because istiod learns from them which identities to accept."""
-    share, target, entries = portion.share, portion.target, {}
-    is_needed = share.has_room and target.needs_entries(share.facts.imported)
-    for number, identity in enumerate(share.accounts if is_needed else ()):
-        uid = f"autogenvia.{share.cluster}.{target.name}.{mirrored_name('account', identity)}"
-        name = workload_entry_name(uid, share.cluster, target.namespace, target.name)
+    peer, target, entries = mirrored.peer, mirrored.target, {}
+    is_needed = peer.has_room and target.needs_entries(peer.facts.imported)
+    for number, identity in enumerate(peer.identities if is_needed else ()):
+        uid = f"autogenvia.{peer.cluster}.{target.name}.{mirrored_name('account', identity)}"
+        name = workload_entry_name(uid, peer.cluster, target.namespace, target.name)
         entries[f"WorkloadEntry/{target.namespace}/{name}"] = GeneratedWorkloadEntry(
             namespace=target.namespace,
             name=name,
-            cluster=share.cluster,
-            gateway=share.link,
-            network=private_network(share.cluster),
-            labels=((keys.USE_WAYPOINT, "none"), *entry_selector(portion)),
-            weight=1 if number else 1 + max(0, share.weight - len(share.accounts)),
+            cluster=peer.cluster,
+            gateway=peer.link,
+            network=private_network(peer.cluster),
+            labels=((keys.USE_WAYPOINT, "none"), *entry_selector(mirrored)),
+            weight=1 if number else 1 + max(0, peer.weight - len(peer.identities)),
             service_account=parse_spiffe_id(identity).service_account,
         )
     return entries
 
 
-def missing_entries(_ctx: Context, key: str, delivery: Delivery) -> dict[str, Diagnostic]:
+def missing_entries(_ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:
     """Report the peers that need such entries, but cannot get them."""
-    target, problems = delivery.name.target, dict[str, Diagnostic]()
-    for share in delivery.shares:
-        to = share.facts.imported
-        if target and target.needs_entries(to) and to.service.capacity and not can_show(delivery.name, to):
+    target, problems = assignment.name.target, dict[str, Diagnostic]()
+    for peer in assignment.peers:
+        to = peer.facts.imported
+        if (
+            target
+            and target.needs_entries(to)
+            and to.service.capacity
+            and not can_mirror(assignment.name, to)
+        ):
             namespace, host = key.split("/")
             where = f"Namespace/{namespace}" if target.is_detour else f"Service/{to.service.resource_name}"
             kind = (
                 AddonProblem.NearWaypointElsewhere
-                if delivery.name.selects_entries
+                if assignment.name.selects_entries
                 else AddonProblem.NearWaypointNeedsFlag
             )
-            problems |= keyed([kind(where, "(imports)", host, share.cluster)], f"{host} {share.cluster}")
+            problems |= keyed([kind(where, "(imports)", host, peer.cluster)], f"{host} {peer.cluster}")
     return problems

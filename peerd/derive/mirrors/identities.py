@@ -7,8 +7,8 @@ slices have no port of the Service. So istiod takes the accounts of its Pods, bu
 
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.generated_names import mirrored_name
-from peerd.derive.routing.delivery import Delivery, MirroredName, Share
-from peerd.derive.routing.nearness import fits_mirror
+from peerd.derive.routing.assignment import LoadAssignment, MirrorTarget, PeerAssignment
+from peerd.derive.routing.traffic_distribution import fits_mirror
 from peerd.model import keys
 from peerd.model.address import Locality
 from peerd.model.identity import parse_spiffe_id
@@ -31,14 +31,14 @@ _NETWORK = f"{PrivateNetwork.IDENTITIES}all"
 _LABELS = ((keys.TUNNEL, "http"),)  # as in far_pods.py
 _FORBIDDEN = REFUSALS | {Reason.OTHER_POLICIES, Reason.WHOLE_PRINCIPAL}
 
-_Accepted = tuple[MirroredName, tuple[str, ...]]
+_Accepted = tuple[MirrorTarget, tuple[str, ...]]
 
 
-def may_get_calls(key: str, share: Share) -> bool:
+def may_get_calls(key: str, peer: PeerAssignment) -> bool:
     """Return whether only health, a drain or steering can keep the calls of the name *key* from a peer."""
-    imported = share.facts.imported  # while it has no ready Pod, its route names no other reason
-    is_forbidden = share.route.reason in _FORBIDDEN or imported.refusal or imported.is_closed(key)
-    return share.is_mirrored and share.has_room and fits_mirror(imported) and not is_forbidden
+    imported = peer.facts.imported  # while it has no ready Pod, its route names no other reason
+    is_forbidden = peer.route.reason in _FORBIDDEN or imported.refusal or imported.is_closed(key)
+    return peer.is_mirrored and peer.has_room and fits_mirror(imported) and not is_forbidden
 
 
 class IdentityMirror:
@@ -48,19 +48,19 @@ class IdentityMirror:
     """
 
     def __init__(
-        self, engine: Engine, deliveries: Collection[str, Delivery], links: Collection[str, Mirror]
+        self, engine: Engine, assignments: Collection[str, LoadAssignment], links: Collection[str, Mirror]
     ) -> None:
-        accepted = engine.derive("identities of peers", deliveries, _accepted)
+        accepted = engine.derive("identities of peers", assignments, _accepted)
         self.objects = engine.derive_many("objects for identities", accepted, _objects)
         in_use = engine.distinct("any link with a mirror", (links,), lambda _: [IDENTITIES])
         self.network = engine.derive("network of identities", in_use, lambda _ctx, _key, _any: _NETWORK)
 
 
-def _accepted(_ctx: Context, key: str, delivery: Delivery) -> _Accepted | None:
+def _accepted(_ctx: Context, key: str, assignment: LoadAssignment) -> _Accepted | None:
     """Return a name's Service, and the identities that may answer for it behind gateways."""
-    shares = (share for share in delivery.shares if not share.is_direct and may_get_calls(key, share))
-    identities = tuple(sorted({identity for share in shares for identity in share.accounts}))
-    return (delivery.name.target, identities) if delivery.name.target and identities else None
+    peers = (peer for peer in assignment.peers if not peer.is_direct and may_get_calls(key, peer))
+    identities = tuple(sorted({identity for peer in peers for identity in peer.identities}))
+    return (assignment.name.target, identities) if assignment.name.target and identities else None
 
 
 def _objects(_ctx: Context, _key: str, accepted: _Accepted) -> dict[MirrorKey, Mirrored]:

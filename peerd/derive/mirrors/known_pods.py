@@ -15,7 +15,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.mirrors.identities import may_get_calls
 from peerd.derive.mirrors.sizes import exceeds_mirror, room_of_pod
 from peerd.derive.problems import keyed
-from peerd.derive.routing.delivery import MirroredName, Portion
+from peerd.derive.routing.assignment import MirroredAssignment, MirrorTarget
 from peerd.model.address import IPFamilies, NetworkMode, Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.addon import AddonProblem
@@ -27,13 +27,13 @@ class KnownPod(NamedTuple):
     """A peer's Pod, as a member of one Service that gives it no calls."""
 
     link: str
-    target: MirroredName
+    target: MirrorTarget
     workload: Workload
 
 
 class _DirectName(NamedTuple):
     key: str
-    target: MirroredName
+    target: MirrorTarget
     family: IPFamilies
 
 
@@ -44,11 +44,13 @@ class KnownPods:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        portions: Collection[_Key, Portion],
+        mirrored_assignments: Collection[_Key, MirroredAssignment],
         owned: Collection[_Key, Workload],
     ) -> None:
         self._imported = given.inputs.imported_workloads
-        self._names = engine.derive_many("mirrored imports on our network", portions, _direct_name)
+        self._names = engine.derive_many(
+            "mirrored imports on our network", mirrored_assignments, _direct_name
+        )
         pods = engine.derive_many("Pods of mirrored imports", owned, self._pods, joined=(self._imported,))
         sizes = engine.aggregate("sizes of known Pods", (pods,), _size)
         self._too_large = engine.derive("links with too many Pods to know", sizes, _is_too_large)
@@ -71,12 +73,12 @@ class KnownPods:
         return pods
 
 
-def _direct_name(_ctx: Context, key: _Key, portion: Portion) -> dict[_Key, _DirectName]:
-    share, imported = portion.share, portion.share.facts.imported
-    if not share.is_direct or not may_get_calls(key[0], share):
+def _direct_name(_ctx: Context, key: _Key, mirrored: MirroredAssignment) -> dict[_Key, _DirectName]:
+    peer, imported = mirrored.peer, mirrored.peer.facts.imported
+    if not peer.is_direct or not may_get_calls(key[0], peer):
         return {}
     return {
-        (share.link, imported.service.resource_name): _DirectName(key[0], portion.target, imported.ip_family)
+        (peer.link, imported.service.resource_name): _DirectName(key[0], mirrored.target, imported.ip_family)
     }
 
 

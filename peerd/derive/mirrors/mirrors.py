@@ -17,8 +17,8 @@ from peerd.derive.mirrors.near_pods import NearPods, port_name
 from peerd.derive.mirrors.networks import MirrorNetworks
 from peerd.derive.mirrors.spreading import Spreading
 from peerd.derive.names.istiod_scope import matching_labels
-from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.delivery import Delivery, Portion, portions_of
+from peerd.derive.routing.assignment import LoadAssignment, MirroredAssignment, mirrored_assignments_of
+from peerd.derive.routing.tables import RoutingTables
 from peerd.model.address import Locality, Workload
 from peerd.model.generated import istiod_versions
 from peerd.model.keys import NETWORK
@@ -43,8 +43,8 @@ class MirrorContents:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        calls: Calls,
-        deliveries: Collection[str, Delivery],
+        tables: RoutingTables,
+        assignments: Collection[str, LoadAssignment],
         spreading: Spreading,
         *,
         near_pods: Collection[tuple[str, str], Workload],
@@ -54,15 +54,17 @@ class MirrorContents:
         self._direct = given.global_services.flat_endpoints
         self._flags = given.inputs.istiod
         self._spreads = spreading.table
-        self.networks = networks = MirrorNetworks(engine, given, calls, deliveries, spreading.networks)
-        portions = engine.derive_many("portions", deliveries, portions_of)
-        known = KnownPods(engine, given, portions, near_pods)
-        near = NearPods(engine, given, portions, known.table)
-        identities = IdentityMirror(engine, deliveries, networks.mirrors)
+        self.networks = networks = MirrorNetworks(engine, given, tables, assignments, spreading.networks)
+        mirrored_assignments = engine.derive_many("portions", assignments, mirrored_assignments_of)
+        known = KnownPods(engine, given, mirrored_assignments, near_pods)
+        near = NearPods(engine, given, mirrored_assignments, known.table)
+        identities = IdentityMirror(engine, assignments, networks.mirrors)
         of_ztunnels = engine.union("networks of all mirrors", networks.of_ztunnels, identities.network)
         self.heavy = near.heavy
         objects = (
-            engine.derive_many("objects of portions", portions, self._objects, joined=(self._spreads,)),
+            engine.derive_many(
+                "objects of portions", mirrored_assignments, self._objects, joined=(self._spreads,)
+            ),
             near.objects,
             identities.objects,
             networks.gateways,
@@ -75,34 +77,38 @@ class MirrorContents:
             engine.derive_many("nodes of mirrors", places, _node),
             *objects,
         ]
-        self.uses = engine.derive_many("uses of mirrors", portions, self._use)
-        self.entries = engine.derive_many("entries for gateways on our network", portions, gateway_entries)
-        missing = engine.derive_many("peers without such entries", deliveries, missing_entries)
+        self.uses = engine.derive_many("uses of mirrors", mirrored_assignments, self._use)
+        self.entries = engine.derive_many(
+            "entries for gateways on our network", mirrored_assignments, gateway_entries
+        )
+        missing = engine.derive_many("peers without such entries", assignments, missing_entries)
         self.diagnostics = missing, networks.diagnostics, known.diagnostics
 
-    def _objects(self, ctx: Context, _key: tuple[str, str], portion: Portion) -> _Objects:
-        key, service = _service_key(portion), portion.target.service
-        if portion.share.ztunnel_weight and portion.target.needs_entries(portion.share.facts.imported):
+    def _objects(self, ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment) -> _Objects:
+        key, service = _service_key(mirrored), mirrored.target.service
+        if mirrored.peer.ztunnel_weight and mirrored.target.needs_entries(mirrored.peer.facts.imported):
             ports = tuple(replace(port, target=port.number) for port in service.ports)  # entries name no port
-            service = replace(service, ports=ports, entries=entry_selector(portion))
-        if not portion.share.is_direct:
-            istiods = istiod_versions(ctx.get(self._flags, ONLY)) if portion.share.sidecar_weight else []
-            pods = FarPods(portion, self._mesh.of(ctx).network, istiods, ctx.same(self._spreads))
+            service = replace(service, ports=ports, entries=entry_selector(mirrored))
+        if not mirrored.peer.is_direct:
+            istiods = (
+                istiod_versions(ctx.get(self._flags, ONLY)) if mirrored.peer.envoy.sidecar_weight else []
+            )
+            pods = FarPods(mirrored, self._mesh.of(ctx).network, istiods, ctx.same(self._spreads))
             return {key: service, **pods.objects}
         ports = tuple(replace(port, target=port_name(port.number)) for port in service.ports)
         return {key: replace(service, ports=ports)}
 
-    def _use(self, ctx: Context, _key: tuple[str, str], portion: Portion) -> dict[MirrorKey, MirrorUse]:
-        target, share, imported = portion.target, portion.share, portion.share.facts.imported
-        if not share.may_overlap:
+    def _use(
+        self, ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment
+    ) -> dict[MirrorKey, MirrorUse]:
+        target, peer, imported = mirrored.target, mirrored.peer, mirrored.peer.facts.imported
+        if not peer.may_overlap:
             return {}
         bridged = imported.bridge_of_envoys(behind_our_waypoint=target.has_waypoint)
         ports = sorted(port.number for port in imported.service.ports)
-        terms = (target, bridged, share.for_envoys), *share.accounts, *ports
-        pods = (
-            ctx.get(self._direct, (share.link, imported.service.resource_name)) if share.is_direct else None
-        )
-        return {_service_key(portion): MirrorUse(share.weight > 0, terms, pods.amount if pods else 0)}
+        terms = (target, bridged, peer.envoy.is_eligible), *peer.identities, *ports
+        pods = ctx.get(self._direct, (peer.link, imported.service.resource_name)) if peer.is_direct else None
+        return {_service_key(mirrored): MirrorUse(peer.weight > 0, terms, pods.amount if pods else 0)}
 
     def _namespace_of(self, key: MirrorKey, _record: Mirrored) -> Iterable[tuple[tuple[str, str], int]]:
         cluster, _, namespace, _ = key
@@ -131,8 +137,8 @@ class MirrorContents:
         return dict(matching_labels(self._mesh.of(ctx).config.discovery_selectors) or ())
 
 
-def _service_key(portion: Portion) -> MirrorKey:
-    return portion.share.cluster, "services", portion.target.namespace, portion.target.name
+def _service_key(mirrored: MirroredAssignment) -> MirrorKey:
+    return mirrored.peer.cluster, "services", mirrored.target.namespace, mirrored.target.name
 
 
 def _locality_of(key: MirrorKey, record: Mirrored) -> Iterable[tuple[tuple[str, Locality], int]]:

@@ -11,8 +11,8 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE_ENTRY
 from peerd.derive.mirrors.known_pods import KnownPod
 from peerd.derive.names.generated_names import mirrored_name, pod_name
-from peerd.derive.routing.delivery import MirroredName, Portion
-from peerd.derive.routing.weights import spread
+from peerd.derive.routing.assignment import MirroredAssignment, MirrorTarget
+from peerd.derive.routing.weights import split_weight
 from peerd.model import keys
 from peerd.model.address import Locality, Workload, ip_text
 from peerd.model.mirror import NO_PORT, Mirrored, MirrorEndpoint, MirrorKey, MirrorPod, MirrorSlice
@@ -20,7 +20,7 @@ from peerd.model.record import Record, shared
 
 
 class _Member(Record, frozen=True):
-    target: MirroredName
+    target: MirrorTarget
     workload: Workload
     weight: int
     for_envoys: bool
@@ -43,11 +43,11 @@ class NearPods:
         self,
         engine: Engine,
         given: GivenNames,
-        portions: Collection[tuple[str, str], Portion],
+        mirrored_assignments: Collection[tuple[str, str], MirroredAssignment],
         known: Collection[tuple[str, str], KnownPod],
     ) -> None:
         self._selecting = given.hostnames.selecting
-        members = engine.derive_many("members on our network", portions, _members)
+        members = engine.derive_many("members on our network", mirrored_assignments, _members)
         idle = engine.derive("members without calls", known, _without_calls)
         everyone = engine.union("members with and without calls", members, idle)
         self.objects = engine.derive_many("mirrored Pods on our network", everyone, self._objects)
@@ -98,15 +98,22 @@ class NearPods:
         return shared(labels.freeze({label: value for label, value in named.items() if value}))
 
 
-def _members(_ctx: Context, key: tuple[str, str], portion: Portion) -> dict[tuple[str, str], _Member]:
-    share, pods = portion.share, portion.share.pods if portion.share.is_direct else ()
-    if family := share.facts.imported.ip_family.single:
+def _members(
+    _ctx: Context, key: tuple[str, str], mirrored: MirroredAssignment
+) -> dict[tuple[str, str], _Member]:
+    peer, pods = mirrored.peer, mirrored.peer.pods if mirrored.peer.is_direct else ()
+    if family := peer.facts.imported.ip_family.single:
         pods = tuple(replace(pod, addresses=(family.choose(pod.addresses),)) for pod in pods)
     return {
         (key[0], pod.uid): _Member(
-            portion.target, pod, weight, share.for_envoys, bool(share.unweighted_by), not share.missing_ports
+            mirrored.target,
+            pod,
+            weight,
+            peer.envoy.is_eligible,
+            bool(peer.status.subset_rule),
+            not peer.ztunnel.missing_ports,
         )
-        for pod, weight in spread(share.weight, pods, exact=True)
+        for pod, weight in split_weight(peer.weight, pods, exact=True)
         if weight
     }
 

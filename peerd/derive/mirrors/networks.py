@@ -19,8 +19,8 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.mirrors.bridge_ports import needed_bridge_ports
 from peerd.derive.names.generated_names import label_value, mirrored_name
 from peerd.derive.problems import keyed, some_of
-from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.delivery import Delivery, Share
+from peerd.derive.routing.assignment import LoadAssignment, PeerAssignment
+from peerd.derive.routing.tables import RoutingTables
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
@@ -56,10 +56,10 @@ def sidecar_network(cluster: str) -> str:
     return label_value(PrivateNetwork.SIDECARS + cluster)
 
 
-def network_of_envoys(share: Share) -> str:
+def network_of_envoys(peer: PeerAssignment) -> str:
     """Return the network of the mirrored Pods that lead Envoys to a peer's gateway."""
-    origin = share.facts.imported.origin
-    return private_network(share.cluster) if share.envoys_take_hop or origin.flat else origin.network
+    origin = peer.facts.imported.origin
+    return private_network(peer.cluster) if peer.hop.carries_envoys or origin.flat else origin.network
 
 
 class SpreadNetwork(Record, frozen=True, order=True):
@@ -89,14 +89,14 @@ class _Peer(Record, frozen=True):
     sidecar_port: int
     is_avoided: bool
     hop: NetworkGateway | None
-    takes_hop: bool
+    uses_hop: bool
     is_flat: bool
 
     @property
     def network_of_ztunnels(self) -> str:
         if self.is_flat:
             return self.network
-        return _hop_network(self.cluster) if self.takes_hop else self.direct_network
+        return _hop_network(self.cluster) if self.uses_hop else self.direct_network
 
     @property
     def direct_network(self) -> str:
@@ -112,30 +112,30 @@ class MirrorNetworks:
         self,
         engine: Engine,
         given: GivenWorkloads,
-        calls: Calls,
-        deliveries: Collection[str, Delivery],
+        tables: RoutingTables,
+        assignments: Collection[str, LoadAssignment],
         spread: Collection[SpreadNetwork, SpreadNetwork],
     ) -> None:
         self._mesh = given.mesh
         self._views = given.inputs.views
         self._gateways = gateways = given.gateways
-        self._hop = calls.hop
+        self._hop = tables.hop
         self._port_override = given.inputs.port_override
         self._spread = engine.index("networks that spread, by cluster", spread, lambda _k, to: (to.cluster,))
         self._own_gateways = given.info.gateways
-        obstacles = engine.derive("obstacles to the hop", deliveries, _obstacle_to_hop)
+        obstacles = engine.derive("obstacles to the hop", assignments, _obstacle_to_hop)
         past_hop = engine.index("names that Envoys call past the hop", obstacles, lambda _key, _text: (ONLY,))
         self._bypassed = engine.view("any name past the hop", past_hop, lambda _old, _new: True)
         self._with_entries = engine.distinct(
-            "any name with entries", (deliveries,), lambda to: [ONLY] if to.name.has_entries else []
+            "any name with entries", (assignments,), lambda to: [ONLY] if to.name.has_entries else []
         )
-        self._needed = engine.distinct("recovering peers that entries need", (deliveries,), _needed_peers)
+        self._needed = engine.distinct("recovering peers that entries need", (assignments,), _needed_peers)
         self._bridge_ports = needed_bridge_ports(engine, given)
         links = engine.derive(
             "peers of links",
             gateways.remote,
             self._peer,
-            joined=(self._views, gateways.health, gateways.duplicates.displaced, calls.hop.in_use),
+            joined=(self._views, gateways.health, gateways.duplicates.displaced, tables.hop.in_use),
         )
         self.mirrors = engine.derive("mirrors", links, lambda _c, _k, to: Mirror(to.cluster, to.is_avoided))
         by_cluster = engine.index(
@@ -188,13 +188,13 @@ class MirrorNetworks:
             is_avoided=health is Health.FAILING or not remaining_share(gateway, info),
             hop=ctx.get(self._hop.service, ONLY) if gateways and not is_flat else None,
             is_flat=is_flat,
-            takes_hop=bool(gateways) and ctx.same(self._hop.in_use) is not None,
+            uses_hop=bool(gateways) and ctx.same(self._hop.in_use) is not None,
         )
 
     def _is_outdone(self, ctx: Context, cluster: str, peer: _Peer) -> bool | None:
         if peer.health is Health.RECOVERING and ctx.get(self._needed, cluster) is not None:
             return None
-        if peer.takes_hop and not ctx.get(self._bypassed, ONLY):
+        if peer.uses_hop and not ctx.get(self._bypassed, ONLY):
             return None  # no entry needs the switch, which would cost istiod a full push
         better = (health for health in Health if health < peer.health)
         return any(ctx.get(self._healths, health) is not None for health in better) or None
@@ -205,7 +205,7 @@ class MirrorNetworks:
 
     def _check_port(self, ctx: Context, _cluster: str, peer: _Peer) -> dict[str, Diagnostic]:
         ports = {gateway.address.hbone_mtls_port for gateway in peer.gateways} - {HBONE_PORT}
-        if not ports or (peer.takes_hop and not ctx.get(self._bypassed, ONLY)):
+        if not ports or (peer.uses_hop and not ctx.get(self._bypassed, ONLY)):
             return {}
         where = f"Gateway/{peer.link}", "spec.listeners"
         return keyed([AddonProblem.EnvoysDialOtherPort(*where, peer.cluster, min(ports))])
@@ -225,7 +225,7 @@ class MirrorNetworks:
         if may_switch and not ctx.same(self.switched_off):
             ways.append((switched_network(cluster), ENVOYS))
         if ctx.get(self._bridge_ports, (peer.link, peer.sidecar_port)):
-            to_hop = private_network(cluster) if peer.takes_hop else ""
+            to_hop = private_network(cluster) if peer.uses_hop else ""
             ways += [(network, SIDECARS) for network, _ in ways if network != to_hop]
         if peer.direct_network != peer.network:
             ways.append((private_network(cluster), ZTUNNELS))
@@ -253,7 +253,7 @@ class MirrorNetworks:
 
 def _by_port(peer: _Peer, network: str, callers: str, hop_port: int) -> Iterator[tuple[str, MirrorGateway]]:
     """Yield the gateways, each with the namespace of its account. Envoys get the hop with *hop_port*."""
-    for_envoys = peer.takes_hop and (network, callers) == (private_network(peer.cluster), ENVOYS)
+    for_envoys = peer.uses_hop and (network, callers) == (private_network(peer.cluster), ENVOYS)
     if (hop := peer.hop) and (for_envoys or network == _hop_network(peer.cluster)):
         port = hop_port if for_envoys else HBONE_PORT
         yield hop.namespace, MirrorGateway(network, (hop.value,), port, hop.service_account, callers)
@@ -270,18 +270,20 @@ def _by_port(peer: _Peer, network: str, callers: str, hop_port: int) -> Iterator
         )
 
 
-def _needed_peers(delivery: Delivery) -> Iterator[str]:
+def _needed_peers(assignment: LoadAssignment) -> Iterator[str]:
     """Yield the recovering peers that get calls by an entry, because the healthy clusters are too small."""
-    for share in delivery.shares:
-        is_called = share.entry and share.entry.is_selected and share.route.is_called and not share.route.last
-        if is_called and share.facts.imported.health is Health.RECOVERING:
-            yield share.cluster
+    for peer in assignment.peers:
+        is_called = (
+            peer.envoy.entry and peer.envoy.entry.is_selected and peer.route.is_called and not peer.route.last
+        )
+        if is_called and peer.facts.imported.health is Health.RECOVERING:
+            yield peer.cluster
 
 
-def _obstacle_to_hop(_ctx: Context, key: str, delivery: Delivery) -> str | None:
-    if delivery.name.hop is None or delivery.name.hop.is_waypoint or not delivery.why_past_hop:
+def _obstacle_to_hop(_ctx: Context, key: str, assignment: LoadAssignment) -> str | None:
+    if assignment.name.hop is None or assignment.name.hop.is_waypoint or not assignment.hop_bypass_reason:
         return None
-    return f"{key.partition('/')[2]} ({delivery.why_past_hop})"
+    return f"{key.partition('/')[2]} ({assignment.hop_bypass_reason})"
 
 
 def _check_network(_ctx: Context, network: str, peers: Sequence[_Peer]) -> dict[str, Diagnostic]:

@@ -10,7 +10,7 @@ from peerd.derive.local.services import SERVICE
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.istiod_scope import IstiodScope
-from peerd.derive.routing.delivery import MirroredName
+from peerd.derive.routing.assignment import MirrorTarget
 from peerd.model.address import ip_text
 from peerd.model.generated import DetourGateway
 from peerd.model.keys import ISTIO_EXPORT_TO, USE_WAYPOINT
@@ -36,7 +36,7 @@ class MirroredNames:
     def _labels(self, ctx: Context, namespace: str) -> labels.Labels:
         return labels.freeze({USE_WAYPOINT: "none", **dict(self._scope.global_labels(ctx, namespace) or ())})
 
-    def _of_service(self, ctx: Context, _key: str, name: GlobalName) -> MirroredName | None:
+    def _of_service(self, ctx: Context, _key: str, name: GlobalName) -> MirrorTarget | None:
         info = ctx.same(self._hostnames)
         if info is None or info.source != SERVICE or not (own := ctx.get(self._objects, str(info.object))):
             return None
@@ -52,9 +52,9 @@ class MirroredNames:
             ports=ports,
             export_to=ISTIO_EXPORT_TO.text(own.metadata),
         )
-        return MirroredName(name.namespace, name.name, service, has_waypoint=info.service.has_waypoint)
+        return MirrorTarget(name.namespace, name.name, service, has_waypoint=info.service.has_waypoint)
 
-    def _of_detour(self, ctx: Context, _key: str, detour: DetourGateway) -> MirroredName:
+    def _of_detour(self, ctx: Context, _key: str, detour: DetourGateway) -> MirrorTarget:
         """`~` hides the Service from Envoys. ztunnels ignore it."""
         service = MirrorService(self._labels(ctx, detour.namespace), (), (_DETOUR_PORT,), export_to="~")
-        return MirroredName(detour.namespace, detour.name, service, is_detour=True)
+        return MirrorTarget(detour.namespace, detour.name, service, is_detour=True)

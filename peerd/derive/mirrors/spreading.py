@@ -23,7 +23,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.mirrors.networks import SpreadNetwork, network_of_envoys, private_network, switched_network
 from peerd.derive.problems import keyed, some_of
-from peerd.derive.routing.delivery import MESH_LOCALITY_RULE, Delivery, NameFacts, Share
+from peerd.derive.routing.assignment import MESH_LOCALITY_RULE, LoadAssignment, NameFacts, PeerAssignment
 from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL
 from peerd.model.address import Locality
 from peerd.model.bridge import Way
@@ -89,10 +89,14 @@ class Spreading:
     """`table` has a `Spread` by resource name and cluster. `networks` has those that they may use."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, envoys: EnvoyCalls, deliveries: Collection[str, Delivery]
+        self,
+        engine: Engine,
+        given: GivenNames,
+        envoys: EnvoyCalls,
+        assignments: Collection[str, LoadAssignment],
     ) -> None:
         self._given, self._envoys = given, envoys
-        demands = engine.derive_many("demands for gateway endpoints", deliveries, self._demands)
+        demands = engine.derive_many("demands for gateway endpoints", assignments, self._demands)
         counts = engine.aggregate(
             "counts of demands", (demands,), lambda _key, to: [((to.is_failover, to.most, to.ports), 1)]
         )
@@ -107,28 +111,28 @@ class Spreading:
         by_name = engine.index("names with too few endpoints", short, lambda key, _shortage: key[:1])
         self.diagnostics = engine.derive_many("requests that do not spread", by_name, _report)
 
-    def _demands(self, ctx: Context, key: str, delivery: Delivery) -> dict[tuple[str, str], _Demand]:
+    def _demands(self, ctx: Context, key: str, assignment: LoadAssignment) -> dict[tuple[str, str], _Demand]:
         """Return a demand for each peer whose gateway an Envoy may call by this name."""
-        name, host = delivery.name, key.partition("/")[2]
-        shares = [share for share in delivery.shares if _envoys_call_gateway(name, share)]
-        if not shares or not (name.has_waypoint or name.traffic or self._is_routed(ctx, name, host)):
+        name, host = assignment.name, key.partition("/")[2]
+        peers = [peer for peer in assignment.peers if _envoys_call_gateway(name, peer)]
+        if not peers or not (name.has_waypoint or name.traffic_rules or self._is_routed(ctx, name, host)):
             return {}
         settings = self._settings(ctx, name, host)
-        targets = {share.link: (share.ready_pods, _generation([share])) for share in shares}
+        targets = {peer.link: (peer.ready_pods, _generation([peer])) for peer in peers}
         # The local hop chooses the cluster again, so each of its endpoints may lead to any of these peers.
-        if by_hop := [share for share in shares if share.facts.takes_hop and not share.why_past_hop]:
+        if by_hop := [peer for peer in peers if peer.facts.uses_hop and not peer.hop.bypass_reason]:
             of_all = (
                 max(to.ready_pods for to in by_hop),
-                _generation(by_hop, [share.weight for share in by_hop]),
+                _generation(by_hop, [peer.weight for peer in by_hop]),
             )
-            targets |= {share.link: of_all for share in by_hop}
-        return {(key, to.cluster): _demand(name, settings, to, *targets[to.link]) for to in shares}
+            targets |= {peer.link: of_all for peer in by_hop}
+        return {(key, to.cluster): _demand(name, settings, to, *targets[to.link]) for to in peers}
 
     def _settings(self, ctx: Context, name: NameFacts, host: str) -> _HostSettings:
         traffic, mesh = self._given.global_services.traffic, self._given.mesh.of(ctx).config
         namespace = name.service.partition("/")[0]
         by_wildcard = traffic.that_chooses_cluster(ctx, namespace, host)
-        rules = [*name.traffic, *traffic.of_ingresses(ctx, host), *filter(None, [by_wildcard])]
+        rules = [*name.traffic_rules, *traffic.of_ingresses(ctx, host), *filter(None, [by_wildcard])]
         of_mesh = distributed_to(mesh.locality_lb_setting)
         override = ctx.get(self._given.inputs.port_override, ONLY)
         obstacle = override.obstacle if override else ""
@@ -137,7 +141,7 @@ class Spreading:
         return _HostSettings(
             istiod_has_answered=override is not None,
             obstacle=obstacle,
-            owners_rules=[rule for rule in rules if name.is_owners(rule, mesh.root_namespace)],
+            owners_rules=[rule for rule in rules if name.is_from_owner(rule, mesh.root_namespace)],
             selects_zones=any(area.zone for area in (*of_mesh, *(to for rule in rules for to in rule.areas))),
             distributes=bool(of_mesh) or any(rule.distributes for rule in rules),
             detects_outliers=any(rule.detects_outliers for rule in rules),
@@ -160,72 +164,77 @@ class Spreading:
         return replace(demand, spread=spread, most=min(cap, demand.most))
 
 
-def _demand(name: NameFacts, settings: _HostSettings, share: Share, pods: int, generation: str) -> _Demand:
+def _demand(
+    name: NameFacts, settings: _HostSettings, peer: PeerAssignment, pods: int, generation: str
+) -> _Demand:
     """Return the demand of a peer whose endpoints lead to so many *pods*."""
-    if not settings.istiod_has_answered or not _needs_spreading(share, settings.owners_rules):
+    if not settings.istiod_has_answered or not _needs_spreading(peer, settings.owners_rules):
         pods = 1
-    obstacle = settings.obstacle or _obstacle(name, share, settings.owners_rules)
-    is_failover = not name.serves or (name.plan is not None and not name.plan.parts.get(name.cluster))
+    obstacle = settings.obstacle or _obstacle(name, peer, settings.owners_rules)
+    is_failover = not name.serves_locally or (name.plan is not None and not name.plan.parts.get(name.cluster))
     at_failover = 1 if obstacle or pods < 2 else _power_of_two(_ENDPOINTS_FOR_EACH_POD * pods)
     most = at_failover if is_failover else min(at_failover, _power_of_two(pods))
-    if most == 1 or (share.entry and not share.entry.is_selected):
-        generation = str(int(share.meets_routes))  # new connections would spread nothing
-    endpoints = _beside_our_pods(name, share, most)
+    if most == 1 or (peer.envoy.entry and not peer.envoy.entry.is_selected):
+        generation = str(int(peer.envoy.passes_peer_routes))  # new connections would spread nothing
+    endpoints = _beside_our_pods(name, peer, most)
     return _Demand(
         spread=Spread(endpoints, generation, settings.selects_zones, not settings.distributes),
         is_failover=is_failover,
         most=most,
         most_at_failover=at_failover,
         least=pods if is_failover or obstacle or _shares_with_our_pods(name) else 1,
-        ports=len(share.facts.imported.service.ports),
-        networks=_plain_networks(share),
-        prefers_locality=settings.detects_outliers and not share.split_by,
+        ports=len(peer.facts.imported.service.ports),
+        networks=_plain_networks(peer),
+        prefers_locality=settings.detects_outliers and not peer.status.splitting_rule,
         obstacle=obstacle,
         owner=settings.owner,
     )
 
 
-def _envoys_call_gateway(name: NameFacts, share: Share) -> bool:
-    is_listed = share.is_mirrored if name.is_ordinary else share.entry is not None
-    return is_listed and share.for_envoys and not share.is_direct
+def _envoys_call_gateway(name: NameFacts, peer: PeerAssignment) -> bool:
+    is_listed = peer.is_mirrored if name.is_ordinary else peer.envoy.entry is not None
+    return is_listed and peer.envoy.is_eligible and not peer.is_direct
 
 
-def _needs_spreading(share: Share, rules: Iterable[TrafficObject]) -> bool:
+def _needs_spreading(peer: PeerAssignment, rules: Iterable[TrafficObject]) -> bool:
     """Return False for TCP, and for sticky sessions, which the peer's waypoint spreads by their hash."""
-    service = share.facts.imported.service
+    service = peer.facts.imported.service
     return service.may_serve_http and not (service.waypoint and any(rule.is_sticky for rule in rules))
 
 
-def _obstacle(name: NameFacts, share: Share, rules: Sequence[TrafficObject]) -> str:
+def _obstacle(name: NameFacts, peer: PeerAssignment, rules: Sequence[TrafficObject]) -> str:
     """Return why the peer's gateway must stay one endpoint in its usual network, or ""."""
-    if share.facts.imported.bridge_of_envoys(behind_our_waypoint=name.has_waypoint) is Way.FROM_SIDECARS:
+    if peer.facts.imported.bridge_of_envoys(behind_our_waypoint=name.has_waypoint) is Way.FROM_SIDECARS:
         return "sidecars use the same endpoints for a bridge"  # they would really dial each port
-    if share.split_by in {*map(str, rules), MESH_LOCALITY_RULE}:
-        return f"{share.split_by} selects only some of the zones there"
+    if peer.status.splitting_rule in {*map(str, rules), MESH_LOCALITY_RULE}:
+        return f"{peer.status.splitting_rule} selects only some of the zones there"
     return next((f"{rule} names a network" for rule in rules if rule.names_network), "")
 
 
-def _beside_our_pods(name: NameFacts, share: Share, most: int) -> int:
+def _beside_our_pods(name: NameFacts, peer: PeerAssignment, most: int) -> int:
     """Return the number of endpoints. While our Pods share the requests, each weighs about one Pod.
 
     Envoy's least-request balancer prefers idle endpoints, so many light ones would get more than their share.
     """
-    return min(most, _power_of_two(share.weight)) if share.weight and _shares_with_our_pods(name) else most
+    return min(most, _power_of_two(peer.weight)) if peer.weight and _shares_with_our_pods(name) else most
 
 
 def _shares_with_our_pods(name: NameFacts) -> bool:
-    return bool(name.ours) and name.serves and not name.preference.scopes
+    return bool(name.local_endpoints) and name.serves_locally and not name.preference.scopes
 
 
-def _plain_networks(share: Share) -> tuple[str, ...]:
-    if share.entry:
-        return private_network(share.cluster), switched_network(share.cluster)
-    return (network_of_envoys(share),)
+def _plain_networks(peer: PeerAssignment) -> tuple[str, ...]:
+    if peer.envoy.entry:
+        return private_network(peer.cluster), switched_network(peer.cluster)
+    return (network_of_envoys(peer),)
 
 
-def _generation(shares: Iterable[Share], weights: Sequence[int] = ()) -> str:
+def _generation(peers: Iterable[PeerAssignment], weights: Sequence[int] = ()) -> str:
     """Return a hash that changes when Envoys must reconnect. An older peer sends only its number of Pods."""
-    states = [(to.facts.imported.service.endpoints_digest, to.ready_pods, to.meets_routes) for to in shares]
+    states = [
+        (to.facts.imported.service.endpoints_digest, to.ready_pods, to.envoy.passes_peer_routes)
+        for to in peers
+    ]
     return xxh32_hexdigest(repr((states, weights)).encode())
 
 

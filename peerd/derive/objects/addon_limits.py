@@ -18,9 +18,9 @@ from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.names.sharing_advice import how_to_share
 from peerd.derive.problems import keyed, some_of
-from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.delivery import Delivery
-from peerd.derive.routing.nearness import disputed
+from peerd.derive.routing.assignment import LoadAssignment
+from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.routing.traffic_distribution import clusters_in_zone_conflict
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import LoadBalancing, Mode
 from peerd.model.diagnostic import Diagnostic
@@ -39,17 +39,21 @@ class AddonLimits:
     """A Service is checked once a peer has it too."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, calls: Calls, deliveries: Collection[str, Delivery]
+        self,
+        engine: Engine,
+        given: GivenNames,
+        tables: RoutingTables,
+        assignments: Collection[str, LoadAssignment],
     ) -> None:
         self._names = given.global_services
         self._inputs = given.inputs
         self._hostnames = given.hostnames
         self._flags = given.inputs.istiod
-        self._preferences = calls.preferences
-        self._steering = calls.steering.table
+        self._preferences = tables.preferences
+        self._steering = tables.steering.table
         self._scope = IstiodScope(given)
         self._gateways = given.gateways
-        self._hops = calls.hop.in_use
+        self._hops = tables.hop.in_use
         labelled = engine.filter(
             "Services with the label for ingress",
             (given.inputs.services,),
@@ -59,7 +63,7 @@ class AddonLimits:
             engine.derive_many("limits of mode addon", self._names.scoped, self._check),
             engine.derive_many("waypoints that an ingress may skip", labelled, self._check_ingress),
             engine.derive_many("dead addresses in use", given.gateways.remote, self._check_addresses),
-            engine.derive_many("limits of deliveries", deliveries, _check_delivery),
+            engine.derive_many("limits of deliveries", assignments, _check_assignment),
         )
 
     def _check_ingress(self, ctx: Context, _key: str, service: Service) -> dict[str, Diagnostic]:
@@ -167,23 +171,26 @@ class AddonLimits:
         return policy.steering.field if policy.steering.weights or policy.steering.min_ready else ""
 
 
-def _check_delivery(_ctx: Context, key: str, delivery: Delivery) -> dict[str, Diagnostic]:
-    peers = [share.facts.imported for share in delivery.shares]
-    where, host, problems = f"Service/{delivery.name.service}", key.partition("/")[2], {}
-    if clusters := disputed(peers, delivery.name.preference):
+def _check_assignment(_ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:
+    imports = [peer.facts.imported for peer in assignment.peers]
+    where, host, problems = f"Service/{assignment.name.service}", key.partition("/")[2], {}
+    if clusters := clusters_in_zone_conflict(imports, assignment.name.preference):
         problems = keyed(
             [AddonProblem.CallersInSeveralPlaces(where, "spec.trafficDistribution", some_of(clusters))]
         )
-    if ambient := [to.cluster for to in delivery.shares if to.would_end_mtls]:
+    if ambient := [to.cluster for to in assignment.peers if to.status.would_disable_mtls]:
         problems |= keyed([AddonProblem.PeerLacksSidecars(where, "spec.selector", some_of(ambient))])
-    for to in delivery.shares:
-        if to.unweighted_by:
-            problems |= keyed([AddonProblem.SubsetBeforeWeights(where, ATTACHED_FIELD, to.unweighted_by)])
-        if to.split_by:
+    for to in assignment.peers:
+        if to.status.subset_rule:
             problems |= keyed(
-                [AddonProblem.RuleSplitsPeer(where, ATTACHED_FIELD, to.split_by, to.cluster)], to.cluster
+                [AddonProblem.SubsetBeforeWeights(where, ATTACHED_FIELD, to.status.subset_rule)]
             )
-        if to.is_mirrored and not to.is_direct and len(to.accounts) > SELECTED_ACCOUNTS.value:
+        if to.status.splitting_rule:
+            problems |= keyed(
+                [AddonProblem.RuleSplitsPeer(where, ATTACHED_FIELD, to.status.splitting_rule, to.cluster)],
+                to.cluster,
+            )
+        if to.is_mirrored and not to.is_direct and len(to.identities) > SELECTED_ACCOUNTS.value:
             problem = AddonProblem.TooManyAccounts(
                 where, "spec.selector", host, to.cluster, SELECTED_ACCOUNTS.value
             )

@@ -24,10 +24,10 @@ from peerd.derive.objects.ingress_limits import IngressLimits
 from peerd.derive.objects.istiod_limits import check_flags, check_takeover
 from peerd.derive.objects.ordinary_name_entries import OrdinaryNameEntries, idle_names
 from peerd.derive.objects.service_imports import ServiceImports
-from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.deliveries import Deliveries
-from peerd.derive.routing.delivery import Delivery
+from peerd.derive.routing.assignment import LoadAssignment
+from peerd.derive.routing.load_assignments import LoadAssignments
 from peerd.derive.routing.standby_load import StandbyLoad
+from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import Weights
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
@@ -44,12 +44,12 @@ class Generation:
         *,
         segments: Segments,
         placement: Placement,
-        calls: Calls,
+        tables: RoutingTables,
         flat: Collection[str, Workload],
         weights: Weights,
     ) -> None:
         self._engine, self._given, self._placement = engine, given, placement
-        self._calls, self._flat, self._weights = calls, flat, weights
+        self._tables, self._flat, self._weights = tables, flat, weights
         self._services = GeneratedServices(
             engine, given, segments=segments, placement=placement, weighted=weights.plans
         )
@@ -63,19 +63,19 @@ class Generation:
 
     def for_addon(
         self, near_pods: Collection[tuple[str, str], Workload]
-    ) -> tuple[Collection[str, Delivery], MirrorContents]:
+    ) -> tuple[Collection[str, LoadAssignment], MirrorContents]:
         called = self._for_any_istiod()
-        engine, given, calls, routing = self._engine, self._given, self._calls, self._calls.routing
+        engine, given, tables, routing = self._engine, self._given, self._tables, self._tables.routing
         detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, routing=routing)
         sidecars = RemoteSidecars(engine, given, routing, near=detours.near)
-        of_peers = (calls.remote.wire, self._flat, sidecars.table)
+        of_peers = (tables.remote.wire, self._flat, sidecars.table)
         targets = MirroredNames(engine, given, detours.by_name).table
-        wanted = Deliveries(engine, given, calls, targets, of_peers)
+        wanted = LoadAssignments(engine, given, tables, targets, of_peers)
         sizes = MirrorSizes(engine, wanted.table)
-        deliveries = sizes.deliveries
-        spreading = Spreading(engine, given, wanted.envoys, deliveries)
-        mirrors = MirrorContents(engine, given, calls, deliveries, spreading, near_pods=near_pods)
-        peers = PeerEntries(engine, given, deliveries, mirrors.networks.switched_off, spreading.table)
+        assignments = sizes.assignments
+        spreading = Spreading(engine, given, wanted.envoys, assignments)
+        mirrors = MirrorContents(engine, given, tables, assignments, spreading, near_pods=near_pods)
+        peers = PeerEntries(engine, given, assignments, mirrors.networks.switched_off, spreading.table)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
         heavy = engine.aggregate("names with heavy Pods", (mirrors.heavy,), served_names)
@@ -84,23 +84,23 @@ class Generation:
         self.tables += [entries, detours.table, mirrors.entries]
         self._add_workload_entries(self._services.targets, endpoints)
         self._add_workload_entries(local.targets, mirrors.heavy)
-        limits = AddonLimits(engine, given, calls, deliveries)
+        limits = AddonLimits(engine, given, tables, assignments)
         self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics]
         self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]
         self.diagnostics += [
             spreading.diagnostics,
-            StandbyLoad(engine, given, calls, deliveries).diagnostics,
+            StandbyLoad(engine, given, tables, assignments).diagnostics,
         ]
         if given.settings.global_names:
             self.diagnostics.append(engine.derive_many("lost ports", given.global_services.names, lost_ports))
-        return deliveries, mirrors
+        return assignments, mirrors
 
     def for_split(self) -> None:
         called = self._for_any_istiod()
-        engine, given, routing = self._engine, self._given, self._calls.routing
+        engine, given, routing = self._engine, self._given, self._tables.routing
         local = OrdinaryNameEntries(engine, given, self._placement, idle_names(engine, given, routing))
         sidecars = RemoteSidecars(engine, given, routing)
-        standbys = self._calls.remote.standbys(engine)
+        standbys = self._tables.remote.standbys(engine)
         loops = WaypointLoops(engine, given.global_services, routing)
         self.tables.append(engine.union("all generated service entries", self._services.table, local.table))
         self._add_workload_entries(
@@ -115,7 +115,7 @@ class Generation:
         """Mode both writes the same objects."""
         called = self._for_any_istiod()
         engine, names = self._engine, self._given.global_services
-        loops = WaypointLoops(engine, names, self._calls.routing)
+        loops = WaypointLoops(engine, names, self._tables.routing)
         self.tables.append(self._services.table)
         self._add_workload_entries(self._services.targets, called, loops=loops)
         self.diagnostics.append(loops.diagnostics)
@@ -135,15 +135,15 @@ class Generation:
 
     def _for_any_istiod(self) -> Collection[str, Workload]:
         """Add the problems of any mode with an istiod. Return the remote Workloads, with istiod's weights."""
-        engine, given, calls, mode = self._engine, self._given, self._calls, self._given.settings.mode
-        weighted = IstiodWeights(engine, given, calls, self._placement, self._weights)
+        engine, given, tables, mode = self._engine, self._given, self._tables, self._given.settings.mode
+        weighted = IstiodWeights(engine, given, tables, self._placement, self._weights)
         flags = engine.derive_many(
             "istiod's flags", given.inputs.istiod, lambda _ctx, _key, istiod: check_flags(istiod, mode)
         )
         self.diagnostics += [self._services.diagnostics, weighted.diagnostics, flags]
         if mode.istiod_is_multi_network:
-            self.diagnostics += IngressLimits(engine, given, calls.routing.waypoints).diagnostics
-        return engine.union("workloads that get calls", weighted.workloads, calls.remote.wire, self._flat)
+            self.diagnostics += IngressLimits(engine, given, tables.routing.waypoints).diagnostics
+        return engine.union("workloads that get calls", weighted.workloads, tables.remote.wire, self._flat)
 
     def _add_workload_entries(
         self,
@@ -152,6 +152,6 @@ class Generation:
         *,
         loops: WaypointLoops | None = None,
     ) -> None:
-        engine, given, routing = self._engine, self._given, self._calls.routing
+        engine, given, routing = self._engine, self._given, self._tables.routing
         entries = GeneratedWorkloads(engine, given, routing, targets, workloads, loops=loops)
         self.tables.append(entries.table)

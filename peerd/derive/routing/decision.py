@@ -4,7 +4,7 @@ Each cluster that has ready endpoints for a name gets a rank (ranks.py). Only th
 get new connections, so a name never loses its last path. Our own endpoints always have the best rank. In one
 rank, draining may reduce a cluster's share. Among the endpoints that remain, ztunnel prefers the nearest.
 
-If the service has annotations that steer its calls, they decide among the clusters that remain (shares.py).
+Steering annotations of the service then decide among the clusters that remain (steering_plan.py).
 A name may have thousands of peers, so each is judged alone, against sums. Mode addon goes on in rules.py.
 """
 
@@ -30,7 +30,7 @@ from peerd.derive.routing.ranks import (
     stand_in_key,
     without_stand_in,
 )
-from peerd.derive.routing.shares import Candidate, SteeringPlan, plan
+from peerd.derive.routing.steering_plan import Candidate, SteeringPlan, plan
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Mode, Scope, ServicePorts
 from peerd.model.diagnostic import Diagnostic

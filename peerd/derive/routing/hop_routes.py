@@ -13,9 +13,9 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.routing.calls import Calls
 from peerd.derive.routing.hop_attempts import InLine, choices, line_up
 from peerd.derive.routing.ranks import stand_in_key
+from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import Weights
 from peerd.model.address import LoadBalancing, Locality, Scope, Service, Workload
 from peerd.model.federation import FederatedService, count_healthy
@@ -26,17 +26,17 @@ from peerd.model.routing import Reason
 class HopRoutes:
     """`table` has the routes by `<host>:<port>`. `services` replace some of those that ztunnels get."""
 
-    def __init__(self, engine: Engine, given: GivenNames, calls: Calls, weights: Weights) -> None:
-        steering, workloads = calls.steering.table, (calls.remote.wire, weights.copies)
+    def __init__(self, engine: Engine, given: GivenNames, tables: RoutingTables, weights: Weights) -> None:
+        steering, workloads = tables.steering.table, (tables.remote.wire, weights.copies)
         services = weights.services, weights.usual  # the first table that has a Service wins
-        self._targets = calls.hop.known
+        self._targets = tables.hop.known
         self._names = given.global_services
-        self._routing = calls.routing
+        self._routing = tables.routing
         self._steering = steering
-        self._exports = calls.exports.table
+        self._exports = tables.exports.table
         self._services = services
         self._endpoints = engine.index("endpoints behind the hop", workloads, _names_behind_hop)
-        imported = calls.hop.names
+        imported = tables.hop.names
         self._own = engine.derive("our exports behind the hop", imported, self._export)
         self.table = engine.derive_many(
             "routes of the hop", imported, self._routes, joined=(*services, steering, self._own)

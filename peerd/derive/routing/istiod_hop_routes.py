@@ -11,9 +11,9 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.delivery import Delivery, NameFacts
+from peerd.derive.routing.assignment import LoadAssignment, NameFacts
 from peerd.derive.routing.hop_attempts import choices, line_up
+from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import weight_of
 from peerd.model.federation import FederatedService, count_healthy
 from peerd.model.hop import OWN_CLUSTER, HopChoice, HopRoute
@@ -24,30 +24,34 @@ class IstiodHopRoutes:
     """`table` has the routes by `<host>:<port>`."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, calls: Calls, deliveries: Collection[str, Delivery]
+        self,
+        engine: Engine,
+        given: GivenNames,
+        tables: RoutingTables,
+        assignments: Collection[str, LoadAssignment],
     ) -> None:
         self._names = given.global_services
-        self._targets = calls.hop
-        self._routing = calls.routing
-        self._exports = calls.exports.table
-        self._steering = calls.steering.table
-        self._deliveries = deliveries
-        self._past = calls.past
-        joined = (self._steering, deliveries)
-        self.table = engine.derive_many("routes of the hop", calls.hop.names, self._routes, joined=joined)
+        self._targets = tables.hop
+        self._routing = tables.routing
+        self._exports = tables.exports.table
+        self._steering = tables.steering.table
+        self._assignments = assignments
+        self._past = tables.past
+        joined = (self._steering, assignments)
+        self.table = engine.derive_many("routes of the hop", tables.hop.names, self._routes, joined=joined)
 
     def _routes(self, ctx: Context, key: str, name: GlobalName) -> dict[str, HopRoute]:
-        delivery = ctx.same(self._deliveries)
-        if delivery is None or self._names.is_closed(ctx, key):
+        assignment = ctx.same(self._assignments)
+        if assignment is None or self._names.is_closed(ctx, key):
             return {}
-        has_waypoint = delivery.name.has_waypoint
-        shares = [to for to in delivery.shares if to.has_room and ctx.get(self._targets.known, to.link)]
-        imports = [share.facts.imported for share in shares]
-        own = self._own(ctx, delivery.name)
-        usable = [share for share in shares if share.facts.may_hop]
+        has_waypoint = assignment.name.has_waypoint
+        peers = [to for to in assignment.peers if to.has_room and ctx.get(self._targets.known, to.link)]
+        imports = [peer.facts.imported for peer in peers]
+        own = self._own(ctx, assignment.name)
+        usable = [peer for peer in peers if peer.facts.can_use_hop]
         if not usable and not own:  # our Pods have just returned, and some callers do not know that yet
-            usable = [share for share in shares if share.route.reason is Reason.STANDBY]
-        of_envoys = [(to.facts.imported, to.weight) for to in usable if to.for_envoys]
+            usable = [peer for peer in peers if peer.route.reason is Reason.STANDBY]
+        of_envoys = [(to.facts.imported, to.weight) for to in usable if to.envoy.is_eligible]
         of_ztunnels = [(to.facts.imported, to.ztunnel_weight) for to in usable]
         if has_waypoint:
             of_ztunnels = list(self._stand_ins(ctx, name, imports))
@@ -60,7 +64,7 @@ class IstiodHopRoutes:
 
     def _own(self, ctx: Context, name: NameFacts) -> FederatedService | None:
         """Return our export, if a retry can come back through our gateway, straight to our own Pods."""
-        export = ctx.get(self._exports, name.service) if name.serves else None
+        export = ctx.get(self._exports, name.service) if name.serves_locally else None
         is_straight = not name.has_waypoint or ctx.get(self._past.returns, name.service)
         has_way = is_straight and ctx.get(self._targets.known, OWN_CLUSTER)
         return export if export and export.capacity and has_way else None

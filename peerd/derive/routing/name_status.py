@@ -9,7 +9,7 @@ from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
-from peerd.derive.routing.calls import Calls
+from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.limits import STATUS_NAMES
 from peerd.model.federation import FederatedName, RouteStatus
@@ -25,15 +25,15 @@ class NameStatus:
         self,
         engine: Engine,
         given: GivenNames,
-        calls: Calls,
+        tables: RoutingTables,
         obstacles: Obstacles,
         routes: RoutesByName,
         *,
         backends: Collection[str, RouteStatus] | None = None,
     ) -> None:
-        self._bridges = calls.exports.bridges
+        self._bridges = tables.exports.bridges
         self._local_host = given.global_services.local_host
-        self._routing = calls.routing
+        self._routing = tables.routing
         self._mode = given.settings.mode
         self._only_asked_names = given.settings.only_asked_names
         self._scoped = given.global_services.scoped
@@ -43,7 +43,7 @@ class NameStatus:
         self._obstacles = obstacles.table
         joined: tuple[Collection[str, Any], ...] = (
             routes,
-            calls.routing.plans,
+            tables.routing.plans,
             *([backends] if backends else []),
         )
         self.table = engine.derive(

@@ -11,18 +11,18 @@ _FINEST = 100
 _TOLERANCE, _TOLERANCE_OF_STANDBYS = 0.005, 0.02
 
 
-def most_pods(ours: int) -> int:
+def max_mirrored_pods(ours: int) -> int:
     """Return how many Pods all peers of a name may have beside *ours*."""
     return min(MIRROR_WEIGHT.value, _FOR_EACH_OF_OURS * ours) or _FINEST
 
 
-def beside_ours(weights: Mapping[str, float], most: int) -> dict[str, int]:
+def counts_with_local_pods(weights: Mapping[str, float], most: int) -> dict[str, int]:
     """Keep the weights, unless their sum is above *most*. A weight below one half gets no Pod."""
     factor = min(1, most / (sum(weights.values()) or 1))
     return {peer: max(round(min(1, weight)), round(weight * factor)) for peer, weight in weights.items()}
 
 
-def without_ours(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:
+def counts_without_local_pods(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:
     """Return small numbers in the proportion of *weights*. If possible, each peer gets its *least*.
 
     A few Pods stay as they are, so that a change of one peer leaves the mirrors of the others alone.
@@ -33,7 +33,7 @@ def without_ours(weights: Mapping[str, float], least: Mapping[str, int]) -> dict
     return _smallest(weights, least, _FINEST, _TOLERANCE)
 
 
-def of_standbys(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:
+def counts_for_standbys(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:
     """Return a rough proportion. It counts only from the loss of our last Pod until peerd notices that."""
     return _smallest(weights, least, _FEW, _TOLERANCE_OF_STANDBYS) if weights else {}
 

@@ -13,9 +13,9 @@ from peerd.derive.differences.differences import Differences
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
-from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.delivery import Delivery
+from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.rules import weights_from
+from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.model.address import Locality, Service
 from peerd.model.federation import FederatedService, ServedName, ServingCluster, count_healthy
@@ -33,10 +33,10 @@ class ServedNames:
     def __init__(
         self,
         given: GivenNames,
-        calls: Calls,
+        tables: RoutingTables,
         differences: Differences,
         routes: RoutesByName,
-        deliveries: Mapping[str, Delivery],
+        assignments: Mapping[str, LoadAssignment],
     ) -> None:
         self._mesh = given.mesh.facts.values
         self.differences = differences
@@ -44,12 +44,12 @@ class ServedNames:
         self._names = given.global_services.names.values
         self._definitions = given.global_services.definitions.values
         self._imports = given.global_services.imports.values
-        self._exports = calls.exports.table.values
+        self._exports = tables.exports.table.values
         self._hostnames = given.hostnames.table.values
         self._unusual = routes.values
-        self._deliveries = deliveries
-        self._passages = calls.past.clusters.values if given.settings.mode.has_mirrors else {}
-        self._plans = calls.routing.plans.values
+        self._assignments = assignments
+        self._passages = tables.past.clusters.values if given.settings.mode.has_mirrors else {}
+        self._plans = tables.routing.plans.values
 
     @property
     def root_namespace(self) -> str:
@@ -74,11 +74,11 @@ class ServedNames:
 
     def weights(self, key: str, caller: Locality | None) -> dict[str, int]:
         """Return the weight of each cluster for a caller of a name; empty in other modes than addon."""
-        if (delivery := self._deliveries.get(key)) is None:
+        if (assignment := self._assignments.get(key)) is None:
             return {}
-        if caller is None or delivery.name.has_waypoint:
-            caller = delivery.name.preference.callers[0]
-        return weights_from(delivery.name, delivery.shares, caller)
+        if caller is None or assignment.name.has_waypoint:
+            caller = assignment.name.preference.callers[0]
+        return weights_from(assignment.name, assignment.peers, caller)
 
     def refused_waypoints(self, service: Service) -> tuple[tuple[str, str, str], ...]:
         """Return the host, the cluster and the identity for each waypoint that our gateway refuses."""
@@ -98,8 +98,8 @@ class ServedNames:
         )
 
     def hop_obstacle(self, key: str) -> str:
-        delivery = self._deliveries.get(key)
-        return "" if delivery is None else delivery.why_past_hop
+        assignment = self._assignments.get(key)
+        return "" if assignment is None else assignment.hop_bypass_reason
 
     def is_exported(self, service: str) -> bool:
         return service in self._exports
@@ -113,7 +113,7 @@ class ServedNames:
         routes = {each.peer: each.route for each in unusual}
         clusters = (*self._own(key, name), *sorted(self._peer(to) for to in definitions if to.peer))
         export = self._exports.get(f"{name.namespace}/{name.name}")
-        parts = delivery.parts if (delivery := self._deliveries.get(key)) else {}
+        parts = assignment.fractions if (assignment := self._assignments.get(key)) else {}
         compared = self.differences.of(key)
         return ServedName(
             name=name.name,

@@ -10,10 +10,10 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.problems import keyed, some_of
-from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.delivery import Delivery, NameFacts, Share
-from peerd.derive.routing.nearness import places_of
+from peerd.derive.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
 from peerd.derive.routing.steering_policies import SteeringPolicy
+from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.routing.traffic_distribution import localities_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
 from peerd.model.problems.addon import AddonProblem
@@ -24,45 +24,53 @@ class StandbyLoad:
     """`diagnostics` has the warnings. They do not depend on a peer's health."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, calls: Calls, deliveries: Collection[str, Delivery]
+        self,
+        engine: Engine,
+        given: GivenNames,
+        tables: RoutingTables,
+        assignments: Collection[str, LoadAssignment],
     ) -> None:
-        self._given, self._waypoints, self._steering = given, calls.routing.waypoints, calls.steering.table
-        self.diagnostics = engine.derive_many("larger peers that stand by", deliveries, self._check)
+        self._given, self._waypoints, self._steering = given, tables.routing.waypoints, tables.steering.table
+        self.diagnostics = engine.derive_many("larger peers that stand by", assignments, self._check)
 
-    def _check(self, ctx: Context, key: str, delivery: Delivery) -> dict[str, Diagnostic]:
-        name, ours = delivery.name, count_healthy(delivery.name.ours)
+    def _check(self, ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:
+        name, ours = assignment.name, count_healthy(assignment.name.local_endpoints)
         larger = (
-            [share for share in delivery.shares if share.ready_pods > ours] if ours and name.serves else []
+            [peer for peer in assignment.peers if peer.ready_pods > ours]
+            if ours and name.serves_locally
+            else []
         )
-        info = ctx.get(self._given.hostnames.table, key) if larger and not name.overruled else None
+        info = ctx.get(self._given.hostnames.table, key) if larger and not name.override_routes else None
         if info is None or _asks_for_standbys(name, ctx.get(self._steering, key)):
             return {}
         by_cause = defaultdict(list)
-        for share in larger:
-            if cause := self._cause(ctx, info, name, share):
-                by_cause[cause].append(share)
+        for peer in larger:
+            if cause := self._cause(ctx, info, name, peer):
+                by_cause[cause].append(peer)
         if not by_cause:
             return {}
-        standbys = [share for shares in by_cause.values() for share in shares]
-        every = ours + sum(share.ready_pods for share in delivery.shares)
-        factor = every // (every - sum(share.ready_pods for share in standbys))
+        standbys = [peer for peers in by_cause.values() for peer in peers]
+        every = ours + sum(peer.ready_pods for peer in assignment.peers)
+        factor = every // (every - sum(peer.ready_pods for peer in standbys))
         # A power of two rarely changes, so scaling does not rewrite the status.
         load = f"at least {1 << (factor.bit_length() - 1)} times" if factor > 1 else "more than"
-        facts = load, some_of(share.cluster for share in standbys), some_of(by_cause)
+        facts = load, some_of(peer.cluster for peer in standbys), some_of(by_cause)
         return keyed([AddonProblem.LargerPeerStandsBy(info.where, ATTACHED_FIELD, *facts)], "standby load")
 
-    def _cause(self, ctx: Context, info: ServiceInfo, name: NameFacts, share: Share) -> str:
+    def _cause(self, ctx: Context, info: ServiceInfo, name: NameFacts, peer: PeerAssignment) -> str:
         """Return why callers leave the peer out while we have a ready Pod, or ""."""
-        imported = share.facts.imported
-        if share.missing_ports:
-            return f"it {lacks_ports_text(share.missing_ports)}"
+        imported = peer.facts.imported
+        if peer.ztunnel.missing_ports:
+            return f"it {lacks_ports_text(peer.ztunnel.missing_ports)}"
         if self._waypoints and self._waypoints.must_wait(ctx, info, imported):
-            sticky = next((rule for rule in name.traffic if rule.is_sticky), None)
+            sticky = next((rule for rule in name.traffic_rules if rule.is_sticky), None)
             return f"{sticky} has sticky sessions" if sticky else "our waypoint may not pass its waypoint"
-        if share.is_direct and not {pods.locality for pods in name.ours}.isdisjoint(places_of(imported)):
+        if peer.is_direct and not {pods.locality for pods in name.local_endpoints}.isdisjoint(
+            localities_of(imported)
+        ):
             return ""
         usual = self._given.mesh.of(ctx).config.locality_lb_setting.prefers_own_zone
-        for rule in name.traffic:
+        for rule in name.traffic_rules:
             if rule.detects_outliers and (usual if rule.prefers_own_zone is None else rule.prefers_own_zone):
                 return f"the outlier detection of {rule} makes Envoys prefer their zone"
         return ""

@@ -10,7 +10,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.ranks import is_stand_in
-from peerd.derive.routing.shares import SteeringPlan
+from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.model.federation import count_healthy
 from peerd.model.routing import USUAL, WHOLE, Affected, ClusterRoute, Effect, Health, Reason, Route
 

@@ -12,7 +12,7 @@ import msgspec
 
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.routing.shares import SteeringPlan
+from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.workloads.endpoints import by_service
 from peerd.model.address import (
     HealthPolicy,
@@ -87,7 +87,9 @@ class Weights:
             self._copy(workload, key, weight)
             for each in plan.routes.values()
             if each.route.part
-            for workload, weight in spread(_ALL_COPIES * each.route.part, endpoints.get(each.cluster, ()))
+            for workload, weight in split_weight(
+                _ALL_COPIES * each.route.part, endpoints.get(each.cluster, ())
+            )
             if weight
         )
         return {copy.uid: copy for copy in copies}
@@ -117,7 +119,9 @@ def weight_of(imported: Import, route: Route) -> int:
     return round(ALL_PEERS * route.part)
 
 
-def spread(total: float, workloads: Sequence[Workload], *, exact: bool = False) -> list[tuple[Workload, int]]:
+def split_weight(
+    total: float, workloads: Sequence[Workload], *, exact: bool = False
+) -> list[tuple[Workload, int]]:
     """Share the weight *total* among *workloads*, in proportion to their usual weights. Some may get 0."""
     usual = [workload.weight for workload in workloads]
     if not sum(usual):

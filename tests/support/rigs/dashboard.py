@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from peerd import __version__
 from peerd.identity.debug_access import DebugAccess
-from peerd.model.changes import IstiodChange, UptakeChange
+from peerd.model.changes import IstiodChange, MirrorSyncChange
 from peerd.model.federation import Freshness
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror_secret import MirrorsView, MirrorView
@@ -61,7 +61,7 @@ class Dashboard:
         self.history.peer_changed(WEST, west, self.snapshot)
 
     def let_istiod_read(self, *clusters):
-        self.mesh.east.apply([UptakeChange(dict.fromkeys(clusters, True))])
+        self.mesh.east.apply([MirrorSyncChange(dict.fromkeys(clusters, True))])
         mirrors = (MirrorView(key.name, (str(key),), taken=key.name in clusters) for key in (WEST, NORTH))
         self.change(mirrors=MirrorsView("peerd-mirrors", istiods=1, mirrors=tuple(mirrors)))
 

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from peerd.model.changes import UptakeChange
+from peerd.model.changes import MirrorSyncChange
 from tests.support.builders import attached
 from tests.support.rigs.addon import BY_RULE, HTTP, ORDINARY, mesh_of, ours, routed
 from tests.support.rigs.clusters import node, put
@@ -100,4 +100,4 @@ def test_an_order_of_fail_over_comes_first():
 
 
 def test_a_new_peer_replaces_no_other_before_istiod_has_taken_its_mirror():
-    assert "north" in preferring("PreferClose", IN_WEST, UptakeChange({"north": True})).percent()
+    assert "north" in preferring("PreferClose", IN_WEST, MirrorSyncChange({"north": True})).percent()

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from peerd.derive.objects.istiod_flags import installed_flags, istiod_flags
-from peerd.model.changes import IstiodChange, UptakeChange
+from peerd.model.changes import IstiodChange, MirrorSyncChange
 from peerd.model.kube.core import Deployment
 from peerd.model.mode import RunMode
 from peerd.model.routing import Affected, Probed, ProbedAddress
@@ -334,10 +334,10 @@ def proxy(number, app, revision):
 
 
 def test_a_peer_gets_calls_only_once_istiod_has_taken_its_mirror():
-    mesh = mesh_of(ours(annotations=notes(weights="west=25,north=75")), UptakeChange({}))
+    mesh = mesh_of(ours(annotations=notes(weights="west=25,north=75")), MirrorSyncChange({}))
     assert status(mesh).reason == "NoWay"
     world = mesh.east.world
-    world.apply([UptakeChange({"west": True})])
+    world.apply([MirrorSyncChange({"west": True})])
     world.work()
     commit = world.commit()
     assert dict(commit.affected) == {"istio-system/west": None, "istio-system/north": Affected(moved=2)}

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.limits import SELECTED_ACCOUNTS
-from peerd.model.changes import TrustChange, UptakeChange
+from peerd.model.changes import MirrorSyncChange, TrustChange
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import (
@@ -150,9 +150,9 @@ def test_it_gives_the_shares_that_whole_pods_allow(weights, west):
 @pytest.mark.parametrize("host", [HOST, ORDINARY])
 def test_it_says_if_istiod_has_not_taken_the_mirror(host):
     mesh = mesh_of([PLAIN])
-    mesh.clusters["east"].apply([UptakeChange({})])
+    mesh.clusters["east"].apply([MirrorSyncChange({})])
     assert "istiod does not use" in mesh.explain(host).verdict
-    mesh.clusters["east"].apply([UptakeChange({"west": False})])
+    mesh.clusters["east"].apply([MirrorSyncChange({"west": False})])
     assert any("from some proxies" in step.text for step in mesh.explain(host).steps)
 
 

@@ -9,15 +9,15 @@ from peerd.derive.hop.targets import Targets
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.drained_exports import DrainedExports
-from peerd.derive.routing.nearness import Preferences
 from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
 from peerd.derive.routing.steering_policies import SteeringPolicies
+from peerd.derive.routing.traffic_distribution import Preferences
 from peerd.derive.routing.unusual_routes import overruled_routes
 from peerd.derive.routing.waypoint_failover import StandIns
 
 
-class Calls:
+class RoutingTables:
     """*istiod_has_ours* says whether an istiod would give a global name our own endpoints of a service."""
 
     def __init__(

@@ -11,8 +11,8 @@ from peerd.derive.local.pod_facts import PodFacts
 from peerd.model.routing import Reason
 
 
-class Uptake:
-    """Mirrors count as taken until an `UptakeChange` tells."""
+class MirrorSync:
+    """Mirrors count as taken until a `MirrorSyncChange` tells."""
 
     def __init__(self, engine: Engine, inputs: Inputs) -> None:
         self._inputs = inputs

@@ -1,4 +1,4 @@
-"""Collects the facts of each name, and keeps what `deliver` answers (`--mode=addon`). No rule is here."""
+"""Collects the facts of each name, and keeps what `assign_load` answers (`--mode=addon`). No rule is here."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -14,19 +14,19 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName
-from peerd.derive.routing.calls import Calls
-from peerd.derive.routing.delivery import (
+from peerd.derive.routing.assignment import (
     MESH_LOCALITY_RULE,
-    Delivery,
     HopFacts,
-    MirroredName,
+    LoadAssignment,
+    MirrorTarget,
     NameFacts,
-    PeerFacts,
+    PeerServiceFacts,
 )
-from peerd.derive.routing.nearness import is_usable
-from peerd.derive.routing.rules import deliver, deliver_here
+from peerd.derive.routing.mirror_sync import MirrorSync
+from peerd.derive.routing.rules import assign_load, assign_locally
+from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.routing.traffic_distribution import is_usable
 from peerd.derive.routing.unusual_routes import routes_of_imports
-from peerd.derive.routing.uptake import Uptake
 from peerd.derive.workloads.endpoints import by_service
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.bridge import Way
@@ -34,61 +34,63 @@ from peerd.model.record import shared
 from peerd.model.routing import USUAL, WHOLE, Health, Reason
 
 
-class Deliveries:
+class LoadAssignments:
     """`table` has the names that a peer serves, by resource name. *workloads* are the endpoints of peers."""
 
     def __init__(
         self,
         engine: Engine,
         given: GivenWorkloads,
-        calls: Calls,
-        targets: Collection[str, MirroredName],
+        tables: RoutingTables,
+        targets: Collection[str, MirrorTarget],
         workloads: Sequence[Collection[str, Workload]],
     ) -> None:
-        self._given, self._calls, self._targets = given, calls, targets
+        self._given, self._tables, self._targets = given, tables, targets
         self.envoys = EnvoyCalls(engine, given)
-        self._uptake = Uptake(engine, given.inputs)
+        self._mirror_sync = MirrorSync(engine, given.inputs)
         self._endpoints = engine.index_parts("workloads of peers by name", workloads, _names_of, by_service)
         names = given.global_services
-        unusual = routes_of_imports(engine, names, calls.routing, names.imports)
+        unusual = routes_of_imports(engine, names, tables.routing, names.imports)
         self._routes = engine.index("routes of imports by name", unusual, lambda key, _route: key[:1])
-        joined = calls.routing.plans, calls.hop.names, calls.overruled, targets, given.hostnames.table
+        joined = tables.routing.plans, tables.hop.names, tables.overruled, targets, given.hostnames.table
         facts = engine.derive("facts of names", names.names, self._of_name, joined=joined)
-        self.table = engine.derive("deliveries", facts, self._deliver, joined=(self._routes,))
+        self.table = engine.derive("deliveries", facts, self._assign, joined=(self._routes,))
 
-    def _deliver(self, ctx: Context, key: str, name: NameFacts) -> Delivery:
-        names, calls = self._given.global_services, self._calls
+    def _assign(self, ctx: Context, key: str, name: NameFacts) -> LoadAssignment:
+        names, tables = self._given.global_services, self._tables
         routes = {to.peer: to.route for to in ctx.same(self._routes) or ()}
-        if not name.needs_shares:
+        if not name.needs_peer_assignments:
             others = (to for to in ctx.find(names.definitions, key) if to.peer)
-            return deliver_here(name, [(to.cluster, to.peer, routes.get(to.peer, USUAL)) for to in others])
+            return assign_locally(name, [(to.cluster, to.peer, routes.get(to.peer, USUAL)) for to in others])
         endpoints = defaultdict(list)
         for workload in ctx.find(self._endpoints, key):
             endpoints[workload.cluster_id].append(workload)
-        peers, by_waypoint = [], name.has_waypoint and not name.overruled
+        peers, by_waypoint = [], name.has_waypoint and not name.override_routes
         for to in names.imports_of(ctx, key):
             origin, gap = to.origin, None
             route = if_healthy = routes.get(origin.peer, USUAL)
             if name.has_entries and origin.gateway_health is not Health.GOOD:
-                if_healthy = calls.routing.route(ctx, _healed(to, origin.share), key)
+                if_healthy = tables.routing.route(ctx, _healed(to, origin.share), key)
             if name.is_ordinary or not to.is_direct:
-                gap = self._uptake.gap(ctx, origin.cluster, by_waypoint=by_waypoint)
-            may_hop = takes_hop = False
-            if name.hop and ctx.get(calls.hop.known, origin.peer):
-                may_hop = is_usable(to) and calls.routing.unsteered(ctx, _healed(to, WHOLE), key).share > 0
-                takes_hop = ctx.get(calls.hop.in_use, origin.peer) is not None
+                gap = self._mirror_sync.gap(ctx, origin.cluster, by_waypoint=by_waypoint)
+            can_use_hop = uses_hop = False
+            if name.hop and ctx.get(tables.hop.known, origin.peer):
+                can_use_hop = (
+                    is_usable(to) and tables.routing.unsteered(ctx, _healed(to, WHOLE), key).share > 0
+                )
+                uses_hop = ctx.get(tables.hop.in_use, origin.peer) is not None
             pods = tuple(endpoints[origin.cluster])
-            peers.append(PeerFacts(to, route, if_healthy, pods, gap, may_hop, takes_hop))
-        return deliver(name, peers)
+            peers.append(PeerServiceFacts(to, route, if_healthy, pods, gap, can_use_hop, uses_hop))
+        return assign_load(name, peers)
 
     def _of_name(self, ctx: Context, key: str, name: GlobalName) -> NameFacts | None:
-        if not name.peers and ctx.same(self._calls.overruled) is None:
+        if not name.peers and ctx.same(self._tables.overruled) is None:
             return None
-        given, calls, names = self._given, self._calls, self._given.global_services
+        given, tables, names = self._given, self._tables, self._given.global_services
         service, info = f"{name.namespace}/{name.name}", ctx.same(given.hostnames.table)
         own = info if info and info.source == SERVICE else None
-        serves = calls.routing.own(ctx, service, key) is Reason.SERVING
-        plan, flags = ctx.same(calls.routing.plans), ctx.get(given.inputs.istiod, ONLY)
+        serves = tables.routing.own(ctx, service, key) is Reason.SERVING
+        plan, flags = ctx.same(tables.routing.plans), ctx.get(given.inputs.istiod, ONLY)
         config = given.mesh.of(ctx).config
         attached = tuple(names.traffic.of(ctx, own, name.host)) if own else ()
         traffic = tuple(dict.fromkeys(attached + names.traffic.of_ingresses(ctx, name.host))) if own else ()
@@ -104,10 +106,10 @@ class Deliveries:
             cluster=given.settings.cluster_id,
             service=service,
             is_ordinary=info is not None,
-            serves=serves,
-            ours=calls.exports.endpoints(ctx, key) if own else (),
+            serves_locally=serves,
+            local_endpoints=tables.exports.endpoints(ctx, key) if own else (),
             ports=shared(tuple(port.number for port in definition.ports)) if definition else (),
-            has_waypoint=calls.routing.has_waypoint(ctx, key),
+            has_waypoint=tables.routing.has_waypoint(ctx, key),
             target=ctx.same(self._targets),
             # istiod keeps a copy of each entry for each peer, so entries exist in advance only on request.
             has_entries=info is None
@@ -115,23 +117,23 @@ class Deliveries:
             and self._envoys_can_call(ctx, name),
             is_cluster_local=own is not None and config.is_cluster_local(name.host),
             needs_sidecars={kind.takes_mtls for kind in kinds} == {True},
-            attached=attached,
-            traffic=traffic,
-            areas=tuple((rule, to) for rule, to in areas if to.region or to.zone),
+            attached_rules=attached,
+            traffic_rules=traffic,
+            selected_localities=tuple((rule, to) for rule, to in areas if to.region or to.zone),
             istiod_has_flags=flags is None or flags.safe,
             may_spread=override is not None and not override.obstacle,
             selects_entries=flags is None or all(istiod.selects_entries for istiod in flags.istiods),
-            preference=calls.preferences.of(ctx, name, own, plan),
+            preference=tables.preferences.of(ctx, name, own, plan),
             plan=plan,
-            hop=self._of_hop(ctx, name) if ctx.same(calls.hop.names) else None,
-            overruled=ctx.same(calls.overruled) or (),
+            hop=self._of_hop(ctx, name) if ctx.same(tables.hop.names) else None,
+            override_routes=ctx.same(tables.overruled) or (),
         )
 
     def _envoys_can_call(self, ctx: Context, name: GlobalName) -> bool:
         """A sidecar needs no route, but it reaches a peer's ambient Pods only over a bridge."""
         names = self._given.global_services
         return (
-            self._calls.routing.has_waypoint(ctx, name.key)
+            self._tables.routing.has_waypoint(ctx, name.key)
             or self.envoys.may_call(ctx, name.host)
             or name.host == names.local_host(name.name, name.namespace)  # we do not read the kind Ingress
             or any(to.bridged is Way.FROM_SIDECARS for to in names.imports_of(ctx, name.key))
@@ -142,7 +144,7 @@ class Deliveries:
         imports = () if ctx.same(self._given.hostnames.table) else names.imports_of(ctx, name.key)
         hosts = name.host, *sorted({alias for to in imports for alias in to.aliases})
         rules = filter(None, (names.traffic.that_chooses_cluster(ctx, name.namespace, to) for to in hosts))
-        export = ctx.get(self._calls.exports.table, f"{name.namespace}/{name.name}")
+        export = ctx.get(self._tables.exports.table, f"{name.namespace}/{name.name}")
         is_waypoint = any(port.number == HBONE_PORT for port in name.ports)
         return HopFacts(is_waypoint, next(rules, None), export.identities if export else ())
 

@@ -17,7 +17,7 @@ from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.routing.remote_endpoints import fill_locality
-from peerd.derive.routing.shares import SteeringPlan
+from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import LoadBalancing, Locality, Mode, Scope
 from peerd.model.federation import count_healthy
@@ -85,15 +85,21 @@ def level_of(place: Locality, caller: Locality) -> int:
     return 1 if place.region != caller.region else 2 + (place.zone == caller.zone)
 
 
-def behind_ours(peers: Sequence[Import], wish: Preference) -> set[str]:
+def lower_priority_than_local(peers: Sequence[Import], preference: Preference) -> set[str]:
     """Return the links that are farther than our own Pods."""
-    ours = _SAME_NETWORK if Scope.NETWORK in wish.scopes else _SAME_REGION if wish.zones else _ELSEWHERE
-    return {to.origin.peer for to in peers if _closeness(to, wish) < ours}
+    ours = (
+        _SAME_NETWORK
+        if Scope.NETWORK in preference.scopes
+        else _SAME_REGION
+        if preference.zones
+        else _ELSEWHERE
+    )
+    return {to.origin.peer for to in peers if _closeness(to, preference) < ours}
 
 
-def outdone(peers: Sequence[Import], wish: Preference) -> dict[str, int]:
+def lower_priority_peers(peers: Sequence[Import], preference: Preference) -> dict[str, int]:
     """Return the closeness of each link whose calls a nearer peer can take."""
-    ranked = [(_closeness(to, wish), to) for to in peers if wish.scopes]
+    ranked = [(_closeness(to, preference), to) for to in peers if preference.scopes]
     return {
         far.origin.peer: closeness
         for closeness, far in ranked
@@ -101,20 +107,23 @@ def outdone(peers: Sequence[Import], wish: Preference) -> dict[str, int]:
     }
 
 
-def disputed(peers: Sequence[Import], wish: Preference) -> set[str]:
+def clusters_in_zone_conflict(peers: Sequence[Import], preference: Preference) -> set[str]:
     """Return the clusters that share all calls, although the callers of some zone would choose otherwise."""
-    if len(wish.zones) <= 1 or Scope.REGION not in wish.scopes:
+    if len(preference.zones) <= 1 or Scope.REGION not in preference.scopes:
         return set()
-    peers = [to for to in peers if not (wish.levels and to.is_direct)]
-    behind = outdone(peers, wish).keys()
+    peers = [to for to in peers if not (preference.levels and to.is_direct)]
+    behind = lower_priority_peers(peers, preference).keys()
     nearest = [to for to in peers if to.origin.peer not in behind and is_usable(to)]
-    for there in (replace(wish, zones=(zone,)) for zone in wish.zones):
-        if outdone(peers, there).keys() != behind or len({_closeness(to, there) for to in nearest}) > 1:
+    for there in (replace(preference, zones=(zone,)) for zone in preference.zones):
+        if (
+            lower_priority_peers(peers, there).keys() != behind
+            or len({_closeness(to, there) for to in nearest}) > 1
+        ):
             return {to.origin.cluster for to in nearest}
     return set()
 
 
-def places_of(to: Import) -> set[Locality]:
+def localities_of(to: Import) -> set[Locality]:
     ready = (pods for pods in (*to.service.capacity, *to.service.sidecars) if pods.healthy)
     return {fill_locality(pods.locality, to.origin.locality) for pods in ready}
 
@@ -127,11 +136,11 @@ def _scopes(distribution: str) -> tuple[Scope, ...]:
     return (global_load_balancing(distribution) or LoadBalancing()).routing_preference
 
 
-def _closeness(to: Import, wish: Preference) -> int:
-    scopes, callers = wish.scopes, wish.zones
+def _closeness(to: Import, preference: Preference) -> int:
+    scopes, callers = preference.scopes, preference.zones
     if to.is_direct and Scope.NETWORK in scopes:
         return _SAME_NETWORK
-    places = places_of(to)
+    places = localities_of(to)
     if Scope.ZONE in scopes and any([Locality(at.region, at.zone)] == list(callers) for at in places):
         return _SAME_ZONE
     is_near = Scope.REGION in scopes and {at.region for at in places} & {at.region for at in callers}
