@@ -17,7 +17,7 @@ from peerd.identity.open_streams import OpenStreams
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
 from peerd.kube.resources import IMPORTS_CONFIG_MAP
-from peerd.mirror.knowledge import Knowledge
+from peerd.mirror.peer_state import PeerSyncState
 from peerd.model.address import is_loopback, parse_ip
 from peerd.model.audience import EVERYBODY
 from peerd.model.changes import Change, PeerChange
@@ -439,16 +439,16 @@ class Federation:
         """Return the unsynced Gateways for which no imports are stored."""
         return self._unsynced - self._restored
 
-    def knowledge(self, key: ObjectKey) -> Knowledge:
+    def knowledge(self, key: ObjectKey) -> PeerSyncState:
         """Return how new the imports through a link are."""
         is_synced = key not in self._unsynced
         row = self.table.row(key)
         is_connected = row is not None and row.connected
         heard_at = 0.0 if row is None else row.counts.last_heartbeat
         newest = self._parts.clock.time() if is_connected else heard_at
-        return Knowledge(
+        return PeerSyncState(
             newest if is_synced else self._restored_at.get(key, 0.0),
-            is_heard=is_synced and is_connected,
+            is_connected=is_synced and is_connected,
             is_synced=is_synced,
             has_imports=is_synced or key in self._restored,
             partly_known_at=newest if is_connected else 0.0,

@@ -19,10 +19,10 @@ import msgspec
 import structlog
 
 from peerd.limits import MIRROR_REQUESTS, MIRROR_SEND_S, hit
-from peerd.mirror.knowledge import Knowledge, Version
-from peerd.mirror.kubeconfigs import Credentials, Entry
+from peerd.mirror.kubeconfigs import MirrorCredentials, SecretEntry
 from peerd.mirror.manifests import KINDS
-from peerd.mirror.store import PLURALS, Collection, Event, MirrorStore, Watch, stored
+from peerd.mirror.peer_state import ListVersion, PeerSyncState
+from peerd.mirror.store import PLURALS, Event, MirrorCollection, MirrorStore, WatchQueue, stored
 from peerd.transport.address import host_of
 from peerd.transport.base import Allowance
 from peerd.transport.http2 import Http2Server
@@ -61,64 +61,76 @@ _JSON = {"content-type": "application/json"}
 _ISTIOD = Allowance("istiod", trusted=True, lasting=True)
 _OBJECTS_AT_ONCE = 200
 _LONGEST_WATCH = 600  # seconds, like the next three
-_PUT_OFF = 10.0
-_PUT_OFF_STEP = 0.25
+_CATCH_UP_TIMEOUT = 10.0
+_CATCH_UP_INTERVAL = 0.25
 _SHORTEST_WATCH = 2.0  # client-go takes a watch of under a second without events for an error
 
 
-class _RefusedError(Exception):
+class _RequestRefusedError(Exception):
+    """Ends a request with an HTTP error status and a message."""
+
     def __init__(self, status: HTTPStatus, message: str) -> None:
         super().__init__(message)
         self.status = status
 
 
-class _RetryError(_RefusedError):
-    """A refusal that a healthy istiod meets too, so it is not logged."""
+class _RetryError(_RequestRefusedError):
+    """A refusal that makes istiod try again. A healthy istiod gets these too, so they are not logged."""
 
 
 @dataclass(eq=False)
-class _Request:
+class _IstiodRequest:
+    """One open list or watch request for one kind of object in one mirror."""
+
     stream: Http2Stream
-    entry: Entry
+    entry: SecretEntry
     plural: str
     api_version: str
     query: dict[str, str]
-    watch: Watch
+    watch: WatchQueue
     began: float
-    follows: bool = False  # the caller has all objects, and gets their changes
+    follows: bool = False  # the client has all objects, and now watches their changes
 
     @property
     def age(self) -> float:
+        """The seconds since the request arrived."""
         return asyncio.get_running_loop().time() - self.began
 
     @property
     def seconds_left(self) -> float:
+        """The seconds until a watch must end, by the client's `timeoutSeconds` or else by our default."""
         asked = self.query.get("timeoutSeconds", "")
         return (int(asked) if re.fullmatch(r"[1-9][0-9]{0,2}", asked) else _LONGEST_WATCH) - self.age
 
     def asks(self, parameter: str) -> bool:
+        """Return whether a Boolean query parameter, such as `watch`, is true."""
         return self.query.get(parameter) in {"true", "1"}
 
-    def send_elsewhere(self) -> None:
+    def reconnect(self) -> None:
+        """End the watch and send GOAWAY, so that the client dials again and may reach another replica."""
         self.stream.refuse_more_streams()
         self.watch.end()
 
 
 class MirrorApi:
-    """Serves *store* at `/<name>/<id>/`. *began* is told when a caller that had nothing has got a list."""
+    """The HTTPS server that answers istiod's list and watch requests from *store*.
+
+    Each mirror is at `/<name>/<cluster id>/`. *peer_state* returns how current this replica's data for a
+    mirror is. *began* is called when a client without earlier data has received its first list.
+    """
 
     def __init__(
         self,
         address: str,
         store: MirrorStore,
-        knowledge: Callable[[str], Knowledge] = lambda _name: Knowledge(),
-        began: Callable[[Entry], None] = lambda _entry: None,
+        peer_state: Callable[[str], PeerSyncState] = lambda _name: PeerSyncState(),
+        began: Callable[[SecretEntry], None] = lambda _entry: None,
     ) -> None:
         self._store = store
-        self._knowledge = knowledge
+        self._peer_state = peer_state
         self._began = began
-        self._accepted: dict[Credentials, ssl.SSLContext] = {}
-        self._requests: dict[_Request, None] = {}  # ordered, so that a simulation can be repeated
+        self._accepted: dict[MirrorCredentials, ssl.SSLContext] = {}
+        self._requests: dict[_IstiodRequest, None] = {}  # ordered, so that a simulation can be repeated
         self._log_limit = LogLimit()
         self._server = Http2Server(
             address,
@@ -129,16 +141,17 @@ class MirrorApi:
         )
 
     async def start(self) -> str:
-        """Return the bound address. Raises OSError."""
+        """Start listening, and return the bound address. Raises OSError."""
         return await self._server.start()
 
     async def close(self, grace: float) -> None:
+        """End all watches and stop the server. Open requests get *grace* seconds to finish."""
         for request in self._requests:
-            request.send_elsewhere()
+            request.reconnect()
         await self._server.close(grace)
 
-    def accept(self, accepted: Iterable[Credentials]) -> None:
-        """Serve only callers with these credentials, and end the watches of all others."""
+    def accept(self, accepted: Iterable[MirrorCredentials]) -> None:
+        """Set the credentials that clients may use, and end the watches that use any others."""
         self._accepted = {
             credentials: self._accepted.get(credentials)
             or named_context(TlsMaterial(credentials.certificate, credentials.key, b""))
@@ -146,31 +159,36 @@ class MirrorApi:
         }
         for request in self._requests:
             if request.entry.credentials not in self._accepted:
-                request.send_elsewhere()
+                request.reconnect()
 
-    def send_elsewhere(self, names: set[str]) -> None:
-        """Let the readers of these mirrors connect again, so that they may get to another replica."""
+    def reconnect(self, names: set[str]) -> None:
+        """Make the clients that watch these mirrors dial again, so that they may reach another replica."""
         for request in self._requests:
             if request.entry.name in names and request.follows and request.age > _SHORTEST_WATCH:
-                request.send_elsewhere()
+                request.reconnect()
 
-    def readers(self) -> dict[Entry, list[int]]:
-        """Count the watches that have all objects, for each of PLURALS. An istiod has one of each."""
-        counts: dict[Entry, list[int]] = {}
+    def readers(self) -> dict[SecretEntry, list[int]]:
+        """Return the number of synced watches for each entry of the Secret, by kind as in PLURALS.
+
+        An istiod that has synced a mirror has one watch of each kind.
+        """
+        counts: dict[SecretEntry, list[int]] = {}
         for request in self._requests:
             if request.follows and request.plural in PLURALS:
                 counts.setdefault(request.entry, [0] * len(PLURALS))[PLURALS.index(request.plural)] += 1
         return counts
 
     def _context(self, server_name: str) -> ssl.SSLContext | None:
+        """Return the TLS context with the certificate for this SNI, or None if no credentials match."""
         domain = server_name.partition(".")[2]
         return next((context for own, context in self._accepted.items() if own.domain == domain), None)
 
     async def _handle(self, stream: Http2Stream, method: str) -> None:
+        """Answer one HTTP request. If it is refused, log that and send a Kubernetes Status error."""
         try:
             try:
                 await self._answer(stream, method)
-            except _RefusedError as refusal:
+            except _RequestRefusedError as refusal:
                 if not isinstance(refusal, _RetryError):
                     self._log(stream, method, str(refusal))
                 await _refuse(stream, refusal)
@@ -179,61 +197,78 @@ class MirrorApi:
             hit(MIRROR_SEND_S)
 
     def _log(self, stream: Http2Stream, method: str, reason: str) -> None:
+        """Log a refused request, at a limited rate for each client address."""
         if (more := self._log_limit.allow(host_of(stream.remote))) is not None:
             asked = f"{method} {stream.method.partition('?')[0]}"[:200]
             log.warning("caller_refused", remote=stream.remote, method=asked, reason=reason, **more)
 
     async def _answer(self, stream: Http2Stream, method: str) -> None:
+        """Authenticate a request, and serve the version, list or watch that its path names.
+
+        Raises _RequestRefusedError for any other method than GET, an unknown path or too many open requests.
+        """
         credentials = self._authenticate(stream)
         if method != "GET":  # above all a TokenReview, whose answer istiod would believe
-            raise _RefusedError(HTTPStatus.FORBIDDEN, "a mirror can only be read")
+            raise _RequestRefusedError(HTTPStatus.FORBIDDEN, "a mirror can only be read")
         if len(self._requests) >= MIRROR_REQUESTS.value:
             hit(MIRROR_REQUESTS)
-            raise _RefusedError(HTTPStatus.TOO_MANY_REQUESTS, f"limit {MIRROR_REQUESTS.name} is reached")
+            raise _RequestRefusedError(
+                HTTPStatus.TOO_MANY_REQUESTS, f"limit {MIRROR_REQUESTS.name} is reached"
+            )
         path, _, query = stream.method.partition("?")
         match = _PATH.fullmatch(path)
         if match is None or (match["namespace"] and match["plural"] in KINDS.keys() - {"configmaps"}):
-            raise _RefusedError(HTTPStatus.NOT_FOUND, "a mirror has only lists of all objects of a kind")
+            raise _RequestRefusedError(
+                HTTPStatus.NOT_FOUND, "a mirror has only lists of all objects of a kind"
+            )
         if (plural := match["plural"]) is None:
             stream.send_headers({":status": "200", **_JSON})
             await _send(stream, msgspec.json.encode(_KUBERNETES))
             return
         stream.admit(_ISTIOD)
-        entry, now = Entry(match["id"], match["name"], credentials), asyncio.get_running_loop().time()
+        entry, now = SecretEntry(match["id"], match["name"], credentials), asyncio.get_running_loop().time()
         # Older istiods ask for Gateways of v1beta1.
         version = _KINDS[plural][0] if plural in _KINDS and plural != "gateways" else match["api"]
-        request = _Request(stream, entry, plural, version, dict(parse_qsl(query)), Watch(), now)
+        request = _IstiodRequest(stream, entry, plural, version, dict(parse_qsl(query)), WatchQueue(), now)
         self._requests[request] = None
         try:
             if plural in _KINDS:
                 with self._store.watching(entry.name, plural, request.watch) as collection:
-                    await self._read(request, collection)
+                    await self._serve_collection(request, collection)
             else:
-                await _read_other_kind(request)
+                await _serve_other_kind(request)
         finally:
             del self._requests[request]
 
-    def _authenticate(self, stream: Http2Stream) -> Credentials:
-        shown = stream.metadata.get("authorization", "").encode(errors="replace")
+    def _authenticate(self, stream: Http2Stream) -> MirrorCredentials:
+        """Return the credentials whose bearer token the request has, or refuse it with status 401."""
+        presented = stream.metadata.get("authorization", "").encode(errors="replace")
         for credentials in self._accepted:
-            if hmac.compare_digest(shown, f"Bearer {credentials.token}".encode()):
+            if hmac.compare_digest(presented, f"Bearer {credentials.token}".encode()):
                 return credentials
-        raise _RefusedError(HTTPStatus.UNAUTHORIZED, "the token is not that of the mirrors' Secret")
+        raise _RequestRefusedError(HTTPStatus.UNAUTHORIZED, "the token is not that of the mirrors' Secret")
 
-    async def _read(self, request: _Request, collection: Collection) -> None:
+    async def _serve_collection(self, request: _IstiodRequest, collection: MirrorCollection) -> None:
+        """Serve a list or watch of *collection*: send its objects, and for a watch all later changes.
+
+        A watch that resumes gets no objects, or status 410 if the collection has changed. A client with newer
+        data than this replica's is sent to another replica.
+        """
         # Refuse only the Pods. If istiod waited for the Namespaces, it would register the cluster too late,
         # after we had removed it.
-        if request.plural == "pods" and self._knowledge(request.entry.name).is_withheld:
+        if request.plural == "pods" and self._peer_state(request.entry.name).is_withheld:
             raise _RetryError(HTTPStatus.TOO_MANY_REQUESTS, "this cluster only wakes istiod")
-        theirs = Version.parse(request.query.get("resourceVersion", ""))
-        if not await self._catch_up(request, theirs, collection):
-            request.send_elsewhere()
+        client_version = ListVersion.parse(request.query.get("resourceVersion", ""))
+        if not await self._catch_up(request, client_version, collection):
+            request.reconnect()
             if not request.asks("watch"):
                 raise _RetryError(HTTPStatus.TOO_MANY_REQUESTS, "this replica knows less than the caller")
             request.stream.send_headers({":status": "200", **_JSON})
             return
-        resumes = theirs is not None and request.asks("watch") and not request.asks("sendInitialEvents")
-        if theirs is not None and resumes and theirs.digest != collection.digest:
+        resumes = (
+            client_version is not None and request.asks("watch") and not request.asks("sendInitialEvents")
+        )
+        if client_version is not None and resumes and client_version.digest != collection.digest:
             raise _RetryError(HTTPStatus.GONE, "the mirror has changed; list it again")
         request.stream.send_headers({":status": "200", **_JSON})
         # No await until the copy is made: the version and all later events must fit it.
@@ -247,21 +282,26 @@ class MirrorApi:
         else:
             await _send_list(request, texts, version)
         del objects, texts
-        if theirs is None:
+        if client_version is None:
             self._began(request.entry)
         if request.asks("watch"):
             await self._follow(request, collection)
 
-    async def _catch_up(self, request: _Request, theirs: Version | None, collection: Collection) -> bool:
-        """Wait a while if the caller knows more than this replica. Return whether it can be served now."""
-        while (knowledge := self._knowledge(request.entry.name)).is_behind(theirs, collection.digest):
-            patience = _SHORTEST_WATCH if knowledge.is_heard_elsewhere else _PUT_OFF
-            if request.watch.is_over or request.age > patience:
+    async def _catch_up(
+        self, request: _IstiodRequest, client_version: ListVersion | None, collection: MirrorCollection
+    ) -> bool:
+        """Wait briefly while the client's data is newer than this replica's. Return whether to serve it."""
+        while (peer_state := self._peer_state(request.entry.name)).is_behind(
+            client_version, collection.digest
+        ):
+            timeout = _SHORTEST_WATCH if peer_state.is_connected_elsewhere else _CATCH_UP_TIMEOUT
+            if request.watch.is_over or request.age > timeout:
                 return False
-            await asyncio.sleep(_PUT_OFF_STEP)
+            await asyncio.sleep(_CATCH_UP_INTERVAL)
         return not request.watch.is_over
 
-    async def _follow(self, request: _Request, collection: Collection) -> None:
+    async def _follow(self, request: _IstiodRequest, collection: MirrorCollection) -> None:
+        """Send each change of *collection* as a watch event, until the watch times out or is ended."""
         watch = request.watch
         request.follows = True
         while await is_set_within(watch.woken, request.seconds_left) and not watch.is_over:
@@ -269,15 +309,17 @@ class MirrorApi:
             events, watch.events = watch.events, []
             await _send_events(request, iter(events), self._version(request, collection))
 
-    def _version(self, request: _Request, collection: Collection) -> Version:
-        knowledge = self._knowledge(request.entry.name)
-        return Version(max(knowledge.known_at, knowledge.partly_known_at), collection.digest)
+    def _version(self, request: _IstiodRequest, collection: MirrorCollection) -> ListVersion:
+        """Return the `resourceVersion` of a list or bookmark: the time of our data, and its digest."""
+        peer_state = self._peer_state(request.entry.name)
+        return ListVersion(max(peer_state.known_at, peer_state.partly_known_at), collection.digest)
 
 
-async def _read_other_kind(request: _Request) -> None:
-    """Answer that there are no objects. A newer istiod would use no part of a mirror until it has this list.
+async def _serve_other_kind(request: _IstiodRequest) -> None:
+    """Answer with an empty list, or an idle watch, for a kind that mirrors do not have.
 
-    We cannot know the kind's name. A list needs none, but the bookmark that ends a streamed list does.
+    A newer istiod may ask for such a kind, and would use no part of a mirror until it has this list. A
+    streamed list is refused, because its last bookmark needs the kind's name, which we cannot know.
     """
     if request.asks("sendInitialEvents"):
         raise _RetryError(HTTPStatus.BAD_REQUEST, "ask for an ordinary list of this kind")
@@ -289,11 +331,13 @@ async def _read_other_kind(request: _Request) -> None:
 
 
 async def _send(stream: Http2Stream, data: bytes) -> None:
+    """Write *data* to the response body. Raises TimeoutError if the client does not read it in time."""
     async with asyncio.timeout(MIRROR_SEND_S.value):
         await stream.send_body(data)
 
 
-async def _send_objects(request: _Request, pieces: Iterator[bytes]) -> None:
+async def _send_objects(request: _IstiodRequest, pieces: Iterator[bytes]) -> None:
+    """Send encoded objects in batches, with the API version and ConfigMap name that the client asks for."""
     own_version = _KINDS[request.plural][0]
     asked = _OF_REVISION.fullmatch(request.query.get("fieldSelector", ""))
     while batch := list(islice(pieces, _OBJECTS_AT_ONCE)):
@@ -308,8 +352,12 @@ async def _send_objects(request: _Request, pieces: Iterator[bytes]) -> None:
 
 
 async def _send_events(
-    request: _Request, events: Iterator[Event], version: Version, *, ends_list: bool = False
+    request: _IstiodRequest, events: Iterator[Event], version: ListVersion, *, ends_list: bool = False
 ) -> None:
+    """Send watch events, and then a bookmark with *version* if the client allows bookmarks.
+
+    With *ends_list*, the bookmark marks the end of the initial events.
+    """
     await _send_objects(request, (b'{"type":"%b","object":%b}\n' % event for event in events))
     if request.asks("allowWatchBookmarks"):
         annotations = {"k8s.io/initial-events-end": "true"} if ends_list else {}
@@ -321,7 +369,8 @@ async def _send_events(
         await _send(request.stream, msgspec.json.encode({"type": "BOOKMARK", "object": bookmark}) + b"\n")
 
 
-async def _send_list(request: _Request, texts: Iterator[bytes], version: Version) -> None:
+async def _send_list(request: _IstiodRequest, texts: Iterator[bytes], version: ListVersion) -> None:
+    """Send the encoded objects *texts* as one Kubernetes List with the `resourceVersion` *version*."""
     head = {
         "apiVersion": request.api_version,
         "kind": f"{_KINDS[request.plural][1]}List",
@@ -332,7 +381,8 @@ async def _send_list(request: _Request, texts: Iterator[bytes], version: Version
     await _send(request.stream, b"]}")
 
 
-async def _refuse(stream: Http2Stream, refusal: _RefusedError) -> None:
+async def _refuse(stream: Http2Stream, refusal: _RequestRefusedError) -> None:
+    """Send *refusal* as a Kubernetes Status error. Status 429 also gets a Retry-After header."""
     code = refusal.status
     retry = {"retry-after": "1"} if code is HTTPStatus.TOO_MANY_REQUESTS else {}
     stream.send_headers({":status": str(code.value), **_JSON, **retry})

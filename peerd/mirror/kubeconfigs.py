@@ -29,11 +29,15 @@ IDENTITY_MIRROR = "peerd-identities"
 
 
 def _short_hash(text: str) -> str:
+    """Return the first six hex digits of the SHA-256 of *text*."""
     return sha256(text.encode()).hexdigest()[:6]
 
 
 def mirror_name(cluster: str) -> str:
-    """Return the cluster's name, changed only if it cannot be a key of the Secret or looks like our own."""
+    """Return the name of a cluster's mirror, for URLs and as a key of the Secret.
+
+    It is the cluster's name. One that is no valid key, or looks like a name of peerd's own, gets a hash.
+    """
     if cluster == IDENTITIES:
         return IDENTITY_MIRROR
     is_key = re.fullmatch(r"\w[-.\w]{0,199}", cluster, re.ASCII)
@@ -44,8 +48,11 @@ def mirror_name(cluster: str) -> str:
 
 
 @dataclass(frozen=True)
-class Credentials:
-    """What istiod and the replicas at `url` show each other. `request` is what asked for these ones."""
+class MirrorCredentials:
+    """The bearer token that istiod sends, and the TLS certificate and key of the replicas at `url`.
+
+    `request` is the value that the annotation for replacing credentials had when these were made.
+    """
 
     url: str
     request: str
@@ -55,24 +62,28 @@ class Credentials:
 
     @cached_property
     def name(self) -> str:
+        """A short hash of the token, which identifies these credentials without revealing them."""
         return _short_hash(self.token)
 
     @property
     def domain(self) -> str:
-        """The server name tells which certificate to show, while old and new ones are in use."""
+        """The DNS domain of the certificate. By SNI, it tells old and new credentials apart."""
         return _domain(self.token)
 
     @cached_property
     def renew_at(self) -> float:
+        """The Unix time from which the credentials must be rotated: a year before they expire."""
         certificate = x509.load_pem_x509_certificate(self.certificate)
         return certificate.not_valid_after_utc.timestamp() - _RENEW_BEFORE
 
 
 def _domain(token: str) -> str:
+    """Return the DNS domain of the certificate that belongs to *token*."""
     return f"{_short_hash(token)}.mirrors.peerd.invalid"
 
 
-def new_credentials(url: str, request: str, now: float) -> Credentials:
+def new_credentials(url: str, request: str, now: float) -> MirrorCredentials:
+    """Generate a random token, a key and a self-signed certificate for the mirrors at *url*."""
     token, key = secrets.token_urlsafe(32), new_key()
     subject = x509.Name.from_rfc4514_string("CN=peerd mirrors")
     certificate = (
@@ -82,24 +93,29 @@ def new_credentials(url: str, request: str, now: float) -> Credentials:
         .add_extension(x509.SubjectAlternativeName([x509.DNSName(f"*.{_domain(token)}")]), critical=False)
         .sign(key, hash_for(key))
     )
-    return Credentials(url, request, write_certificates(certificate), write_key(key), token)
+    return MirrorCredentials(url, request, write_certificates(certificate), write_key(key), token)
 
 
-class Entry(Record, frozen=True):
-    """One key of the Secret: istiod knows the mirror `name` as the cluster `id`."""
+class SecretEntry(Record, frozen=True):
+    """One kubeconfig in the Secret: istiod knows the mirror `name` under the cluster id `id`."""
 
     id: str
     name: str
-    credentials: Credentials
+    credentials: MirrorCredentials
 
     @property
-    def seat(self) -> str:
-        """What readers are counted by. An id that returns with other credentials starts without readers."""
+    def reader_key(self) -> str:
+        """The key under which the istiods that read this entry are counted.
+
+        It names the credentials too, so an id that returns with new ones starts without readers.
+        """
         return f"{self.id}/{self.credentials.name}"
 
 
-def kubeconfig(entry: Entry) -> bytes:
-    """Return the entry as it is stored. A change of this text makes all stored entries count as damaged.
+def kubeconfig(entry: SecretEntry) -> bytes:
+    """Return the kubeconfig, as JSON, through which istiod reads the mirror of *entry*.
+
+    A change of this text makes all stored entries count as damaged.
 
     Without a context, client-go takes the cluster and the user that have no name, but `istioctl analyze`
     skips the file. It would otherwise dial the mirror from the user's machine.
@@ -123,24 +139,26 @@ def kubeconfig(entry: Entry) -> bytes:
     )
 
 
-def read_entry(key: str, text: bytes) -> Entry | None:
-    """Return None unless `kubeconfig` has written *text* for this key."""
+def read_entry(key: str, text: bytes) -> SecretEntry | None:
+    """Parse the kubeconfig under a *key* of the Secret. Return None unless peerd wrote exactly this text."""
     try:
         tree = msgspec.json.decode(text)
         cluster, own = tree["clusters"][0]["cluster"], tree["extensions"][0]["extension"]
         url, name, _ = cluster["server"].rsplit("/", 2)
         certificate = b64decode(cluster["certificate-authority-data"])
         token = tree["users"][0]["user"]["token"]
-        credentials = Credentials(url, str(own["request"]), certificate, own["serverKey"].encode(), token)
-        entry = Entry(key, name, _checked(credentials))
+        credentials = MirrorCredentials(
+            url, str(own["request"]), certificate, own["serverKey"].encode(), token
+        )
+        entry = SecretEntry(key, name, _checked(credentials))
     except (msgspec.DecodeError, LookupError, TypeError, AttributeError, ValueError, PemError):
         return None
     return entry if kubeconfig(entry) == text else None
 
 
 @lru_cache(maxsize=8)  # all entries have the same few
-def _checked(credentials: Credentials) -> Credentials:
-    """Raises ValueError or PemError unless the certificate belongs to the key and the token."""
+def _checked(credentials: MirrorCredentials) -> MirrorCredentials:
+    """Return *credentials* if certificate, key and token match. Otherwise raise ValueError or PemError."""
     certificate = x509.load_pem_x509_certificate(credentials.certificate)
     is_pair = spki(certificate) == spki(read_key(credentials.key))
     if not is_pair or credentials.domain.encode() not in certificate.tbs_certificate_bytes:

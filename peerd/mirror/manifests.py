@@ -1,4 +1,4 @@
-"""The objects of a mirror, as Kubernetes would write them. Only fields that istiod reads are set."""
+"""Renders the records of a mirror as Kubernetes objects. Only fields that istiod reads are set."""
 
 import json
 from typing import Any
@@ -42,7 +42,7 @@ _Tree = dict[str, Any]
 
 
 def manifest(key: MirrorKey, record: Mirrored) -> _Tree:
-    """Return the object without a `resourceVersion`."""
+    """Return the Kubernetes object for one record of a mirror, without a `resourceVersion`."""
     _, plural, namespace, name = key
     version, kind = KINDS[plural]
     body = _body(namespace, name, record)
@@ -53,13 +53,14 @@ def manifest(key: MirrorKey, record: Mirrored) -> _Tree:
 
 
 def _body(namespace: str, name: str, record: Mirrored) -> _Tree:  # noqa: PLR0911 (one for each kind)
+    """Return the fields that depend on the object's kind: its labels, annotations, spec, status or data."""
     match record:
         case MirrorConfig(trust_domain):
             return {"metadata": {}, "data": {"mesh": json.dumps({"trustDomain": trust_domain})}}
         case MirrorNamespace(labels):
             return {"metadata": {"labels": dict(labels)}}
-        case MirrorNode(place):
-            parts = {keys.REGION: place.region, keys.ZONE: place.zone, keys.SUBZONE: place.subzone}
+        case MirrorNode(locality):
+            parts = {keys.REGION: locality.region, keys.ZONE: locality.zone, keys.SUBZONE: locality.subzone}
             return {"metadata": {"labels": {label: value for label, value in parts.items() if value}}}
         case MirrorService():
             return _service(name, record)
@@ -72,6 +73,7 @@ def _body(namespace: str, name: str, record: Mirrored) -> _Tree:  # noqa: PLR091
 
 
 def _service(name: str, service: MirrorService) -> _Tree:
+    """Return the metadata and spec of a mirrored Service, which selects by a label of peerd's own."""
     addresses = list(service.addresses) or ["None"]
     ports = [
         {"name": port.name, "protocol": "TCP", "port": port.number, "targetPort": port.target}
@@ -92,11 +94,12 @@ def _service(name: str, service: MirrorService) -> _Tree:
 
 
 def _pod(pod: MirrorPod) -> _Tree:
+    """Return the metadata, spec and status of a mirrored Pod, which is always running and ready."""
     ports = [{"name": name, "protocol": "TCP", "containerPort": number} for name, number in pod.ports]
     annotations = {keys.REDIRECTION.name: "enabled"} if pod.ambient else {}
     # For Envoys, istiod looks up a Pod's Node only once, and may not have it yet.
-    place = pod.locality.path
-    labels = dict(pod.labels) | ({"topology.istio.io/locality": place} if place.strip("/") else {})
+    locality = pod.locality.path
+    labels = dict(pod.labels) | ({"topology.istio.io/locality": locality} if locality.strip("/") else {})
     labels |= {_MEMBER: pod.service} if pod.service else {}
     return {
         "metadata": {"labels": labels, "annotations": annotations},
@@ -116,18 +119,19 @@ def _pod(pod: MirrorPod) -> _Tree:
 
 
 def _slice(namespace: str, record: MirrorSlice) -> _Tree:
-    """Envoys get a Pod by its name. ztunnels get it by its uid, where the selector does not reach.
+    """Return the fields of a mirrored EndpointSlice: its Service's label, its ports and its endpoints.
 
-    Other Pods have no uid here, because istiod would compute them again at each change of the slice.
+    Envoys get a Pod by its name. ztunnels get a Pod that the Service does not select by its uid. Other Pods
+    have no uid here, because istiod would compute them again at each change of the slice.
     """
     of_ztunnels = (to for to in record.endpoints if record.for_ztunnels and not to.only_for_envoys)
-    beyond = {to for to in of_ztunnels if to.namespace != namespace}
+    in_other_namespace = {to for to in of_ztunnels if to.namespace != namespace}
     endpoints = [
         {
             "addresses": [endpoint.address],
             "conditions": {"ready": True},
             "targetRef": {"kind": "Pod", "namespace": endpoint.namespace, "name": endpoint.pod}
-            | ({"uid": f"{endpoint.namespace}/{endpoint.pod}"} if endpoint in beyond else {}),
+            | ({"uid": f"{endpoint.namespace}/{endpoint.pod}"} if endpoint in in_other_namespace else {}),
         }
         for endpoint in record.endpoints
     ]
@@ -141,7 +145,10 @@ def _slice(namespace: str, record: MirrorSlice) -> _Tree:
 
 
 def _gateway(gateway: MirrorGateway) -> _Tree:
-    """For ztunnels, istiod reads the addresses in the status. For Envoys, it reads those in the spec."""
+    """Return the fields of the east-west Gateway that leads one kind of proxy into a network.
+
+    For ztunnels, istiod reads the addresses in the status. For Envoys, it reads those in the spec.
+    """
     addresses = [
         {"type": "Hostname" if parse_ip(address) is None else "IPAddress", "value": address}
         for address in gateway.addresses

@@ -1,4 +1,4 @@
-"""Carries the notes of peerd/probes/agreement.py between replicas, in the `peerd-mirrors` Secret."""
+"""Shares probe results between replicas (peerd/probes/agreement.py), through the `peerd-mirrors` Secret."""
 
 from collections.abc import Callable, Mapping
 
@@ -14,7 +14,10 @@ ExchangeNotes = Callable[[Mapping[str, ProbeNote], float], ProbeNote]
 
 
 class ProbeNotes:
-    """Each replica has one annotation, and none while it has nothing to say."""
+    """Reads the other replicas' probe results from annotations of the Secret, and prepares our own.
+
+    Each replica has one annotation, and none while it has nothing to report.
+    """
 
     def __init__(self, secret: MirrorSecret, replica: str, exchange: ExchangeNotes) -> None:
         self._secret = secret
@@ -24,7 +27,10 @@ class ProbeNotes:
         self._orphaned_since: dict[str, float] = {}
 
     def update(self, now: float) -> None:
-        """Exchange notes. While the Secret cannot be read, only our own probes count."""
+        """Pass the other replicas' probe results to our prober, and keep its answer as our own note.
+
+        While the Secret cannot be read, only our own probes count.
+        """
         others = {replica: note for replica, note in self._secret.probes.items() if replica != self._replica}
         self._own = self._exchange(others if self._secret.is_current else {}, now)
         self._orphaned_since = {
@@ -34,7 +40,7 @@ class ProbeNotes:
         }
 
     def annotations(self, now: float) -> dict[str, str | None]:
-        """Return the changes that store our note, and remove those of replicas that have ended."""
+        """Return the annotations that store our probe results, and with None those of ended replicas."""
         ended = (
             replica for replica, since in self._orphaned_since.items() if now - since > _ORPHANED_SECONDS
         )

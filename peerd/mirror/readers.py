@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 import msgspec
 
 from peerd.derive.objects.istiod_flags import has_istiods_labels
-from peerd.mirror.kubeconfigs import Entry
-from peerd.mirror.secret import REPORT, Report
+from peerd.mirror.kubeconfigs import SecretEntry
+from peerd.mirror.secret import REPORT, ReplicaReport
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.core import Pod
 
@@ -20,74 +20,98 @@ TAKEN_SECONDS = 5.0
 _GAP_SECONDS = 2.0  # a report that is missing for so short a time is only being written again
 
 
-class Readers:
-    """The counts of all replicas. *replica* is the id of this process."""
+class IstiodReaders:
+    """Adds up the watches that istiods have at all replicas, to tell which mirrors they have synced.
+
+    *replica* is the id of this process.
+    """
 
     def __init__(self, replica: str, namespace: str) -> None:
         self._key = f"{REPORT}{replica}"
         self._namespace = namespace
         self.pods: set[str] = set()  # the ready istiods
-        self._own = Report()
-        self._published: Report | None = None
-        self._reports: Mapping[str, Report] = {}
+        self._own = ReplicaReport()
+        self._published: ReplicaReport | None = None
+        self._reports: Mapping[str, ReplicaReport] = {}
         self._counts: dict[str, Sequence[int]] = {}
-        self._read: dict[str, tuple[float, float]] = {}  # by seat: from and until when all istiods read it
+        # By reader key: from and until when all istiods read the entry.
+        self._read: dict[str, tuple[float, float]] = {}
         self.istiods = 0
 
     def apply(self, changes: Iterable[ObjectChange]) -> None:
-        """Follow the Pods of istiod, so that we notice an istiod that reads no mirror."""
+        """Update the set of ready istiod Pods, so that we notice an istiod that reads no mirror."""
         for change in changes:
             if change.kind == "Pod" and change.key.namespace == self._namespace:
                 is_istiod = isinstance(change.object, Pod) and is_ready_istiod(change.object)
                 (self.pods.add if is_istiod else self.pods.discard)(change.key.name)
 
-    def stored(self, reports: Mapping[str, Report]) -> None:
-        """Call this for every version of the Secret, or two replicas could remove each other for ever."""
+    def stored(self, reports: Mapping[str, ReplicaReport]) -> None:
+        """Record the replicas' reports that the Secret has now.
+
+        Call this for every version of the Secret, or two replicas could remove each other's report for ever.
+        """
         self._reports = reports
         self._published = reports.get(self._key, self._published)
 
-    def update(self, own: Report, now: float) -> None:
+    def update(self, own: ReplicaReport, now: float) -> None:
+        """Add our *own* watch counts to the other replicas', and note which entries all istiods read."""
         self._own = own
         rows: dict[str, list[list[int]]] = {}
         for report in {**self._reports, self._key: own}.values():
-            for seat, row in report.readers.items():
-                rows.setdefault(seat, []).append(row)
-        self._counts = {seat: [*map(sum, zip(*found, strict=False))] or [0] for seat, found in rows.items()}
+            for reader_key, row in report.readers.items():
+                rows.setdefault(reader_key, []).append(row)
+        self._counts = {
+            reader_key: [*map(sum, zip(*found, strict=False))] or [0] for reader_key, found in rows.items()
+        }
         self.istiods = max([len(self.pods), *map(min, self._counts.values())])
-        self._read = {seat: span for seat, span in self._read.items() if now - span[1] <= _GAP_SECONDS}
-        for seat, counts in self._counts.items():
+        self._read = {
+            reader_key: span for reader_key, span in self._read.items() if now - span[1] <= _GAP_SECONDS
+        }
+        for reader_key, counts in self._counts.items():
             if min(counts) >= max(self.istiods, 1):
-                self._read[seat] = self._read.get(seat, (now, now))[0], now
+                self._read[reader_key] = self._read.get(reader_key, (now, now))[0], now
 
     def skip(self, seconds: float) -> None:
-        """Do not count a pause of this process as a gap in istiod's reading."""
-        self._read = {seat: (since + seconds, until + seconds) for seat, (since, until) in self._read.items()}
+        """Shift the recorded times by *seconds*, so that a pause of this process is no gap in the reading."""
+        self._read = {
+            reader_key: (since + seconds, until + seconds)
+            for reader_key, (since, until) in self._read.items()
+        }
 
     def annotations(self) -> dict[str, str | None]:
-        """Return the changes that bring this replica's report into the Secret."""
+        """Return the changes of annotations that write this replica's report into the Secret.
+
+        If the report has changed, they also remove all others. Replicas that still run write theirs again.
+        """
         if self._reports.get(self._key) == self._own:
             return {}
         others = dict.fromkeys(self._reports if self._own != self._published else ())
         return others | {self._key: msgspec.json.encode(self._own).decode()}
 
-    def count(self, entry: Entry) -> int:
-        return min(self._counts.get(entry.seat, [0]))
+    def count(self, entry: SecretEntry) -> int:
+        """Return the number of istiods that watch all kinds of objects through *entry*."""
+        return min(self._counts.get(entry.reader_key, [0]))
 
-    def is_begun(self, entry: Entry) -> bool:
-        """Whether every istiod reads at least a part of it."""
-        return max(self._counts.get(entry.seat, [0])) >= self.istiods
+    def is_partly_read(self, entry: SecretEntry) -> bool:
+        """Return whether every istiod watches at least one kind of object through *entry*."""
+        return max(self._counts.get(entry.reader_key, [0])) >= self.istiods
 
-    def is_taken(self, entry: Entry) -> bool:
-        since, until = self._read.get(entry.seat, (0.0, 0.0))
+    def is_taken(self, entry: SecretEntry) -> bool:
+        """Return whether all istiods have watched all kinds through *entry* for at least TAKEN_SECONDS."""
+        since, until = self._read.get(entry.reader_key, (0.0, 0.0))
         return until - since >= TAKEN_SECONDS
 
-    def is_heard_elsewhere(self, name: str) -> bool:
-        """Other reports count only if they were written after ours said that we do not hear the peer."""
-        is_reported = name in self._reports.get(self._key, Report()).unheard
+    def is_connected_elsewhere(self, name: str) -> bool:
+        """Return whether another replica is connected to the peer of the mirror *name*, while we are not.
+
+        Other reports count only if they were written after ours said that we are disconnected.
+        """
+        is_reported = name in self._reports.get(self._key, ReplicaReport()).unheard
         return is_reported and any(name not in report.unheard for report in self._reports.values())
 
 
 def is_ready_istiod(pod: Pod) -> bool:
+    """Return whether *pod* is an istiod that is ready and not terminating."""
     return (
         has_istiods_labels(pod.metadata.labels)
         and not pod.metadata.deletion_timestamp

@@ -1,4 +1,4 @@
-"""Follows and writes the Secret of the mirrors. peerd has no right on any other."""
+"""Watches and writes the `peerd-mirrors` Secret. peerd has no right on any other Secret."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -14,7 +14,7 @@ from peerd.kube.messages import ObjectVersion, object_json
 from peerd.kube.reflector import Handler, Reflector, Target
 from peerd.kube.resources import SECRET
 from peerd.kube.watched_server import WatchedServer
-from peerd.mirror.kubeconfigs import Entry, read_entry
+from peerd.mirror.kubeconfigs import SecretEntry, read_entry
 from peerd.model.generated import FIELD_MANAGER
 from peerd.model.kube.meta import KubeRecord, ObjectKey
 from peerd.model.mirror_secret import MIRRORS_LABEL
@@ -33,26 +33,30 @@ RETRIED = "mirrors.peerd.io/retried"
 TO_RESTART = "mirrors.peerd.io/istiods-to-restart"
 
 
-class Report(Record, frozen=True):
-    """What one replica tells the others."""
+class ReplicaReport(Record, frozen=True):
+    """What one replica tells the others: its watches by istiods, and the peers that it has lost."""
 
-    readers: dict[str, list[int]] = {}  # by `Entry.seat`
-    unheard: tuple[str, ...] = ()  # the mirrors whose peers it does not hear
+    readers: dict[str, list[int]] = {}  # by `SecretEntry.reader_key`
+    unheard: tuple[str, ...] = ()  # the mirrors whose peers it is not connected to
 
 
-class _Meta(KubeRecord, frozen=True):
+class _MirrorSecretMetadata(KubeRecord, frozen=True):
+    """The fields of the Secret's metadata that peerd reads."""
+
     resource_version: str = ""
     labels: dict[str, str] = {}
     annotations: dict[str, str] = {}
 
 
-class _Secret(KubeRecord, frozen=True):
-    metadata: _Meta = _Meta()
+class _MirrorSecretObject(KubeRecord, frozen=True):
+    """The fields of the Secret that peerd reads."""
+
+    metadata: _MirrorSecretMetadata = _MirrorSecretMetadata()
     data: dict[str, bytes | None] = {}
 
 
 class MirrorSecret(Handler):
-    """The last known state of the Secret. It stays while the API server is away."""
+    """Watches and patches the Secret, and keeps its parsed content, also while the API server is away."""
 
     def __init__(self, server: WatchedServer, name: str, changed: Callable[[], None]) -> None:
         self.name = name
@@ -63,34 +67,41 @@ class MirrorSecret(Handler):
         self.is_listed = False
         self.tried = asyncio.Event()
         """Set when the Secret is read, or peerd has learned that it may not read it."""
-        self.metadata = _Meta()
-        self.entries: dict[str, Entry | None] = {}
-        self.reports: dict[str, Report] = {}
+        self.metadata = _MirrorSecretMetadata()
+        self.entries: dict[str, SecretEntry | None] = {}
+        self.reports: dict[str, ReplicaReport] = {}
         self.probes: dict[str, ProbeNote] = {}  # by replica
         self.links: dict[str, str] = {}
-        """The cluster behind each link, for a replica to which the peer has not said its name."""
+        """The cluster behind each link, for a replica to which the peer has not sent its name."""
         self.taken: dict[str, bool] = {}
         """The clusters whose mirror an istiod has read, and whether all istiods follow it."""
 
     @property
     def exists(self) -> bool:
+        """Whether the Secret existed when it was last read."""
         return bool(self.metadata.resource_version)
 
     @property
     def is_current(self) -> bool:
-        """Whether changes of the Secret arrive."""
+        """Whether the watch of the Secret works, so that its changes arrive."""
         return not self._read_error
 
     @property
     def error(self) -> str:
+        """Why the Secret cannot be read or written, or ""."""
         return self._read_error or self._write_error
 
     async def run(self) -> None:
+        """List and watch the Secret until cancelled."""
         target = Target((SECRET,), self._server.namespace, f"metadata.name={self.name}")
         await Reflector(self._server, target, self).run()
 
     async def write(self, annotations: Mapping[str, str | None], data: Mapping[str, bytes | None]) -> bool:
-        """Change these keys, unless the Secret has changed meanwhile. Return False after an error."""
+        """Patch these annotations and data keys into the Secret. Return False after an error.
+
+        None removes a key. A missing Secret is only created, empty. If the Secret has changed since it was
+        read, nothing is written, and that is no error.
+        """
         namespace, version = self._server.namespace, self.metadata.resource_version
         metadata: dict[str, Any] = {"name": self.name, "namespace": namespace, "labels": LABELS}
         error = ""
@@ -111,32 +122,38 @@ class MirrorSecret(Handler):
         return not error
 
     def put(self, head: ObjectVersion, raw: bytes | msgspec.Raw, *, event: bool) -> None:
+        """Handle a listed, added or changed Secret: if it is ours, decode and load it."""
         if head.key.name == self.name:
-            self._take(msgspec.json.decode(object_json(raw, event=event), type=_Secret))
+            self._load(msgspec.json.decode(object_json(raw, event=event), type=_MirrorSecretObject))
 
     def delete(self, key: ObjectKey) -> None:
+        """Handle a deleted Secret: if it is ours, forget its content."""
         if key.name == self.name:
-            self._take(_Secret())
+            self._load(_MirrorSecretObject())
 
     def listed(self) -> None:
+        """Note that the list of the Secret is complete, and wake those who wait for it."""
         self.is_listed = True
         self.tried.set()
 
     def forbidden(self, problem: str) -> None:
+        """Record that RBAC forbids reading the Secret, and wake those who wait for it."""
         self._read_error = problem
         self.tried.set()
 
     def trouble(self, problem: str) -> None:
+        """Record why the watch of the Secret fails. An empty *problem* means that it works again."""
         self._read_error = problem
 
-    def _take(self, secret: _Secret) -> None:
+    def _load(self, secret: _MirrorSecretObject) -> None:
+        """Parse the kubeconfigs and annotations of *secret* into our fields, and report the change."""
         self.metadata = secret.metadata
         self.entries = {key: read_entry(key, text or b"") for key, text in secret.data.items()}
         self.reports, self.probes, self.links, self.taken = {}, {}, {}, {}
         for key, text in secret.metadata.annotations.items():
             with suppress(msgspec.DecodeError):  # its writer will miss it, and write it again
                 if key.startswith(REPORT):
-                    self.reports[key] = msgspec.json.decode(text, type=Report)
+                    self.reports[key] = msgspec.json.decode(text, type=ReplicaReport)
                 elif key.startswith(PROBES):
                     self.probes[key.removeprefix(PROBES)] = msgspec.json.decode(text, type=ProbeNote)
                 elif key == TAKEN:

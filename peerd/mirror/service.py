@@ -1,4 +1,4 @@
-"""The mirrors of one replica: connects the store, the API and the Secret."""
+"""Runs the mirrors of one replica: connects the store, the API server and the `peerd-mirrors` Secret."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -11,13 +11,13 @@ from peerd.kube.lease import Permit
 from peerd.kube.watched_server import WatchedServer
 from peerd.limits import MIRRORS
 from peerd.mirror.api import MirrorApi
-from peerd.mirror.keeper import Keeper
-from peerd.mirror.knowledge import Knowledge
 from peerd.mirror.kubeconfigs import IDENTITY_MIRROR, WAKE, mirror_name
-from peerd.mirror.overlap import Overlap
+from peerd.mirror.overlap import EndpointOverlap
+from peerd.mirror.peer_state import PeerSyncState
 from peerd.mirror.probe_notes import ExchangeNotes, ProbeNotes
-from peerd.mirror.readers import Readers
-from peerd.mirror.secret import LINKS, RETRIED, TAKEN, TO_RESTART, MirrorSecret, Report
+from peerd.mirror.readers import IstiodReaders
+from peerd.mirror.reconciler import SecretReconciler
+from peerd.mirror.secret import LINKS, RETRIED, TAKEN, TO_RESTART, MirrorSecret, ReplicaReport
 from peerd.mirror.store import MirrorStore
 from peerd.model.changes import Change, MirrorSyncChange
 from peerd.model.clock import Clock
@@ -37,12 +37,16 @@ log = structlog.get_logger("peerd.mirror")
 _TICK = 0.5
 _AFTER_ERROR = 5.0
 _RETRY = 15.0
-_UNHEARD = 10.0  # by then, all replicas have noticed a peer that is really gone
+_DISCONNECTED = 10.0  # by then, all replicas have noticed a peer that is really gone
 _UNREAD = 90.0  # client-go waits up to a minute after an outage
 
 
 class Mirrors:
-    """Serves the mirrors, and keeps their Secret. *of_link* says what this replica knows through a link."""
+    """Serves all mirrors to istiod, maintains their Secret, and reports which ones istiod has synced.
+
+    *of_link* returns how current this replica's data from a link is. *permit* says whether it holds the
+    Lease.
+    """
 
     def __init__(
         self,
@@ -52,7 +56,7 @@ class Mirrors:
         replica: str,
         permit: Permit,
         clock: Clock,
-        of_link: Callable[[ObjectKey], Knowledge],
+        of_link: Callable[[ObjectKey], PeerSyncState],
         emit: Callable[[Sequence[Change]], None] = lambda _changes: None,
         exchange_probes: ExchangeNotes = lambda _notes, _now: ProbeNote(),
     ) -> None:
@@ -61,92 +65,113 @@ class Mirrors:
         self._clock = clock
         self._of_link = of_link
         self._emit = emit
-        self._told: dict[str, bool] | None = None
+        self._emitted: dict[str, bool] | None = None
         self._store = MirrorStore()
-        self._overlap = Overlap()
+        self._overlap = EndpointOverlap()
         self._storing = asyncio.Lock()
-        self.readers = Readers(replica, config.system_namespace)
-        self._keeper = Keeper(self.readers, clock)
+        self.readers = IstiodReaders(replica, config.system_namespace)
+        self._reconciler = SecretReconciler(self.readers, clock)
         self.secret = MirrorSecret(server, mirror_secret(config.revision), self._secret_changed)
         self._probe_notes = ProbeNotes(self.secret, replica, exchange_probes)
-        self._api = MirrorApi(config.mirror_addr or ":0", self._store, self._knowledge, self._keeper.began)
+        self._api = MirrorApi(
+            config.mirror_addr or ":0", self._store, self._peer_state, self._reconciler.began
+        )
         self._mirrors: dict[str, Mirror] = {}  # by link
         self._clusters: dict[str, str] = {}  # by link
         self._links: dict[str, list[str]] = {}  # by the mirror's name
         self._untaken_since: dict[str, float] = {}
-        self._retried_at = self._no_istiod_at = self._looked_at = clock.monotonic()
+        self._retried_at = self._no_istiod_at = self._refreshed_at = clock.monotonic()
         self._is_leaving = False
 
     async def committed(self, commit: Commit) -> None:
-        await self._show(commit)
+        """Apply a result of derivation: store its mirrored objects, and update the list of mirrors."""
+        await self._store_changes(commit)
         for link, mirror in commit.mirrors:
             if mirror is None:
                 self._mirrors.pop(link, None)
             else:
                 self._mirrors[link] = mirror
         if commit.mirrors:
-            self._name_links()
+            self._index_links()
 
     async def start(self) -> str:
-        """Listen, and return the bound address. Call this when the snapshot is derived. Raises OSError."""
+        """Start the mirrors' API server, and return the bound address. Raises OSError.
+
+        Call this when the first snapshot is derived.
+        """
         bound = await self._api.start()
         host, port = split_address(bound)
         host = self._config.own_host if host in {"", "0.0.0.0", "::"} else host  # noqa: S104 (only compared)
-        self._keeper.url = self._config.mirror_url.rstrip("/") or f"https://{join_address(host, port)}"
+        self._reconciler.url = self._config.mirror_url.rstrip("/") or f"https://{join_address(host, port)}"
         return bound
 
     async def run(self) -> None:
-        self._tell_derivation()
+        """Count the istiods' watches, update the Secret and release delayed changes, until shutdown."""
+        self._emit_taken()
         write: asyncio.Task[None] | None = None
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._end_overlaps())
             while not self._is_leaving:
                 if self._config.mirror_addr and self.secret.is_listed and (write is None or write.done()):
-                    write = tasks.create_task(self._keep_secret())  # it looks first, and may then wait long
+                    write = tasks.create_task(
+                        self._reconcile_secret()
+                    )  # it refreshes first, and may then wait
                 else:
-                    self._look()
+                    self._refresh()
                 await asyncio.sleep(_TICK)
 
     async def drain(self, seconds: float) -> None:
-        """Keep serving until the Service drops this Pod. istiod would pause after a refused connection."""
+        """Stop updating the Secret, and keep serving for *seconds* if an istiod still watches here.
+
+        Meanwhile, peerd's Service drops this Pod. istiod would pause after a refused connection.
+        """
         self._is_leaving = True
         if self._api.readers():
             await asyncio.sleep(seconds)
 
     async def close(self, grace: float) -> None:
+        """Stop the mirrors' API server. Open requests get *grace* seconds to finish."""
         await self._api.close(grace)
 
     def follow_istiods(self, flags: IstiodFlags | None) -> None:
-        self._keeper.versions = istiod_versions(flags)
+        """Record the versions of the running istiods, which decide the workarounds for the Secret."""
+        self._reconciler.versions = istiod_versions(flags)
 
     def untaken_links(self) -> frozenset[str]:
-        taken = (links for name, links in self._links.items() if self._keeper.is_taken(name))
+        """Return the keys of the links whose mirror not all istiods have synced."""
+        taken = (links for name, links in self._links.items() if self._reconciler.is_taken(name))
         return frozenset(self._mirrors).difference(*taken)
 
     def problems(self) -> Iterator[Diagnostic]:
+        """Yield a problem for each istiod that needs a restart, and each link whose mirror stays unread."""
         namespace, noted = self._config.system_namespace, self.secret.metadata.annotations.get(TO_RESTART, "")
         # An older peerd has also noted istiods that lack the fault.
         for pod in sorted(
-            self.readers.pods.intersection(noted.split() if self._keeper.removal_harms else ())
+            self.readers.pods.intersection(noted.split() if self._reconciler.removal_needs_restart else ())
         ):
             yield IstiodProblem.IstiodNeedsRestart(f"Pod/{namespace}/{pod}", "metadata.name", namespace)
         for name, since in self._untaken_since.items():
-            if self._looked_at - since > _UNREAD:
+            if self._refreshed_at - since > _UNREAD:
                 for link in self._links.get(name, ()):
                     cluster, cause = self._clusters[link], self._why_untaken(name)
                     yield IstiodProblem.MirrorNotRead(f"Gateway/{link}", "metadata.name", cluster, cause)
 
     def view(self) -> MirrorsView:
-        keeper, annotations, settled = self._keeper, self.secret.metadata.annotations, self._keeper.settled()
+        """Return the page `/debug/mirrors`: the Secret's state, and each mirror's ids and readers."""
+        reconciler, annotations, settled = (
+            self._reconciler,
+            self.secret.metadata.annotations,
+            self._reconciler.settled(),
+        )
         mirrors = (
             MirrorView(
                 self._clusters[links[0]],
                 tuple(links),
                 {
                     key: self.readers.count(entry) if entry else 0
-                    for key, entry in keeper.entries_of(name).items()
+                    for key, entry in reconciler.entries_of(name).items()
                 },
-                taken=keeper.is_taken(name),
+                taken=reconciler.is_taken(name),
                 settled=name in settled,
                 objects=self._store.count(name),
             )
@@ -154,138 +179,161 @@ class Mirrors:
         )
         return MirrorsView(
             secret=self.secret.name if self._config.mirror_addr else "",
-            url=keeper.url,
+            url=reconciler.url,
             istiods=self.readers.istiods,
             second_ids=annotations.get(SECOND_IDS, ""),
-            replaced=annotations.get(REPLACE_CREDENTIALS, "") if keeper.is_replaced() else "",
+            replaced=annotations.get(REPLACE_CREDENTIALS, "") if reconciler.is_replaced() else "",
             error=self.secret.error,
             mirrors=tuple(mirrors),
         )
 
-    async def _show(self, commit: Commit) -> None:
+    async def _store_changes(self, commit: Commit) -> None:
+        """Write the mirrored objects of *commit* to the store, except those that an overlap delays."""
         async with self._storing:
             due = await self._overlap.due(commit.mirror_uses, commit.mirrored, self._clock.monotonic())
             await self._store.apply(due)
 
     async def _end_overlaps(self) -> None:
+        """Store the delayed changes whose overlap has ended, twice a second until shutdown."""
         while not self._is_leaving:
-            await self._show(Commit(revision=0))
+            await self._store_changes(Commit(revision=0))
             await asyncio.sleep(_TICK)
 
     def _why_untaken(self, name: str) -> str:
+        """Return the likely reason why istiod has not synced the mirror *name*, as text for a problem."""
         if not self._config.mirror_addr:
             return "peerd runs without --mirror-addr"
         if self.secret.error:
             return f"peerd cannot keep Secret {self.secret.name}: {self.secret.error}"
-        if not self._keeper.entries_of(name) and len(self._links) > MIRRORS.value:
+        if not self._reconciler.entries_of(name) and len(self._links) > MIRRORS.value:
             return f"there are more than {MIRRORS.value} peers (limit {MIRRORS.name})"
-        if not self._knowledge(name).is_synced:
+        if not self._peer_state(name).is_synced:
             return "the peer has not answered since peerd started, so istiod may keep what it had before"
-        return f"no istiod runs, or one does not reach {self._keeper.url}"
+        return f"no istiod runs, or one does not reach {self._reconciler.url}"
 
-    def _uptake(self) -> dict[str, bool]:
-        """Return what the Secret should record as taken. Only a gap that lasts changes an earlier verdict."""
+    def _taken_by_cluster(self) -> dict[str, bool]:
+        """Return, for each cluster whose mirror an istiod has read, whether all istiods have synced it.
+
+        The Secret records this for all replicas. Only a gap that lasts changes an earlier verdict.
+        """
         taken, now = {}, self._clock.monotonic()
         for name, links in self._links.items():
             cluster = self._clusters[links[0]]
-            is_read = any(map(self.readers.count, filter(None, self._keeper.entries_of(name).values())))
+            is_read = any(map(self.readers.count, filter(None, self._reconciler.entries_of(name).values())))
             if now - max(self._untaken_since.get(name, now), self._no_istiod_at) > _UNREAD:
                 if is_read:
                     taken[cluster] = False
             elif is_read or cluster in self.secret.taken:
-                taken[cluster] = self._keeper.is_taken(name) or self.secret.taken.get(cluster, True)
+                taken[cluster] = self._reconciler.is_taken(name) or self.secret.taken.get(cluster, True)
         return taken
 
-    def _tell_derivation(self) -> None:
-        if self._told != self.secret.taken:
-            self._told = self.secret.taken
-            self._emit([MirrorSyncChange(self._told)])
+    def _emit_taken(self) -> None:
+        """Tell derivation which mirrors the Secret records as synced by istiod, if that has changed."""
+        if self._emitted != self.secret.taken:
+            self._emitted = self.secret.taken
+            self._emit([MirrorSyncChange(self._emitted)])
 
     def _secret_changed(self) -> None:
-        self._tell_derivation()
-        self._keeper.update(self.secret.entries, self.secret.metadata.annotations)
+        """Pass a new version of the Secret to derivation, the reconciler, the readers and the API server."""
+        self._emit_taken()
+        self._reconciler.update(self.secret.entries, self.secret.metadata.annotations)
         self.readers.stored(self.secret.reports)
         self._api.accept(entry.credentials for entry in self.secret.entries.values() if entry)
-        self._name_links()
+        self._index_links()
 
-    def _name_links(self) -> None:
+    def _index_links(self) -> None:
+        """Rebuild the maps from each link to its cluster, and from each mirror's name to its links."""
         self._clusters, self._links = {}, {}
         for link, mirror in sorted(self._mirrors.items()):
             if cluster := mirror.cluster or self.secret.links.get(link):
                 self._clusters[link] = cluster
                 self._links.setdefault(mirror_name(cluster), []).append(link)
 
-    def _knowledge(self, name: str) -> Knowledge:
+    def _peer_state(self, name: str) -> PeerSyncState:
+        """Return how current our data for the mirror *name* is, by the best of its links."""
         now, links = self._clock.time(), self._links.get(name)
         if not links:  # no call depends on it, so any replica may serve what it has
             # If istiod never finishes reading the empty cluster, removing that cluster does no harm.
-            return Knowledge(now, is_withheld=name == WAKE and self._keeper.removal_harms)
+            return PeerSyncState(now, is_withheld=name == WAKE and self._reconciler.removal_needs_restart)
         through = (self._of_link(ObjectKey.parse(link)) for link in links)
-        best = max(through, key=lambda found: (found.is_heard, found.has_imports, found.known_at))
+        best = max(through, key=lambda found: (found.is_connected, found.has_imports, found.known_at))
         return msgspec.structs.replace(
             best,
             is_avoided=all(self._mirrors[link].is_avoided for link in links),
-            is_heard_elsewhere=now - best.known_at > _UNHEARD and self.readers.is_heard_elsewhere(name),
+            is_connected_elsewhere=now - best.known_at > _DISCONNECTED
+            and self.readers.is_connected_elsewhere(name),
         )
 
-    def _peers(self) -> dict[str, Knowledge]:
-        """Return the mirrors that istiod should read. That of identities stays until the last link goes."""
+    def _peers(self) -> dict[str, PeerSyncState]:
+        """Return the sync state of each mirror that the Secret should list, by name.
+
+        Once the identity mirror has had Pods, it stays until the last link goes.
+        """
         names = list(self._links)
         if names and (
-            self._keeper.entries_of(IDENTITY_MIRROR) or self._store.count(IDENTITY_MIRROR, ["pods"])
+            self._reconciler.entries_of(IDENTITY_MIRROR) or self._store.count(IDENTITY_MIRROR, ["pods"])
         ):
             names.append(IDENTITY_MIRROR)
-        return {name: self._knowledge(name) for name in names}
+        return {name: self._peer_state(name) for name in names}
 
     def _skip_pause(self, now: float) -> None:
-        """Take the time in which this process did not run out of all waits for istiod."""
-        paused, self._looked_at = now - self._looked_at - 2 * _TICK, now
+        """Detect that this process was paused, and extend all deadlines for istiod by that time."""
+        paused, self._refreshed_at = now - self._refreshed_at - 2 * _TICK, now
         if paused > 0:
             self.readers.skip(paused)
-            self._keeper.skip(paused)
+            self._reconciler.skip(paused)
             self._untaken_since = {name: since + paused for name, since in self._untaken_since.items()}
 
-    def _look(self) -> None:
+    def _refresh(self) -> None:
+        """Count the istiods' watches again, exchange probe results, and note which mirrors are not synced.
+
+        Clients whose peer only another replica is connected to are made to reconnect.
+        """
         now, peers = self._clock.monotonic(), self._peers()
         self._skip_pause(now)
         self._probe_notes.update(now)
         readers = {
-            entry.seat: counts
+            entry.reader_key: counts
             for entry, counts in self._api.readers().items()
             if entry.name in peers
-            and peers[entry.name].is_enough
+            and peers[entry.name].is_servable
             and self.secret.entries.get(entry.id) == entry
         }
-        unheard = tuple(name for name, peer in peers.items() if not peer.is_heard)
-        self.readers.update(Report(readers, unheard), now)
+        unheard = tuple(name for name, peer in peers.items() if not peer.is_connected)
+        self.readers.update(ReplicaReport(readers, unheard), now)
         if not self.readers.istiods:
             self._no_istiod_at = now
-        self._keeper.follow_readers(peers)
-        self._api.send_elsewhere({name for name, peer in peers.items() if peer.is_heard_elsewhere})
+        self._reconciler.follow_readers(peers)
+        self._api.reconnect({name for name, peer in peers.items() if peer.is_connected_elsewhere})
         self._untaken_since = {
             name: self._untaken_since.get(name, now)
             for name, peer in peers.items()
-            if peer.is_enough and not self._keeper.is_taken(name)
+            if peer.is_servable and not self._reconciler.is_taken(name)
         }
 
-    async def _keep_secret(self) -> None:
+    async def _reconcile_secret(self) -> None:
+        """Write the Secret once, and pause after an error."""
         if not await self._write():
             await asyncio.sleep(_AFTER_ERROR)
 
     async def _write(self) -> bool:
-        self._look()
-        annotations, data = self.readers.annotations(), self._keeper.wake()
+        """Write this replica's annotations to the Secret. Return False after an error.
+
+        The replica that holds the Lease also writes the kubeconfigs, and which mirrors istiod has synced.
+        """
+        self._refresh()
+        annotations, data = self.readers.annotations(), self._reconciler.wake()
         annotations |= self._probe_notes.annotations(self._clock.monotonic())
         if self._permit.remaining() > 0:
-            data = self._keeper.changes(self._peers()) | data
-            if self._keeper.needs_restart_after(data):
+            data = self._reconciler.changes(self._peers()) | data
+            if self._reconciler.needs_restart_after(data):
                 annotations[TO_RESTART] = " ".join(sorted(self.readers.pods))
-            if (taken := self._uptake()) != self.secret.taken:
+            if (taken := self._taken_by_cluster()) != self.secret.taken:
                 annotations[TAKEN] = msgspec.json.encode(taken).decode()
             if self._clusters != self.secret.links:
                 annotations[LINKS] = msgspec.json.encode(self._clusters).decode()
             now = self._clock.monotonic()
-            if self._keeper.is_any_ignored() and now - self._retried_at > _RETRY:
+            if self._reconciler.is_any_ignored() and now - self._retried_at > _RETRY:
                 # When a real remote secret goes, istiod takes its id from ours only after ours has changed.
                 annotations[RETRIED], self._retried_at = str(int(self._clock.time())), now
         elif not self.secret.exists:

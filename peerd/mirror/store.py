@@ -31,21 +31,22 @@ Event = tuple[bytes, bytes]
 """The type and the object."""
 
 
-class Stored(NamedTuple):
-    """An object as JSON."""
+class EncodedObject(NamedTuple):
+    """A Kubernetes object as JSON, with its `resourceVersion`."""
 
     version: int
     text: bytes
 
 
-def stored(tree: dict[str, Any]) -> Stored:
+def stored(tree: dict[str, Any]) -> EncodedObject:
+    """Encode a Kubernetes object as JSON, with a hash of its content as the `resourceVersion`."""
     version = xxh3_64_intdigest(msgspec.json.encode(tree)) >> 1 or 1
     metadata = tree["metadata"] | {"resourceVersion": str(version)}
-    return Stored(version, msgspec.json.encode(tree | {"metadata": metadata}))
+    return EncodedObject(version, msgspec.json.encode(tree | {"metadata": metadata}))
 
 
-class Watch:
-    """The events that one request has not sent yet."""
+class WatchQueue:
+    """The events that one watch request has not sent yet."""
 
     def __init__(self) -> None:
         self.events: list[Event] = []
@@ -53,6 +54,7 @@ class Watch:
         self.is_over = False
 
     def add(self, event: Event) -> None:
+        """Queue an event and wake the sender. If the queue is full, end the watch instead."""
         if len(self.events) >= MIRROR_BACKLOG.value:
             hit(MIRROR_BACKLOG)
             self.end()
@@ -61,20 +63,22 @@ class Watch:
             self.woken.set()
 
     def end(self) -> None:
+        """Mark the watch as ended, drop its unsent events, and wake the sender."""
         self.is_over = True
         self.events = []
         self.woken.set()
 
 
-class Collection:
-    """The objects of one kind in one mirror. Equal collections have the same `digest`."""
+class MirrorCollection:
+    """The objects of one kind in one mirror, and their watches. Equal content has the same `digest`."""
 
     def __init__(self) -> None:
-        self.objects: dict[tuple[str, str], Stored] = {}
+        self.objects: dict[tuple[str, str], EncodedObject] = {}
         self.digest = 0
-        self.watches: dict[Watch, None] = {}
+        self.watches: dict[WatchQueue, None] = {}
 
-    def put(self, key: tuple[str, str], new: Stored | None) -> None:
+    def put(self, key: tuple[str, str], new: EncodedObject | None) -> None:
+        """Add or replace an object, or delete it if *new* is None. Queue the event for all watches."""
         old = self.objects.get(key)
         if old == new:
             return
@@ -89,13 +93,16 @@ class Collection:
 
 
 class MirrorStore:
-    """Has a collection for each mirror's name and plural."""
+    """The objects of all mirrors, in one collection for each mirror and kind."""
 
     def __init__(self) -> None:
-        self._collections: defaultdict[tuple[str, str], Collection] = defaultdict(Collection)
+        self._collections: defaultdict[tuple[str, str], MirrorCollection] = defaultdict(MirrorCollection)
 
     async def apply(self, changes: Iterable[tuple[MirrorKey, Mirrored | None]]) -> None:
-        """Add each object before those that refer to it. Then delete the others, the most urgent first."""
+        """Encode and store changed objects, and delete those whose record is None. Watches get the events.
+
+        Each object is added before those that refer to it. Deletions come last, the most urgent first.
+        """
         work = Slice()
         steps: defaultdict[tuple[int, str, str], list[tuple[MirrorKey, Mirrored | None]]] = defaultdict(list)
         for change in changes:
@@ -104,16 +111,17 @@ class MirrorStore:
             steps[rank, cluster, plural].append(change)
             await work.pause()
         for (_, cluster, plural), step in sorted(steps.items()):
-            place = mirror_name(cluster), plural
+            collection_key = mirror_name(cluster), plural
             for key, record in step:
                 new = None if record is None else stored(manifest(key, record))
-                self._collections[place].put(key[2:], new)
+                self._collections[collection_key].put(key[2:], new)
                 await work.pause()
-            self._forget_unused(place)
+            self._forget_unused(collection_key)
             await asyncio.sleep(0)  # the watches of this kind send first
 
     @contextmanager
-    def watching(self, name: str, plural: str, watch: Watch) -> Iterator[Collection]:
+    def watching(self, name: str, plural: str, watch: WatchQueue) -> Iterator[MirrorCollection]:
+        """Subscribe *watch* to one kind of the mirror *name* for a `with` block, and yield its collection."""
         collection = self._collections[name, plural]
         collection.watches[watch] = None
         try:
@@ -123,10 +131,12 @@ class MirrorStore:
             self._forget_unused((name, plural))
 
     def count(self, name: str, plurals: Iterable[str] = PLURALS) -> int:
+        """Return the number of objects of these kinds in the mirror *name*."""
         found = (self._collections.get((name, plural)) for plural in plurals)
         return sum(len(collection.objects) for collection in found if collection)
 
-    def _forget_unused(self, place: tuple[str, str]) -> None:
-        collection = self._collections[place]
+    def _forget_unused(self, collection_key: tuple[str, str]) -> None:
+        """Delete the collection of a mirror and kind if it has no objects and no watches."""
+        collection = self._collections[collection_key]
         if not collection.objects and not collection.watches:
-            del self._collections[place]
+            del self._collections[collection_key]

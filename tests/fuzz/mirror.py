@@ -13,8 +13,8 @@ from hyperframe.frame import DataFrame, Frame, HeadersFrame
 from structlog.testing import capture_logs
 
 from peerd.mirror.api import MirrorApi
-from peerd.mirror.knowledge import Knowledge, Version
 from peerd.mirror.kubeconfigs import new_credentials
+from peerd.mirror.peer_state import ListVersion, PeerSyncState
 from peerd.mirror.store import MirrorStore
 from peerd.model.address import Locality
 from peerd.model.mirror import ENVOYS, MirrorConfig, MirrorGateway, MirrorPod
@@ -35,7 +35,7 @@ OBJECTS = {
     ("west", "gateways", "istio-system", "a"): MirrorGateway("west", ("192.0.2.1",), 15008, "gate", ENVOYS),
     ("north", "pods", "shop", "web"): MirrorPod(("10.0.0.2",), "only in north", Locality()),
 }
-KNOWLEDGE = (Knowledge(5), Knowledge(is_synced=False), Knowledge(is_withheld=True))
+KNOWLEDGE = (PeerSyncState(5), PeerSyncState(is_synced=False), PeerSyncState(is_withheld=True))
 PATHS = (
     "version",
     "api/v1/pods",
@@ -47,7 +47,7 @@ PATHS = (
 QUERIES = (
     "fieldSelector=metadata.name%3Distio-canary",
     "watch=true&allowWatchBookmarks=true&sendInitialEvents=true&timeoutSeconds=5",
-    f"watch=1&resourceVersion={Version(9, 0)}",
+    f"watch=1&resourceVersion={ListVersion(9, 0)}",
 )
 WORDS = (*PATHS, *"&".join(QUERIES).split("&"), "/north", "/west", "/..", "%2f")
 

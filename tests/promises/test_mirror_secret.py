@@ -8,9 +8,9 @@ import msgspec
 import pytest
 
 from peerd.kube.watched_server import WatchedServer
-from peerd.mirror.keeper import Keeper
-from peerd.mirror.knowledge import Knowledge
-from peerd.mirror.readers import Readers
+from peerd.mirror.peer_state import PeerSyncState
+from peerd.mirror.readers import IstiodReaders
+from peerd.mirror.reconciler import SecretReconciler
 from peerd.mirror.secret import MirrorSecret
 from peerd.model.mirror_secret import MirrorsView
 from tests.promises.samples import FIFTH, contains
@@ -29,13 +29,15 @@ async def test_the_secret_is_read_completely_and_needs_no_change(situation):
     async with background(secret.run()):
         await secret.tried.wait()
     (entry,), (report,) = secret.entries.values(), secret.reports.values()
-    assert (entry.name, list(report.readers)) == ("west", [entry.seat])
+    assert (entry.name, list(report.readers)) == ("west", [entry.reader_key])
     assert (secret.links, secret.taken) == ({"istio-system/peer-west": "west"}, {"west": True})
 
-    keeper = Keeper(Readers("a", SYSTEM), SimpleNamespace(time=lambda: RELEASED["at"], monotonic=float))
+    keeper = SecretReconciler(
+        IstiodReaders("a", SYSTEM), SimpleNamespace(time=lambda: RELEASED["at"], monotonic=float)
+    )
     keeper.url = RELEASED["page"]["url"]
     keeper.update(secret.entries, secret.metadata.annotations)
-    assert keeper.changes({"west": Knowledge()}) == {}
+    assert keeper.changes({"west": PeerSyncState()}) == {}
 
 
 def test_the_page_of_the_mirrors_keeps_its_fields():

@@ -13,8 +13,8 @@ from peerd.derive.mirrors.services import MirroredNames
 from peerd.derive.routing import rules
 from peerd.derive.routing.decision import Routing
 from peerd.kube.base import ApiUnreachableError
-from peerd.mirror.keeper import Keeper
-from peerd.mirror.knowledge import Knowledge
+from peerd.mirror.peer_state import PeerSyncState
+from peerd.mirror.reconciler import SecretReconciler
 from peerd.mirror.service import Mirrors
 from peerd.probes.agreement import ReplicaAgreement
 from peerd.publish import status_publisher
@@ -34,7 +34,7 @@ from tests.simulation.seeds import SeedStep, addon_plan, make_ca, run_plan
 
 
 def serves_whatever_it_knows(patch):
-    patch.setattr(Knowledge, "is_behind", lambda *_: False)
+    patch.setattr(PeerSyncState, "is_behind", lambda *_: False)
 
 
 def gives_the_first_sync_no_age(patch):
@@ -66,7 +66,7 @@ def gives_each_peer_one_pod(patch):
 
 
 def never_wakes_istiod(patch):
-    patch.setattr(Keeper, "wake", lambda _self: {})
+    patch.setattr(SecretReconciler, "wake", lambda _self: {})
 
 
 @pytest.mark.parametrize(

@@ -6,18 +6,18 @@ import msgspec
 import pytest
 
 from peerd import limits
-from peerd.mirror.keeper import Keeper
-from peerd.mirror.knowledge import Knowledge
-from peerd.mirror.kubeconfigs import Entry, kubeconfig, mirror_name, new_credentials, read_entry
-from peerd.mirror.readers import Readers
-from peerd.mirror.secret import Report
+from peerd.mirror.kubeconfigs import SecretEntry, kubeconfig, mirror_name, new_credentials, read_entry
+from peerd.mirror.peer_state import PeerSyncState
+from peerd.mirror.readers import IstiodReaders
+from peerd.mirror.reconciler import SecretReconciler
+from peerd.mirror.secret import ReplicaReport
 from peerd.model.changes import ObjectChange
 from peerd.model.kube.core import Pod
 from peerd.model.kube.meta import ObjectKey
 from tests.support.builders.kube_objects import SYSTEM, pod
 
 URL = "https://peerd.istio-system.svc:15019"
-WEST = Entry("west", "west", new_credentials(URL, "", 2e9))
+WEST = SecretEntry("west", "west", new_credentials(URL, "", 2e9))
 
 
 def istiod_pod(name, **options):
@@ -31,7 +31,7 @@ class Cluster:
     def __init__(self, *real):
         self.now, self.data, self.annotations = 2e9, {}, {}
         self.real, self.taken = set(real), {}
-        self.peers = {"west": Knowledge()}
+        self.peers = {"west": PeerSyncState()}
         self.restart()
 
     def time(self):
@@ -40,9 +40,9 @@ class Cluster:
     monotonic = time
 
     def restart(self):
-        self.readers = Readers("a", SYSTEM)
+        self.readers = IstiodReaders("a", SYSTEM)
         self.readers.apply(istiod_pod("istiod-0"))
-        self.keeper = Keeper(self.readers, self)
+        self.keeper = SecretReconciler(self.readers, self)
         self.keeper.url, self.keeper.versions = URL, [(1, 30, 3)]
 
     def run(self, seconds, *, is_away=False):
@@ -53,8 +53,8 @@ class Cluster:
             )
             if not self.now % 3:
                 self._istiod()
-            counts = {} if is_away else {entry.seat: [1] * 6 for entry in self.taken.values()}
-            self.readers.update(Report(counts), self.now)
+            counts = {} if is_away else {entry.reader_key: [1] * 6 for entry in self.taken.values()}
+            self.readers.update(ReplicaReport(counts), self.now)
             self.keeper.follow_readers(self.peers)
             changed = self.data | self.keeper.changes(self.peers) | self.keeper.wake()
             self.data = {key: text for key, text in changed.items() if text is not None}
@@ -137,7 +137,7 @@ def test_an_empty_cluster_comes_and_goes_after_a_first_list_that_may_be_late():
 def test_no_id_goes_unasked_while_an_istiod_would_need_a_restart_for_it():
     cluster = Cluster()
     cluster.keeper.versions = [(1, 31, 0)]
-    cluster.peers["north"] = Knowledge()
+    cluster.peers["north"] = PeerSyncState()
     cluster.run(30)
     cluster.keeper.began(cluster.taken["west"])
     del cluster.peers["north"]
@@ -149,7 +149,7 @@ def test_no_id_goes_unasked_while_an_istiod_would_need_a_restart_for_it():
 def test_peers_over_the_limit_displace_none_and_the_secret_fits_during_a_move():
     cluster = Cluster()
     cluster.run(2)
-    cluster.peers |= {f"production-eu-{number}": Knowledge() for number in range(limits.MIRRORS.value)}
+    cluster.peers |= {f"production-eu-{number}": PeerSyncState() for number in range(limits.MIRRORS.value)}
     assert (len(cluster.run(2)), "west" in cluster.data) == (limits.MIRRORS.value, True)
     assert 3 * sum(map(len, cluster.data.values())) < 1 << 20
     cluster.peers.clear()
@@ -174,7 +174,7 @@ def test_any_cut_from_a_kubeconfig_is_noticed_or_leaves_token_and_key_whole():
 
 
 def test_replicas_add_up_their_watches_and_forget_a_dead_replica():
-    replicas, stored = {name: Readers(name, SYSTEM) for name in "ab"}, {}
+    replicas, stored = {name: IstiodReaders(name, SYSTEM) for name in "ab"}, {}
 
     def exchange(**reports):
         for _ in range(4):
@@ -182,12 +182,15 @@ def test_replicas_add_up_their_watches_and_forget_a_dead_replica():
                 replicas[name].update(report, 0)
                 for key, text in replicas[name].annotations().items():
                     stored.pop(key, None)
-                    stored.update({key: msgspec.json.decode(text, type=Report)} if text else {})
+                    stored.update({key: msgspec.json.decode(text, type=ReplicaReport)} if text else {})
                 for replica in replicas.values():
                     replica.stored(dict(stored))
         assert not any(replicas[name].annotations() for name in reports), "they never stop writing"
 
-    exchange(a=Report({WEST.seat: [1, 1, 1, 0, 0, 0]}, ("west",)), b=Report({WEST.seat: [0, 0, 0, 1, 1, 1]}))
-    assert (replicas["a"].count(WEST), replicas["a"].is_heard_elsewhere("west")) == (1, True)
-    exchange(a=Report({WEST.seat: [1, 1, 1, 1, 1, 0]}, ("west",)))
-    assert (replicas["a"].count(WEST), replicas["a"].is_heard_elsewhere("west")) == (0, False)
+    exchange(
+        a=ReplicaReport({WEST.reader_key: [1, 1, 1, 0, 0, 0]}, ("west",)),
+        b=ReplicaReport({WEST.reader_key: [0, 0, 0, 1, 1, 1]}),
+    )
+    assert (replicas["a"].count(WEST), replicas["a"].is_connected_elsewhere("west")) == (1, True)
+    exchange(a=ReplicaReport({WEST.reader_key: [1, 1, 1, 1, 1, 0]}, ("west",)))
+    assert (replicas["a"].count(WEST), replicas["a"].is_connected_elsewhere("west")) == (0, False)

@@ -11,8 +11,8 @@ from structlog.testing import capture_logs
 
 from peerd import limits
 from peerd.mirror import api, store
-from peerd.mirror.knowledge import Knowledge
-from peerd.mirror.kubeconfigs import Entry, kubeconfig, new_credentials
+from peerd.mirror.kubeconfigs import SecretEntry, kubeconfig, new_credentials
+from peerd.mirror.peer_state import PeerSyncState
 from peerd.model.address import Locality
 from peerd.model.mirror import ZTUNNELS, MirrorConfig, MirrorGateway, MirrorNamespace, MirrorPod, MirrorSlice
 from tests.support.fakes.mirror_reader import WATCH, MirrorReader, ask, read
@@ -28,11 +28,11 @@ def pods(*names, record=POD, cluster="west"):
 
 class Replica:
     async def start(self, *names, **knowledge):
-        self.store, self.knowledge, self.began = store.MirrorStore(), Knowledge(**knowledge), []
+        self.store, self.knowledge, self.began = store.MirrorStore(), PeerSyncState(**knowledge), []
         self.api = api.MirrorApi("127.0.0.1:0", self.store, lambda _: self.knowledge, self.began.append)
         credentials = new_credentials(f"https://{await self.api.start()}", "", time.time())
         self.api.accept([credentials])
-        self.config = kubeconfig(Entry("west", "west", credentials))
+        self.config = kubeconfig(SecretEntry("west", "west", credentials))
         await self.store.apply(pods(*names))
         return self
 
@@ -43,7 +43,7 @@ class Replica:
 
 @pytest.fixture
 async def replica(monkeypatch):
-    monkeypatch.setattr(api, "_PUT_OFF", 0.0)
+    monkeypatch.setattr(api, "_CATCH_UP_TIMEOUT", 0.0)
     monkeypatch.setattr(api, "_SHORTEST_WATCH", 0.0)
     made = []
 
@@ -153,7 +153,7 @@ async def test_a_watch_goes_on_at_another_replica_only_if_that_has_the_same_obje
 
 
 @pytest.mark.parametrize("query", [WATCH, STREAM, {}])
-@pytest.mark.parametrize("knowledge", [{"is_synced": False}, {"is_heard_elsewhere": True}])
+@pytest.mark.parametrize("knowledge", [{"is_synced": False}, {"is_connected_elsewhere": True}])
 async def test_a_replica_that_knows_less_sends_istiod_elsewhere(replica, query, knowledge):
     newer, older = await replica("a", known_at=100), await replica(known_at=99, **knowledge)
     of_object = (await read(newer.config, "pods"))["shop/a"]["metadata"]["resourceVersion"]
@@ -165,12 +165,12 @@ async def test_a_replica_that_knows_less_sends_istiod_elsewhere(replica, query, 
 
 @pytest.mark.parametrize("knowledge", [{"known_at": 100}, {"is_avoided": True}, {"is_synced": True}])
 async def test_a_waiting_request_is_served_once_the_replica_knows_enough(replica, knowledge, monkeypatch):
-    monkeypatch.setattr(api, "_PUT_OFF", 60.0)
+    monkeypatch.setattr(api, "_CATCH_UP_TIMEOUT", 60.0)
     version, one = await (await replica("a", known_at=100)).version(), await replica(is_synced=False)
     waiting = asyncio.ensure_future(read(one.config, "pods", resourceVersion=version))
     assert await read(one.config, "pods", resourceVersion="0") == {}
     assert not waiting.done()
-    one.knowledge = Knowledge(**{"is_synced": False} | knowledge)
+    one.knowledge = PeerSyncState(**{"is_synced": False} | knowledge)
     assert await waiting == {}
 
 
@@ -184,13 +184,13 @@ async def test_a_watch_ends_without_an_error_so_that_istiod_does_not_wait(replic
         elif cause == "revoked":
             one.api.accept([])
         else:
-            one.api.send_elsewhere({"west"})
+            one.api.reconnect({"west"})
         assert await answer.next() is None
         assert answer.connection.is_sent_away
 
 
 async def test_an_object_comes_before_those_that_need_it_and_goes_after_them():
-    mirrors, watch = store.MirrorStore(), store.Watch()
+    mirrors, watch = store.MirrorStore(), store.WatchQueue()
     await mirrors.apply(pods("old"))
     with (
         mirrors.watching("west", "pods", watch),

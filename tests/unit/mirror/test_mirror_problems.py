@@ -9,7 +9,7 @@ from peerd.derive.commit import Commit
 from peerd.kube.lease import AlwaysAllowed
 from peerd.kube.watched_server import WatchedServer
 from peerd.mirror.api import MirrorApi
-from peerd.mirror.knowledge import Knowledge
+from peerd.mirror.peer_state import PeerSyncState
 from peerd.mirror.service import Mirrors
 from peerd.model.config import ServeConfig
 from peerd.model.generated import Istiod, IstiodFlags
@@ -29,7 +29,7 @@ def replica(api, address=":1", **options):
         replica="a",
         permit=AlwaysAllowed(),
         clock=SimClock(asyncio.get_running_loop()),
-        of_link=lambda _key: Knowledge(),
+        of_link=lambda _key: PeerSyncState(),
         **options,
     )
 

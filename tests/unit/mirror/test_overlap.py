@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from peerd.mirror.overlap import Overlap
+from peerd.mirror.overlap import EndpointOverlap
 from tests.support.rigs.addon import BY_RULE, GUARDED, ORDINARY, mesh_of, ours
 from tests.support.rigs.clusters import gone, pod, service
 from tests.support.rigs.routing import ADDRESSES, FAILING, HOST, RECOVERING, change, notes, scale, shop
@@ -14,10 +14,10 @@ BOTH = {"west", "north"}
 
 
 class Shown:
-    """Passes east's commits through an `Overlap`, so that the model of istiod reads what it lets through."""
+    """Passes east's commits through an `EndpointOverlap`, and the model of istiod reads the result."""
 
     def __init__(self, mesh):
-        self.mesh, self._now, self._overlap = mesh, 0, Overlap()
+        self.mesh, self._now, self._overlap = mesh, 0, EndpointOverlap()
         east, take = mesh.east, mesh.east.take
         self.wanted, east.mirrored = east.mirrored, {}
         self._show(east.mirror_uses.items(), self.wanted.items())

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Self
 
 from peerd.mirror.api import MirrorApi
-from peerd.mirror.kubeconfigs import Entry, kubeconfig, mirror_name, new_credentials
+from peerd.mirror.kubeconfigs import SecretEntry, kubeconfig, mirror_name, new_credentials
 from peerd.mirror.store import MirrorStore
 from peerd.model.mirror import Mirrored, MirrorKey
 from peerd.model.mirror_secret import mirror_secret
@@ -44,7 +44,7 @@ class ServedMirrors:
     def secret(self, ids: Mapping[str, str] | None = None) -> Tree:
         """Return the Secret for istiod. *ids* maps its keys to clusters; by default, all have their names."""
         ids = {mirror_name(key[0]): key[0] for key in self._mirrored} if ids is None else ids
-        entries = (Entry(key, mirror_name(cluster), self._credentials) for key, cluster in ids.items())
+        entries = (SecretEntry(key, mirror_name(cluster), self._credentials) for key, cluster in ids.items())
         data = {entry.id: b64encode(kubeconfig(entry)).decode() for entry in entries}
         return kube_object(
             "Secret", mirror_secret(""), SYSTEM, labels={"istio/multiCluster": "true"}, data=data
