@@ -9,7 +9,7 @@ import pytest
 from msgspec import structs
 
 from peerd.app.federation import Federation
-from peerd.derive.mirrors.services import MirroredNames
+from peerd.derive.mirrors.services import MirrorTargets
 from peerd.derive.routing import rules
 from peerd.derive.routing.decision import Routing
 from peerd.kube.base import ApiUnreachableError
@@ -57,7 +57,7 @@ def fills_the_twin(patch):
         target = real(*args)
         return target and structs.replace(target, name=f"twin-{target.name}")
 
-    wrap(patch, MirroredNames, "_of_service", twin)
+    wrap(patch, MirrorTargets, "_of_service", twin)
 
 
 def gives_each_peer_one_pod(patch):

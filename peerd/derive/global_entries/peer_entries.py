@@ -13,8 +13,8 @@ from msgspec.structs import astuple, replace
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.mirrors.far_pods import behind_routes
 from peerd.derive.mirrors.networks import private_network, switched_network
+from peerd.derive.mirrors.placeholder_pods import locality_via_waypoint
 from peerd.derive.mirrors.spreading import Spread, main_locality
 from peerd.derive.routing.assignment import EntryAssignment, LoadAssignment
 from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid, remote_workloads
@@ -63,7 +63,7 @@ class PeerEntries:
             network=switched_network(origin.cluster) if is_switched else private_network(origin.cluster),
             cluster_id=origin.cluster,
             services=(ServicePorts(key, remote_ports(imported.service.ports, name.ports)),),
-            locality=behind_routes(place) if meets_routes else place,
+            locality=locality_via_waypoint(place) if meets_routes else place,
             capacity=weight,
         )
         spread = ctx.get(self._spreads, (key, origin.cluster))

@@ -16,9 +16,13 @@ from peerd.model.problems.istiod import IstiodProblem
 
 
 def needed_bridge_ports(engine: Engine, given: GivenNames) -> Collection[tuple[str, int], bool]:
-    """Return a record for each link and port that istiod must know."""
+    """Return the (link, port) pairs whose gateway port for sidecars istiod must know.
+
+    These are the peers with a bridge from sidecars to ambient Pods, while an istiod is 1.32 or later.
+    """
 
     def is_needed(ctx: Context, _key: tuple[str, int], _bridges: Total) -> bool | None:
+        """Return True if some istiod's sidecars need the gateway's port for sidecars, or else None."""
         return SIDECARS_NEED_OWN_PORT.affects_any(istiod_versions(ctx.get(given.inputs.istiod, ONLY))) or None
 
     bridges = engine.aggregate("bridges by link and port", (given.global_services.imports,), _bridge_port)
@@ -26,7 +30,10 @@ def needed_bridge_ports(engine: Engine, given: GivenNames) -> Collection[tuple[s
 
 
 def check_bridge_ports(engine: Engine, given: GivenNames) -> Collection[str, Diagnostic]:
+    """Return a problem for each link whose Gateway lacks the listener that sidecars need for a bridge."""
+
     def check(ctx: Context, key: tuple[str, int], _is_needed: object) -> dict[str, Diagnostic]:
+        """Return a problem if this link's Gateway does not list this port for sidecars."""
         name, port = key
         link = ctx.get(given.gateways.remote, name)
         if link is None or sidecar_port(link) == port:
@@ -37,6 +44,7 @@ def check_bridge_ports(engine: Engine, given: GivenNames) -> Collection[str, Dia
 
 
 def _bridge_port(_key: tuple[str, str], imported: Import) -> list[tuple[tuple[str, int], int]]:
+    """Return the link and the gateway's port for sidecars, if an import from another network has a bridge."""
     origin = imported.origin
     has_bridge = imported.service.bridge and origin.sidecar_port and not origin.flat
     return [((origin.peer, origin.sidecar_port), 1)] if has_bridge else []

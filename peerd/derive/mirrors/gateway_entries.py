@@ -1,8 +1,8 @@
 """Leads ztunnels through the gateway of a peer on our own network, to a service behind its waypoint.
 
 For ztunnels, all Pods of that peer's mirror are on our network. But a WorkloadEntry has a network of its own,
-and istiod lets a mirror's Service select ours. The entries stay while the peer gets no calls: only that
-selector changes, so a fail-over needs no write.
+and istiod lets a mirror's Service select local ones. The entries stay while the peer gets no calls: only
+that selector changes, so a fail-over needs no write.
 """
 
 from peerd.derive import labels
@@ -20,13 +20,18 @@ from peerd.model.problems.addon import AddonProblem
 
 
 def entry_selector(mirrored: MirroredAssignment) -> labels.Labels:
+    """Return the labels by which a mirrored Service selects the WorkloadEntries for its peer's gateway."""
     return ((keys.ENTRY_LABEL, mirrored_name("gateway", f"{mirrored.peer.cluster} {mirrored.target.name}")),)
 
 
 def gateway_entries(
     _ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment
 ) -> dict[str, GeneratedWorkloadEntry]:
-    """Return one entry for each account, because istiod learns from them which identities to accept."""
+    """Return the WorkloadEntries that send ztunnels through the gateway of a peer on our own network.
+
+    Only a Service with a waypoint in that peer needs them. There is one for each service account, because
+    istiod learns from them which identities to accept.
+    """
     peer, target, entries = mirrored.peer, mirrored.target, {}
     is_needed = peer.has_room and target.needs_entries(peer.facts.imported)
     for number, identity in enumerate(peer.identities if is_needed else ()):
@@ -46,7 +51,10 @@ def gateway_entries(
 
 
 def missing_entries(_ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:
-    """Report the peers that need such entries, but cannot get them."""
+    """Return a problem for each peer on our network whose waypoint ztunnels cannot reach.
+
+    Such a peer needs WorkloadEntries for its gateway, but istiod's flags or a namespace rule them out.
+    """
     target, problems = assignment.name.target, dict[str, Diagnostic]()
     for peer in assignment.peers:
         to = peer.facts.imported

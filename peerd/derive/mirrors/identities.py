@@ -28,23 +28,28 @@ from peerd.model.record import shared
 from peerd.model.routing import REFUSALS, Reason
 
 _NETWORK = f"{PrivateNetwork.IDENTITIES}all"
-_LABELS = ((keys.TUNNEL, "http"),)  # as in far_pods.py
+_LABELS = ((keys.TUNNEL, "http"),)  # as in placeholder_pods.py
 _FORBIDDEN = REFUSALS | {Reason.OTHER_POLICIES, Reason.WHOLE_PRINCIPAL}
 
 _Accepted = tuple[MirrorTarget, tuple[str, ...]]
 
 
 def may_get_calls(key: str, peer: PeerAssignment) -> bool:
-    """Return whether only health, a drain or steering can keep the calls of the name *key* from a peer."""
+    """Return whether a peer is allowed and able to serve the hostname *key*, even if it gets no calls now.
+
+    Only its health, a drain or steering can then keep calls from it.
+    """
     imported = peer.facts.imported  # while it has no ready Pod, its route names no other reason
     is_forbidden = peer.route.reason in _FORBIDDEN or imported.refusal or imported.is_closed(key)
     return peer.is_mirrored and peer.has_room and fits_mirror(imported) and not is_forbidden
 
 
 class IdentityMirror:
-    """`objects` has its Services, Pods and slices. `network` has its network, while there are *links*.
+    """Derives the extra mirror that lists the service accounts of all peers behind gateways.
 
-    The network comes before the first Pod and outlasts the last. Without it, istiod could take them for ours.
+    `objects` has its Services, Pods and EndpointSlices. `network` has its Istio network, while there are
+    *links*. The network comes before the first Pod and outlasts the last. Without it, istiod could take the
+    Pods for local ones.
     """
 
     def __init__(
@@ -57,28 +62,36 @@ class IdentityMirror:
 
 
 def _accepted(_ctx: Context, key: str, assignment: LoadAssignment) -> _Accepted | None:
-    """Return a name's Service, and the identities that may answer for it behind gateways."""
+    """Return a hostname's Service and the identities that may serve it behind peers' gateways, or None."""
     peers = (peer for peer in assignment.peers if not peer.is_direct and may_get_calls(key, peer))
     identities = tuple(sorted({identity for peer in peers for identity in peer.identities}))
     return (assignment.name.target, identities) if assignment.name.target and identities else None
 
 
 def _objects(_ctx: Context, _key: str, accepted: _Accepted) -> dict[MirrorKey, Mirrored]:
-    """Return the Service, a Pod for each identity, and the slice through which Envoys learn of them."""
+    """Return one Service of the identity mirror, with a Pod for each identity and their EndpointSlice.
+
+    The slice has no port of the Service, so Envoys accept these identities but get no endpoint.
+    """
     target, identities = accepted
-    for_ztunnels = not target.has_waypoint  # far_pods.py says why they must get no Pod behind a waypoint
+    for_ztunnels = (
+        not target.has_waypoint
+    )  # placeholder_pods.py says why they must get no Pod behind a waypoint
     objects: dict[MirrorKey, Mirrored] = {
         (IDENTITIES, "services", target.namespace, target.name): target.service
     }
     endpoints = []
     for identity in identities:
-        who, name = parse_spiffe_id(identity), mirrored_name(target.name, f"{target.namespace} {identity}")
-        address = unused_address_for(name)
-        service = target.name if for_ztunnels and who.namespace == target.namespace else ""
-        objects[IDENTITIES, "pods", who.namespace, name] = MirrorPod(
-            (address,), shared(who.service_account), shared(Locality()), _LABELS, service=service
+        spiffe_id, name = (
+            parse_spiffe_id(identity),
+            mirrored_name(target.name, f"{target.namespace} {identity}"),
         )
-        endpoints.append(MirrorEndpoint(address, who.namespace, name))
+        address = unused_address_for(name)
+        service = target.name if for_ztunnels and spiffe_id.namespace == target.namespace else ""
+        objects[IDENTITIES, "pods", spiffe_id.namespace, name] = MirrorPod(
+            (address,), shared(spiffe_id.service_account), shared(Locality()), _LABELS, service=service
+        )
+        endpoints.append(MirrorEndpoint(address, spiffe_id.namespace, name))
     objects[IDENTITIES, "endpointslices", target.namespace, f"{target.name}.accounts"] = MirrorSlice(
         target.name, NO_PORT, tuple(endpoints), for_ztunnels
     )

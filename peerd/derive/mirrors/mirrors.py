@@ -1,4 +1,4 @@
-"""Connects the collections behind `Commit.mirrored`, and adds the Namespaces and Nodes that they need."""
+"""Assembles the objects of all mirrors, and adds the Namespaces and Nodes that they refer to."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -9,12 +9,12 @@ from peerd.derive import labels
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.mirrors.far_pods import FarPods
+from peerd.derive.mirrors.addressable_pods import AddressablePods
 from peerd.derive.mirrors.gateway_entries import entry_selector, gateway_entries, missing_entries
 from peerd.derive.mirrors.identities import IdentityMirror
-from peerd.derive.mirrors.known_pods import KnownPods
-from peerd.derive.mirrors.near_pods import NearPods, port_name
 from peerd.derive.mirrors.networks import MirrorNetworks
+from peerd.derive.mirrors.placeholder_pods import PlaceholderPods
+from peerd.derive.mirrors.same_network_pods import SameNetworkPods, port_name
 from peerd.derive.mirrors.spreading import Spreading
 from peerd.derive.names.istiod_scope import matching_labels
 from peerd.derive.routing.assignment import LoadAssignment, MirroredAssignment, mirrored_assignments_of
@@ -37,7 +37,11 @@ _Objects = dict[MirrorKey, Mirrored]
 
 
 class MirrorContents:
-    """`tables` have the objects of all mirrors."""
+    """Derives all that the mirrors contain from the load assignments.
+
+    `tables` have the mirrored objects, and `uses` says which peers get a Service's calls. `entries` and
+    `weighted_pods` become WorkloadEntries in our own cluster.
+    """
 
     def __init__(
         self,
@@ -47,7 +51,7 @@ class MirrorContents:
         assignments: Collection[str, LoadAssignment],
         spreading: Spreading,
         *,
-        near_pods: Collection[tuple[str, str], Workload],
+        same_network_pods: Collection[tuple[str, str], Workload],
     ) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
@@ -56,25 +60,25 @@ class MirrorContents:
         self._spreads = spreading.table
         self.networks = networks = MirrorNetworks(engine, given, tables, assignments, spreading.networks)
         mirrored_assignments = engine.derive_many("portions", assignments, mirrored_assignments_of)
-        known = KnownPods(engine, given, mirrored_assignments, near_pods)
-        near = NearPods(engine, given, mirrored_assignments, known.table)
+        addressable = AddressablePods(engine, given, mirrored_assignments, same_network_pods)
+        same_network = SameNetworkPods(engine, given, mirrored_assignments, addressable.table)
         identities = IdentityMirror(engine, assignments, networks.mirrors)
         of_ztunnels = engine.union("networks of all mirrors", networks.of_ztunnels, identities.network)
-        self.heavy = near.heavy
+        self.weighted_pods = same_network.weighted
         objects = (
             engine.derive_many(
                 "objects of portions", mirrored_assignments, self._objects, joined=(self._spreads,)
             ),
-            near.objects,
+            same_network.objects,
             identities.objects,
             networks.gateways,
         )
         namespaces = engine.aggregate("namespaces in mirrors", objects, self._namespace_of)
-        places = engine.aggregate("localities in mirrors", objects, _locality_of)
+        localities = engine.aggregate("localities in mirrors", objects, _locality_of)
         self.tables: list[Collection[MirrorKey, Any]] = [
             engine.derive_many("system namespaces of mirrors", of_ztunnels, self._system_namespace),
             engine.derive_many("namespaces of mirrors", namespaces, self._namespace),
-            engine.derive_many("nodes of mirrors", places, _node),
+            engine.derive_many("nodes of mirrors", localities, _node),
             *objects,
         ]
         self.uses = engine.derive_many("uses of mirrors", mirrored_assignments, self._use)
@@ -82,9 +86,10 @@ class MirrorContents:
             "entries for gateways on our network", mirrored_assignments, gateway_entries
         )
         missing = engine.derive_many("peers without such entries", assignments, missing_entries)
-        self.diagnostics = missing, networks.diagnostics, known.diagnostics
+        self.diagnostics = missing, networks.diagnostics, addressable.diagnostics
 
     def _objects(self, ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment) -> _Objects:
+        """Return one Service of a peer's mirror and, for a peer behind a gateway, its placeholder Pods."""
         key, service = _service_key(mirrored), mirrored.target.service
         if mirrored.peer.ztunnel_weight and mirrored.target.needs_entries(mirrored.peer.facts.imported):
             ports = tuple(replace(port, target=port.number) for port in service.ports)  # entries name no port
@@ -93,7 +98,7 @@ class MirrorContents:
             istiods = (
                 istiod_versions(ctx.get(self._flags, ONLY)) if mirrored.peer.envoy.sidecar_weight else []
             )
-            pods = FarPods(mirrored, self._mesh.of(ctx).network, istiods, ctx.same(self._spreads))
+            pods = PlaceholderPods(mirrored, self._mesh.of(ctx).network, istiods, ctx.same(self._spreads))
             return {key: service, **pods.objects}
         ports = tuple(replace(port, target=port_name(port.number)) for port in service.ports)
         return {key: replace(service, ports=ports)}
@@ -101,6 +106,11 @@ class MirrorContents:
     def _use(
         self, ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment
     ) -> dict[MirrorKey, MirrorUse]:
+        """Return whether a peer gets the calls of a Service without local Pods, and on which terms.
+
+        peerd/mirror/overlap.py decides from this whether the peer's endpoints may stay while another takes
+        over.
+        """
         target, peer, imported = mirrored.target, mirrored.peer, mirrored.peer.facts.imported
         if not peer.may_overlap:
             return {}
@@ -111,14 +121,17 @@ class MirrorContents:
         return {_service_key(mirrored): MirrorUse(peer.weight > 0, terms, pods.amount if pods else 0)}
 
     def _namespace_of(self, key: MirrorKey, _record: Mirrored) -> Iterable[tuple[tuple[str, str], int]]:
+        """Return the cluster and namespace of a mirrored object, to be counted. Skip the system namespace."""
         cluster, _, namespace, _ = key
         return () if namespace == self._settings.system_namespace else [((cluster, namespace), 1)]
 
     def _namespace(self, ctx: Context, key: tuple[str, str], _objects: object) -> _Objects:
+        """Return the Namespace object that a mirror needs because it has objects in that namespace."""
         cluster, name = key
         return {(cluster, "namespaces", "", name): MirrorNamespace(labels.freeze(self._labels(ctx, name)))}
 
     def _system_namespace(self, ctx: Context, cluster: str, network: str) -> _Objects:
+        """Return a mirror's system Namespace, labelled with its Istio network, and its mesh ConfigMap."""
         name, mesh = self._settings.system_namespace, self._mesh.of(ctx)
         if network == mesh.network:  # istiod may know our network by no name
             own = ctx.get(self._mesh.namespaces, name)
@@ -130,7 +143,10 @@ class MirrorContents:
         }
 
     def _labels(self, ctx: Context, namespace: str) -> dict[str, str]:
-        """Return our labels. If istiod would not see a namespace with those, return some that it sees."""
+        """Return the labels of a mirrored Namespace: those of the local one.
+
+        If istiod's `discoverySelectors` would not select it with those, return labels that they select.
+        """
         if ctx.ask(self._mesh.discovered, namespace):
             facts = ctx.get(self._mesh.namespaces, namespace)
             return {} if facts is None else facts.labels
@@ -138,13 +154,16 @@ class MirrorContents:
 
 
 def _service_key(mirrored: MirroredAssignment) -> MirrorKey:
+    """Return the key of the Service in its peer's mirror: cluster, kind, namespace and name."""
     return mirrored.peer.cluster, "services", mirrored.target.namespace, mirrored.target.name
 
 
 def _locality_of(key: MirrorKey, record: Mirrored) -> Iterable[tuple[tuple[str, Locality], int]]:
+    """Return the cluster and locality of a mirrored Pod that needs a Node, to be counted."""
     return [((key[0], record.locality), 1)] if isinstance(record, MirrorPod) and record.has_node else ()
 
 
 def _node(_ctx: Context, key: tuple[str, Locality], _pods: object) -> _Objects:
+    """Return the Node that gives a mirror's Pods one locality."""
     cluster, locality = key
     return {(cluster, "nodes", "", node_name(locality)): MirrorNode(locality)}

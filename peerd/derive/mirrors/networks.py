@@ -1,4 +1,4 @@
-"""The networks and gateways of each mirror. Only addresses that answer probes are in it.
+"""Derives the Istio networks and east-west Gateways of each mirror, with the addresses that answer probes.
 
 A link is a gateway for istiod too, but with all its addresses, and for all clusters of its network. So a peer
 gets network names of its own wherever istiod would otherwise use the link. With a local hop, the Envoys'
@@ -35,16 +35,20 @@ from peerd.model.routing import Health
 
 
 def private_network(cluster: str) -> str:
+    """Return the name of the Istio network that peerd makes for this peer alone: `peerd.<cluster>`."""
     return label_value(PrivateNetwork.DIRECT + cluster)
 
 
 def switched_network(cluster: str) -> str:
-    """Return the network that loses its gateway while a healthier peer exists."""
+    """Return the name of the peer's network that loses its gateway while a healthier peer exists.
+
+    WorkloadEntries in this network then get no calls, without being rewritten.
+    """
     return label_value(PrivateNetwork.SWITCHED + cluster)
 
 
 def _hop_network(cluster: str) -> str:
-    """Return the network of ztunnels while they take the local hop.
+    """Return the name of the peer's network whose gateway is the local hop. ztunnels use it with the hop.
 
     Its gateway exists before and after that. If one address replaced another, ztunnels would lose the old
     gateway while their endpoints still name it.
@@ -53,11 +57,15 @@ def _hop_network(cluster: str) -> str:
 
 
 def sidecar_network(cluster: str) -> str:
+    """Return the name of the peer's network whose gateway has only the port for calls between sidecars."""
     return label_value(PrivateNetwork.SIDECARS + cluster)
 
 
 def network_of_envoys(peer: PeerAssignment) -> str:
-    """Return the network of the mirrored Pods that lead Envoys to a peer's gateway."""
+    """Return the Istio network of the placeholder Pods that lead Envoys to a peer's gateway.
+
+    It is the peer's real network, unless that is ours too, or Envoys use the local hop.
+    """
     origin = peer.facts.imported.origin
     return private_network(peer.cluster) if peer.hop.carries_envoys or origin.flat else origin.network
 
@@ -71,16 +79,22 @@ class SpreadNetwork(Record, frozen=True, order=True):
 
     @property
     def name(self) -> str:
+        """The network's name, from the cluster, the number of endpoints and a hash."""
         readable = f"{PrivateNetwork.SPREAD}{self.cluster[:24]}-{self.endpoints}"
         return mirrored_name(readable, f"{self.cluster} {self.plain}")
 
     def gateway(self, plain: MirrorGateway) -> MirrorGateway:
-        """Return a copy of the *plain* gateway with more listeners. Several addresses need fewer."""
+        """Return a copy of the *plain* gateway for this network, with enough listeners for `endpoints`.
+
+        Envoys get one endpoint for each listener and address, so several addresses need fewer listeners.
+        """
         listeners = self.endpoints >> (len(plain.addresses).bit_length() - 1)
         return replace(plain, network=self.name, listeners=max(1, listeners))
 
 
-class _Peer(Record, frozen=True):
+class _PeerNetwork(Record, frozen=True):
+    """How one link's peer is reached: its network, its healthiest gateways, and the local hop."""
+
     link: str
     cluster: str
     network: str
@@ -94,19 +108,28 @@ class _Peer(Record, frozen=True):
 
     @property
     def network_of_ztunnels(self) -> str:
+        """The Istio network in which ztunnels see the mirror's Pods, and so the gateway that they use."""
         if self.is_flat:
             return self.network
         return _hop_network(self.cluster) if self.uses_hop else self.direct_network
 
     @property
     def direct_network(self) -> str:
-        """For ztunnels, istiod ignores the port of a mirror's gateway. Another port needs the link."""
+        """The Istio network through which ztunnels reach the peer's gateway without the local hop.
+
+        For ztunnels, istiod assumes that a mirror's gateway has port 15008. Another port needs the link
+        itself, and so the peer's real network.
+        """
         ports = {gateway.address.hbone_mtls_port for gateway in self.gateways}
         return private_network(self.cluster) if ports == {HBONE_PORT} else self.network
 
 
 class MirrorNetworks:
-    """`mirrors` is keyed by link. `of_ztunnels` has a network, and `switched_off` a record, by cluster."""
+    """Derives the list of mirrors, and the Istio networks and Gateways of each.
+
+    `mirrors` is keyed by link. By cluster, `of_ztunnels` has the network that ztunnels see, and
+    `switched_off` marks the peers whose `switched_network` has no gateway now.
+    """
 
     def __init__(
         self,
@@ -123,9 +146,11 @@ class MirrorNetworks:
         self._port_override = given.inputs.port_override
         self._spread = engine.index("networks that spread, by cluster", spread, lambda _k, to: (to.cluster,))
         self._own_gateways = given.info.gateways
-        obstacles = engine.derive("obstacles to the hop", assignments, _obstacle_to_hop)
-        past_hop = engine.index("names that Envoys call past the hop", obstacles, lambda _key, _text: (ONLY,))
-        self._bypassed = engine.view("any name past the hop", past_hop, lambda _old, _new: True)
+        obstacles = engine.derive("obstacles to the hop", assignments, _hop_bypass)
+        bypassing = engine.index(
+            "names that Envoys call past the hop", obstacles, lambda _key, _text: (ONLY,)
+        )
+        self._bypassed = engine.view("any name past the hop", bypassing, lambda _old, _new: True)
         self._with_entries = engine.distinct(
             "any name with entries", (assignments,), lambda to: [ONLY] if to.name.has_entries else []
         )
@@ -148,7 +173,7 @@ class MirrorNetworks:
         self.of_ztunnels = engine.derive(
             "networks of mirrors", peers, lambda _c, _k, to: to.network_of_ztunnels
         )
-        self.switched_off = engine.derive("peers behind a healthier one", peers, self._is_outdone)
+        self.switched_off = engine.derive("peers behind a healthier one", peers, self._is_switched_off)
         self.gateways = engine.derive_many(
             "gateways of mirrors", peers, self._objects, joined=(self.switched_off,)
         )
@@ -161,10 +186,14 @@ class MirrorNetworks:
             "problems of networks",
             engine.derive_many("networks with several peers", by_network, _check_network),
             engine.derive_many("gateways on other ports", peers, self._check_port),
-            engine.derive_many("Envoys without the hop", past_hop, self._report_obstacles),
+            engine.derive_many("Envoys without the hop", bypassing, self._report_hop_bypass),
         )
 
-    def _peer(self, ctx: Context, link: str, gateway: Gateway) -> _Peer | None:
+    def _peer(self, ctx: Context, link: str, gateway: Gateway) -> _PeerNetwork | None:
+        """Return the cluster, network, gateways and health of a link's peer.
+
+        Return None for a link to our own cluster, and for a duplicate that another link displaces.
+        """
         view = ctx.same(self._views)
         info = None if view is None else view.info
         cluster = gateway.metadata.labels.get(keys.CLUSTER, "") if info is None else info.cluster
@@ -175,10 +204,10 @@ class MirrorNetworks:
         health = self._gateways.best_health(ctx, link, network)
         gateways = self._gateways.present(ctx, link, network)
         if not is_flat and not gateways:
-            network = private_network(cluster)  # istiod would take a network without a name for ours
+            network = private_network(cluster)  # istiod would take a network without a name for our own
         if is_flat:
             health = (ctx.same(self._gateways.health) or LinkHealth()).pods
-        return _Peer(
+        return _PeerNetwork(
             link=link,
             cluster=cluster,
             network=network,
@@ -191,7 +220,8 @@ class MirrorNetworks:
             uses_hop=bool(gateways) and ctx.same(self._hop.in_use) is not None,
         )
 
-    def _is_outdone(self, ctx: Context, cluster: str, peer: _Peer) -> bool | None:
+    def _is_switched_off(self, ctx: Context, cluster: str, peer: _PeerNetwork) -> bool | None:
+        """Return True if the peer's `switched_network` must lose its gateway, as another is healthier."""
         if peer.health is Health.RECOVERING and ctx.get(self._needed, cluster) is not None:
             return None
         if peer.uses_hop and not ctx.get(self._bypassed, ONLY):
@@ -199,22 +229,27 @@ class MirrorNetworks:
         better = (health for health in Health if health < peer.health)
         return any(ctx.get(self._healths, health) is not None for health in better) or None
 
-    def _report_obstacles(self, ctx: Context, _key: str, texts: Sequence[str]) -> dict[str, Diagnostic]:
+    def _report_hop_bypass(self, ctx: Context, _key: str, texts: Sequence[str]) -> dict[str, Diagnostic]:
+        """Return the warning, on our own Gateway, that Envoys call some hostnames without the local hop."""
         where = f"Gateway/{ctx.find(self._own_gateways, ONLY)[0].key}", keys.LOCAL_HOP.field
         return keyed([HopProblem.HopNotForEnvoys(*where, some_of(texts))], "hop of Envoys")
 
-    def _check_port(self, ctx: Context, _cluster: str, peer: _Peer) -> dict[str, Diagnostic]:
+    def _check_port(self, ctx: Context, _cluster: str, peer: _PeerNetwork) -> dict[str, Diagnostic]:
+        """Return a warning if a peer's gateway lacks the HBONE port 15008, which Envoys always dial."""
         ports = {gateway.address.hbone_mtls_port for gateway in peer.gateways} - {HBONE_PORT}
         if not ports or (peer.uses_hop and not ctx.get(self._bypassed, ONLY)):
             return {}
         where = f"Gateway/{peer.link}", "spec.listeners"
         return keyed([AddonProblem.EnvoysDialOtherPort(*where, peer.cluster, min(ports))])
 
-    def _objects(self, ctx: Context, cluster: str, peer: _Peer) -> dict[MirrorKey, MirrorGateway]:
-        """Istiod tells the gateways of all clusters apart by name and address."""
-        ways = [(private_network(cluster), ENVOYS)]
+    def _objects(self, ctx: Context, cluster: str, peer: _PeerNetwork) -> dict[MirrorKey, MirrorGateway]:
+        """Return the Gateways of a peer's mirror: one for each of its networks, kind of proxy and port.
+
+        Their names differ, because istiod tells the gateways of all clusters apart by name and address.
+        """
+        networks = [(private_network(cluster), ENVOYS)]
         if not peer.is_flat:
-            ways.append((peer.network, ENVOYS))
+            networks.append((peer.network, ENVOYS))
         # A gateway that comes or goes makes istiod send each Envoy its whole configuration.
         settings = self._mesh.settings
         may_switch = (
@@ -223,36 +258,44 @@ class MirrorNetworks:
             else settings.global_names
         )
         if may_switch and not ctx.same(self.switched_off):
-            ways.append((switched_network(cluster), ENVOYS))
+            networks.append((switched_network(cluster), ENVOYS))
         if ctx.get(self._bridge_ports, (peer.link, peer.sidecar_port)):
             to_hop = private_network(cluster) if peer.uses_hop else ""
-            ways += [(network, SIDECARS) for network, _ in ways if network != to_hop]
+            networks += [(network, SIDECARS) for network, _ in networks if network != to_hop]
         if peer.direct_network != peer.network:
-            ways.append((private_network(cluster), ZTUNNELS))
+            networks.append((private_network(cluster), ZTUNNELS))
         if peer.hop:
-            ways.append((_hop_network(cluster), ZTUNNELS))
+            networks.append((_hop_network(cluster), ZTUNNELS))
         if peer.sidecar_port:
-            ways.append((sidecar_network(cluster), SIDECARS))
+            networks.append((sidecar_network(cluster), SIDECARS))
         hop_port = HBONE_PORT if self._dials_listed_port(ctx) else port_of_link(peer.link)
-        gateways = [each for network, callers in ways for each in _by_port(peer, network, callers, hop_port)]
+        gateways = [
+            each for network, callers in networks for each in _by_port(peer, network, callers, hop_port)
+        ]
         gateways += [
-            (namespace, copy.gateway(way))
+            (namespace, copy.gateway(gateway))
             for copy in ctx.find(self._spread, cluster)
-            for namespace, way in gateways
-            if (way.network, way.callers) == (copy.plain, ENVOYS)
+            for namespace, gateway in gateways
+            if (gateway.network, gateway.callers) == (copy.plain, ENVOYS)
         ]
         return {
-            (cluster, "gateways", namespace, f"{way.network}.{way.callers}.{way.port}"): way
-            for namespace, way in gateways
+            (cluster, "gateways", namespace, f"{gateway.network}.{gateway.callers}.{gateway.port}"): gateway
+            for namespace, gateway in gateways
         }
 
     def _dials_listed_port(self, ctx: Context) -> bool:
+        """Return whether an istiod makes Envoys dial the port that a Gateway lists, instead of 15008."""
         override = ctx.get(self._port_override, ONLY)
         return override is not None and override.dials_listed_port
 
 
-def _by_port(peer: _Peer, network: str, callers: str, hop_port: int) -> Iterator[tuple[str, MirrorGateway]]:
-    """Yield the gateways, each with the namespace of its account. Envoys get the hop with *hop_port*."""
+def _by_port(
+    peer: _PeerNetwork, network: str, callers: str, hop_port: int
+) -> Iterator[tuple[str, MirrorGateway]]:
+    """Yield a Gateway for each port on which *callers* enter *network*, with the namespace of its account.
+
+    It has the peer's healthiest addresses, or that of the local hop. Envoys get the hop with *hop_port*.
+    """
     for_envoys = peer.uses_hop and (network, callers) == (private_network(peer.cluster), ENVOYS)
     if (hop := peer.hop) and (for_envoys or network == _hop_network(peer.cluster)):
         port = hop_port if for_envoys else HBONE_PORT
@@ -271,7 +314,10 @@ def _by_port(peer: _Peer, network: str, callers: str, hop_port: int) -> Iterator
 
 
 def _needed_peers(assignment: LoadAssignment) -> Iterator[str]:
-    """Yield the recovering peers that get calls by an entry, because the healthy clusters are too small."""
+    """Yield the recovering clusters that Envoys must still call by a global name's WorkloadEntry.
+
+    They get calls because the healthy clusters are too small, so their gateway must not be switched off.
+    """
     for peer in assignment.peers:
         is_called = (
             peer.envoy.entry and peer.envoy.entry.is_selected and peer.route.is_called and not peer.route.last
@@ -280,14 +326,18 @@ def _needed_peers(assignment: LoadAssignment) -> Iterator[str]:
             yield peer.cluster
 
 
-def _obstacle_to_hop(_ctx: Context, key: str, assignment: LoadAssignment) -> str | None:
+def _hop_bypass(_ctx: Context, key: str, assignment: LoadAssignment) -> str | None:
+    """Return "<hostname> (<reason>)" if Envoys call this hostname without the local hop, or else None."""
     if assignment.name.hop is None or assignment.name.hop.is_waypoint or not assignment.hop_bypass_reason:
         return None
     return f"{key.partition('/')[2]} ({assignment.hop_bypass_reason})"
 
 
-def _check_network(_ctx: Context, network: str, peers: Sequence[_Peer]) -> dict[str, Diagnostic]:
-    """A peer's gateway leads only to its own cluster, so it must not stand for a whole network."""
+def _check_network(_ctx: Context, network: str, peers: Sequence[_PeerNetwork]) -> dict[str, Diagnostic]:
+    """Return an error for each peer whose ztunnel calls use a *network* that several peers share.
+
+    istiod would use one gateway for all of them, but a peer's gateway leads only to its own cluster.
+    """
     clusters, field = some_of({peer.cluster for peer in peers}), f"metadata.labels[{keys.NETWORK}]"
     return keyed(
         AddonProblem.ClustersShareNetwork(f"Gateway/{peer.link}", field, network, clusters)

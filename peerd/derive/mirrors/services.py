@@ -1,6 +1,7 @@
-"""The Services that mirrors may fill: our own global ones, and the detours of global names.
+"""Derives the Services to which mirrors add endpoints: our own global ones, and the detours of global names.
 
-They are made from our objects alone. So a peer cannot choose a name, label, port or address in a mirror.
+A detour is a Service that exists only in the mirrors, and leads ztunnels to the peers of a global name. Both
+are made from our objects alone. So a peer cannot choose a name, label, port or address in a mirror.
 """
 
 from peerd.derive import labels
@@ -19,8 +20,11 @@ from peerd.model.mirror import MirrorPort, MirrorService
 _DETOUR_PORT = MirrorPort("tcp-hbone", HBONE_PORT, HBONE_PORT)
 
 
-class MirroredNames:
-    """`table` and *detours* are keyed by the resource name of the name that callers use."""
+class MirrorTargets:
+    """Derives, for each hostname, the Service under which the mirrors list the peers' endpoints.
+
+    `table` and *detours* are keyed by `<namespace>/<hostname that callers use>`.
+    """
 
     def __init__(self, engine: Engine, given: GivenNames, detours: Collection[str, DetourGateway]) -> None:
         self._hostnames = given.hostnames.table
@@ -34,9 +38,14 @@ class MirroredNames:
         )
 
     def _labels(self, ctx: Context, namespace: str) -> labels.Labels:
+        """Return the labels of a mirrored Service: those that make it global to istiod, and no waypoint."""
         return labels.freeze({USE_WAYPOINT: "none", **dict(self._scope.global_labels(ctx, namespace) or ())})
 
     def _of_service(self, ctx: Context, _key: str, name: GlobalName) -> MirrorTarget | None:
+        """Return the mirrors' copy of the local Service with this hostname, or None if there is none.
+
+        It has the local Service's cluster IPs, TCP ports and `exportTo`.
+        """
         info = ctx.same(self._hostnames)
         if info is None or info.source != SERVICE or not (own := ctx.get(self._objects, str(info.object))):
             return None
@@ -55,6 +64,9 @@ class MirroredNames:
         return MirrorTarget(name.namespace, name.name, service, has_waypoint=info.service.has_waypoint)
 
     def _of_detour(self, ctx: Context, _key: str, detour: DetourGateway) -> MirrorTarget:
-        """`~` hides the Service from Envoys. ztunnels ignore it."""
+        """Return the mirror-only Service through which ztunnels reach the peers of a global name.
+
+        Its `exportTo: ~` hides it from Envoys. ztunnels ignore that field.
+        """
         service = MirrorService(self._labels(ctx, detour.namespace), (), (_DETOUR_PORT,), export_to="~")
         return MirrorTarget(detour.namespace, detour.name, service, is_detour=True)

@@ -1,7 +1,8 @@
-"""Keeps each mirror within its limits. A Pod takes the room of its bytes, or else of one Pod.
+"""Keeps each mirror within its limits on Pods and bytes, by cutting the largest Services.
 
-The room goes first to the Pods without which a name would lose calls. Their number depends on this peer
-alone, so no other peer can push them out. Where room is short, only the largest services are cut.
+Both limits are one budget of bytes: a small Pod counts as the byte limit divided by the Pod limit. The budget
+goes first to the Pods without which a hostname would lose calls. Their number depends on this peer alone, so
+no other peer can push them out.
 """
 
 from collections.abc import Sequence
@@ -25,29 +26,29 @@ from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.addon import AddonProblem
 
-# Upper bounds in JSON, without the texts that a peer chooses. A Pod includes its slice, Node and Namespace.
+# Upper bounds in JSON, without the names that a peer chooses. A Pod includes its slice, Node and Namespace.
 _POD_BYTES = 1_800
 _PORT_BYTES = 130
-_RETRY_PART = 5  # one peer's accounts may fill a fifth of each other mirror
+_RETRY_PART = 5  # one peer's identities may fill a fifth of each other mirror
 
 
-class _Use(IntEnum):
-    """What Pods are for, in the order in which they get room."""
+class _PodPurpose(IntEnum):
+    """Why a Pod is in a mirror. The budget is given out in this order."""
 
-    NEEDED = 0  # one for each account of the peer, or for each of its Pods on our network
-    RETRY = 1
-    WEIGHT = 2
+    NEEDED = 0  # one for each identity of the peer, or for each of its Pods on our network
+    RETRY = 1  # for the identities of other clusters, which a retry of the local hop may reach
+    WEIGHT = 2  # further Pods or addresses, which only raise the peer's weight
 
 
-_USES = tuple(_Use)  # a loop over the class itself is slow
-_Group = tuple[str, _Use, int]
-"""The services of one link that want about as many bytes for one use. The last part is their bit length."""
-_Caps = dict[_Use, int]
-"""The most bytes that one service gets. A use that fits is missing."""
+_PURPOSES = tuple(_PodPurpose)  # a loop over the class itself is slow
+_Group = tuple[str, _PodPurpose, int]
+"""A link, a purpose, and a bit length. The Services of a group need about as many bytes."""
+_Caps = dict[_PodPurpose, int]
+"""The most bytes that one service gets. A purpose that fits is missing."""
 
 
 class MirrorSizes:
-    """`assignments` has the *wanted* ones, cut to what their mirrors can hold."""
+    """Derives `assignments`: the *wanted* load assignments, cut to the limits of each mirror."""
 
     def __init__(self, engine: Engine, wanted: Collection[str, LoadAssignment]) -> None:
         mirrored_assignments = engine.derive_many("wanted portions", wanted, mirrored_assignments_of)
@@ -60,8 +61,9 @@ class MirrorSizes:
         self.diagnostics = engine.derive_many("large mirrors", self._caps, _report)
 
     def _within_limit(self, ctx: Context, _key: str, wanted: LoadAssignment) -> LoadAssignment:
+        """Return a hostname's assignment, computed again with fewer Pods if a mirror is over its limit."""
         if ctx.get(self._has_large, ONLY) is None:
-            return wanted  # one dependency in place of one for each peer
+            return wanted  # one dependency in locality of one for each peer
         caps = {peer.link: ctx.get(self._caps, peer.link) for peer in wanted.peers if peer.is_mirrored}
         if (target := wanted.name.target) is None or not any(caps.values()):
             return wanted
@@ -70,18 +72,24 @@ class MirrorSizes:
 
 
 def _fit(target: MirrorTarget, peer: PeerAssignment, caps: _Caps | None) -> PeerAssignment:
+    """Return *peer* with its Pods, identities and weights cut to *caps*, the bytes that one Service may have.
+
+    A peer behind a gateway whose identities do not all fit gets no calls.
+    """
     if caps is None:
         return peer
-    room = _room(target, peer)
+    pod_size = _bytes_per_pod(target, peer)
     needed, retry_identities, extra = (
-        min(pods, caps[use] // room) if use in caps else pods
-        for use, pods in zip(_USES, _pods(peer), strict=True)
+        min(pods, caps[purpose] // pod_size) if purpose in caps else pods
+        for purpose, pods in zip(_PURPOSES, _pod_counts(peer), strict=True)
     )
     if len(peer.hop.retry_identities) > retry_identities:
         peer = replace(peer, hop=replace(peer.hop, retry_identities=()))
     if peer.is_direct:
         peer = replace(peer, pods=peer.pods[:needed])
-    if _pods(peer)[_Use.NEEDED] > needed:  # with some accounts missing, calls would fail at random
+    if (
+        _pod_counts(peer)[_PodPurpose.NEEDED] > needed
+    ):  # with some identities missing, calls would fail at random
         peer = replace(peer, weight=0, has_room=False, hop=replace(peer.hop, balances=False))
         return peer.with_envoy(weight=0, sidecar_weight=0)
     sidecars = min(peer.envoy.sidecar_weight, 1 + (extra // 2 if peer.weight else extra))
@@ -90,8 +98,11 @@ def _fit(target: MirrorTarget, peer: PeerAssignment, caps: _Caps | None) -> Peer
     return peer.with_envoy(weight=min(most, peer.envoy.weight), sidecar_weight=sidecars)
 
 
-def _pods(peer: PeerAssignment) -> tuple[int, int, int]:
-    """Return the number of Pods for each use. A further address in a slice counts as a Pod."""
+def _pod_counts(peer: PeerAssignment) -> tuple[int, int, int]:
+    """Return how many mirrored Pods one Service of a peer needs for each `_PodPurpose`.
+
+    A further address in an EndpointSlice counts as a Pod.
+    """
     for_sidecars = 1 + len(peer.envoy.sidecar_pods) if peer.envoy.sidecar_pods and not peer.is_direct else 0
     extra = max(0, peer.envoy.weight - peer.min_pods) + max(0, peer.envoy.sidecar_weight - 1)
     return (
@@ -101,65 +112,78 @@ def _pods(peer: PeerAssignment) -> tuple[int, int, int]:
     )
 
 
-def _least_room() -> int:
+def _min_pod_bytes() -> int:
+    """Return the fewest bytes that a Pod counts as, so that the byte limit also limits the Pods."""
     return MIRROR_BYTES.value // MIRROR_PODS.value
 
 
-def _room(target: MirrorTarget, peer: PeerAssignment) -> int:
-    """Return the room for each Pod of *peer*. A text counts as often as the objects repeat it."""
-    texts = max(map(_texts, peer.pods), default=0)
+def _bytes_per_pod(target: MirrorTarget, peer: PeerAssignment) -> int:
+    """Return an upper bound for the bytes of each Pod that mirrors *peer* for the Service *target*."""
+    texts = max(map(_text_bytes, peer.pods), default=0)
     if not peer.is_direct:
         texts += 3 * max(map(len, peer.facts.imported.service.identities), default=0)
-    return _room_with(target, texts)
+    return _pod_bytes_with(target, texts)
 
 
-def exceeds_mirror(room: int) -> bool:
-    return room > MIRROR_BYTES.value
+def exceeds_mirror(size: int) -> bool:
+    """Return whether *size* bytes are more than one mirror may hold."""
+    return size > MIRROR_BYTES.value
 
 
-def room_of_pod(target: MirrorTarget, pod: Workload) -> int:
-    """Return the room that one Pod on our network takes."""
-    return _room_with(target, _texts(pod))
+def pod_bytes(target: MirrorTarget, pod: Workload) -> int:
+    """Return an upper bound for the bytes that one Pod on our network takes in a mirror."""
+    return _pod_bytes_with(target, _text_bytes(pod))
 
 
-def _room_with(target: MirrorTarget, texts: int) -> int:
+def _pod_bytes_with(target: MirrorTarget, texts: int) -> int:
+    """Return the bytes that a mirrored Pod of *target* counts as, if its own names take *texts* bytes."""
     texts += 8 * (len(target.name) + len(target.namespace))
-    return max(_least_room(), _POD_BYTES + _PORT_BYTES * len(target.service.ports) + texts)
+    return max(_min_pod_bytes(), _POD_BYTES + _PORT_BYTES * len(target.service.ports) + texts)
 
 
-def _texts(pod: Workload) -> int:
+def _text_bytes(pod: Workload) -> int:
+    """Return the bytes of a Pod's names and locality, counted as often as the objects repeat them."""
     names = pod.service_account + pod.workload_name + pod.canonical_name + pod.canonical_revision
     names += pod.name if pod.addresses else ""
-    place = pod.locality
-    return len(names) + (0 if place is None else 5 * len(place.region + place.zone + place.subzone))
+    locality = pod.locality
+    return len(names) + (
+        0 if locality is None else 5 * len(locality.region + locality.zone + locality.subzone)
+    )
 
 
 def _sizes(_key: tuple[str, str], mirrored: MirroredAssignment) -> list[tuple[_Group, int]]:
-    peer, room = mirrored.peer, _room(mirrored.target, mirrored.peer)
-    sizes = ((use, pods * room) for use, pods in zip(_USES, _pods(peer), strict=True) if pods)
-    return [((peer.link, use, size.bit_length()), size) for use, size in sizes]
+    """Return the bytes that one Service needs in a peer's mirror, by link, purpose and size class."""
+    peer, pod_size = mirrored.peer, _bytes_per_pod(mirrored.target, mirrored.peer)
+    sizes = (
+        (purpose, pods * pod_size) for purpose, pods in zip(_PURPOSES, _pod_counts(peer), strict=True) if pods
+    )
+    return [((peer.link, purpose, size.bit_length()), size) for purpose, size in sizes]
 
 
 def _caps(_ctx: Context, _link: str, groups: Sequence[tuple[_Group, Total]]) -> _Caps | None:
-    """Each cap is a power of two, so it rarely changes, and all services of a group are on one side of it."""
+    """Return the most bytes that each Service may have in one mirror, by purpose. Return None if all fit.
+
+    Each cap is a power of two, so it rarely changes, and all Services of a group are on one side of it.
+    """
     caps, left = {}, MIRROR_BYTES.value
-    for use in _Use:
-        totals = [total for group, total in groups if group[1] is use]
-        room = min(left, MIRROR_BYTES.value // _RETRY_PART) if use is _Use.RETRY else left
+    for purpose in _PodPurpose:
+        totals = [total for group, total in groups if group[1] is purpose]
+        budget = min(left, MIRROR_BYTES.value // _RETRY_PART) if purpose is _PodPurpose.RETRY else left
         size = sum(total.amount for total in totals)
         cap = 1 << size.bit_length()
-        while size > room:
-            caps[use] = cap = cap // 2
+        while size > budget:
+            caps[purpose] = cap = cap // 2
             size = sum(min(total.amount, cap * total.records) for total in totals)
         left -= size
     return caps or None
 
 
 def _report(_ctx: Context, link: str, caps: _Caps) -> dict[str, Diagnostic]:
+    """Return the problem for a link whose mirror is over its limit. It names the most serious cut."""
     where = f"Gateway/{link}", "(imports)"
-    pods = {use: cap // _least_room() for use, cap in caps.items()}
-    if _Use.NEEDED in pods:
-        return keyed([AddonProblem.MirrorIsFull(*where, pods[_Use.NEEDED])])
-    if _Use.WEIGHT in pods:
-        return keyed([AddonProblem.MirrorTooLarge(*where, MIRROR_PODS.value, pods[_Use.WEIGHT])])
-    return keyed([AddonProblem.RetriesLackAccounts(*where, pods[_Use.RETRY])])
+    pods = {purpose: cap // _min_pod_bytes() for purpose, cap in caps.items()}
+    if _PodPurpose.NEEDED in pods:
+        return keyed([AddonProblem.MirrorIsFull(*where, pods[_PodPurpose.NEEDED])])
+    if _PodPurpose.WEIGHT in pods:
+        return keyed([AddonProblem.MirrorTooLarge(*where, MIRROR_PODS.value, pods[_PodPurpose.WEIGHT])])
+    return keyed([AddonProblem.RetriesLackAccounts(*where, pods[_PodPurpose.RETRY])])

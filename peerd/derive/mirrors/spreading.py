@@ -35,7 +35,7 @@ _ENDPOINTS_FOR_EACH_POD = 4  # each gateway worker has its own round robin, so o
 
 
 class Spread(Record, frozen=True):
-    """How Envoys see one peer's gateway for one hostname."""
+    """How many endpoints Envoys get for one peer's gateway and one hostname, and in which locality."""
 
     endpoints: int  # a power of two
     generation: str  # when it changes, Envoys reconnect
@@ -43,22 +43,28 @@ class Spread(Record, frozen=True):
     has_fallback: bool  # the gateway's plain endpoint stays, in case istiod lacks the others for a moment
 
     def network(self, cluster: str, plain: str) -> str:
-        """Return the network that lists the gateway of the network *plain* often enough."""
+        """Return the network whose Gateway repeats that of the network *plain* `endpoints` times."""
         return SpreadNetwork(cluster, plain, self.endpoints).name if self.endpoints > 1 else plain
 
-    def locality(self, place: Locality) -> Locality:
-        """Return the locality of the endpoints, usually without a zone.
+    def locality(self, locality: Locality) -> Locality:
+        """Return the locality of the gateway's endpoints: the region, and the generation as the subzone.
 
-        The gateway chooses among all zones. With one of them, callers there would prefer the whole peer.
+        It usually has no zone, because the gateway chooses among all zones. With one of them, callers there
+        would prefer the whole peer.
         """
-        return Locality(place.region, place.zone if self.keeps_zone else "", f"gateway-{self.generation}")
+        return Locality(
+            locality.region, locality.zone if self.keeps_zone else "", f"gateway-{self.generation}"
+        )
 
-    def fallback_locality(self, place: Locality) -> Locality:
-        """Return the locality of the plain endpoint. It sorts last, so Envoy drops it as a duplicate."""
-        return replace(self.locality(place), subzone="plain")
+    def fallback_locality(self, locality: Locality) -> Locality:
+        """Return the locality of the gateway's single fallback endpoint.
+
+        It sorts last, so Envoy drops that endpoint as a duplicate while it has the others.
+        """
+        return replace(self.locality(locality), subzone="plain")
 
 
-class _HostSettings(Record, frozen=True):
+class _SpreadSettings(Record, frozen=True):
     """What istiod, the mesh configuration and DestinationRules say about one hostname."""
 
     istiod_has_answered: bool
@@ -70,8 +76,8 @@ class _HostSettings(Record, frozen=True):
     owner: str  # the object that reports a problem; empty if a DestinationRule spreads the requests
 
 
-class _Demand(Record, frozen=True):
-    """What one peer needs for one hostname, before the limit applies."""
+class _SpreadDemand(Record, frozen=True):
+    """How many gateway endpoints Envoys need for one peer and hostname, before the total limit applies."""
 
     spread: Spread
     is_failover: bool  # peers get all requests. Such names have a limit of their own
@@ -86,7 +92,10 @@ class _Demand(Record, frozen=True):
 
 
 class Spreading:
-    """`table` has a `Spread` by resource name and cluster. `networks` has those that they may use."""
+    """Derives how many endpoints Envoys get for each peer's gateway, within the limits.
+
+    `table` has a `Spread` by hostname and cluster. `networks` has the Istio networks that these may use.
+    """
 
     def __init__(
         self,
@@ -111,8 +120,10 @@ class Spreading:
         by_name = engine.index("names with too few endpoints", short, lambda key, _shortage: key[:1])
         self.diagnostics = engine.derive_many("requests that do not spread", by_name, _report)
 
-    def _demands(self, ctx: Context, key: str, assignment: LoadAssignment) -> dict[tuple[str, str], _Demand]:
-        """Return a demand for each peer whose gateway an Envoy may call by this name."""
+    def _demands(
+        self, ctx: Context, key: str, assignment: LoadAssignment
+    ) -> dict[tuple[str, str], _SpreadDemand]:
+        """Return how many gateway endpoints each peer needs for one hostname, if an Envoy may call it."""
         name, host = assignment.name, key.partition("/")[2]
         peers = [peer for peer in assignment.peers if _envoys_call_gateway(name, peer)]
         if not peers or not (name.has_waypoint or name.traffic_rules or self._is_routed(ctx, name, host)):
@@ -128,7 +139,8 @@ class Spreading:
             targets |= {peer.link: of_all for peer in by_hop}
         return {(key, to.cluster): _demand(name, settings, to, *targets[to.link]) for to in peers}
 
-    def _settings(self, ctx: Context, name: NameFacts, host: str) -> _HostSettings:
+    def _settings(self, ctx: Context, name: NameFacts, host: str) -> _SpreadSettings:
+        """Collect the settings of istiod, the mesh and DestinationRules that affect spreading for *host*."""
         traffic, mesh = self._given.global_services.traffic, self._given.mesh.of(ctx).config
         namespace = name.service.partition("/")[0]
         by_wildcard = traffic.that_chooses_cluster(ctx, namespace, host)
@@ -138,7 +150,7 @@ class Spreading:
         obstacle = override.obstacle if override else ""
         if mesh.locality_lb_setting.names_network:
             obstacle = f"{MESH_LOCALITY_RULE} names a network"
-        return _HostSettings(
+        return _SpreadSettings(
             istiod_has_answered=override is not None,
             obstacle=obstacle,
             owners_rules=[rule for rule in rules if name.is_from_owner(rule, mesh.root_namespace)],
@@ -154,20 +166,25 @@ class Spreading:
         return name.has_entries or ctx.get(backends, host) is not None or self._envoys.is_named(ctx, host)
 
     def _owner(self, ctx: Context, name: NameFacts) -> str:
-        """Return the Service behind a name, or its Namespace if only peers have the Service."""
+        """Return where to report a problem: on the Service, or on its Namespace if only peers have it."""
         has_service = ctx.get(self._given.inputs.services, name.service) is not None
         return f"Service/{name.service}" if has_service else f"Namespace/{name.service.partition('/')[0]}"
 
-    def _within_limit(self, ctx: Context, _key: tuple[str, str], demand: _Demand) -> _Demand:
+    def _within_limit(self, ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> _SpreadDemand:
+        """Return *demand* with its number of endpoints cut to its share of the limit for all hostnames."""
         cap = _for_each_port(ctx.get(self._cap, demand.is_failover) or 1, demand.ports)
         spread = replace(demand.spread, endpoints=min(cap, demand.spread.endpoints))
         return replace(demand, spread=spread, most=min(cap, demand.most))
 
 
 def _demand(
-    name: NameFacts, settings: _HostSettings, peer: PeerAssignment, pods: int, generation: str
-) -> _Demand:
-    """Return the demand of a peer whose endpoints lead to so many *pods*."""
+    name: NameFacts, settings: _SpreadSettings, peer: PeerAssignment, pods: int, generation: str
+) -> _SpreadDemand:
+    """Compute how many gateway endpoints Envoys need to spread requests over so many *pods* of a peer.
+
+    It is one for each Pod while local Pods serve too, four after a fail-over, and one in all if there is an
+    obstacle.
+    """
     if not settings.istiod_has_answered or not _needs_spreading(peer, settings.owners_rules):
         pods = 1
     obstacle = settings.obstacle or _obstacle(name, peer, settings.owners_rules)
@@ -176,13 +193,13 @@ def _demand(
     most = at_failover if is_failover else min(at_failover, _power_of_two(pods))
     if most == 1 or (peer.envoy.entry and not peer.envoy.entry.is_selected):
         generation = str(int(peer.envoy.passes_peer_routes))  # new connections would spread nothing
-    endpoints = _beside_our_pods(name, peer, most)
-    return _Demand(
+    endpoints = _endpoints_for_weight(name, peer, most)
+    return _SpreadDemand(
         spread=Spread(endpoints, generation, settings.selects_zones, not settings.distributes),
         is_failover=is_failover,
         most=most,
         most_at_failover=at_failover,
-        least=pods if is_failover or obstacle or _shares_with_our_pods(name) else 1,
+        least=pods if is_failover or obstacle or _shares_with_local_pods(name) else 1,
         ports=len(peer.facts.imported.service.ports),
         networks=_plain_networks(peer),
         prefers_locality=settings.detects_outliers and not peer.status.splitting_rule,
@@ -192,18 +209,22 @@ def _demand(
 
 
 def _envoys_call_gateway(name: NameFacts, peer: PeerAssignment) -> bool:
+    """Return whether Envoys get this peer's gateway as an endpoint of the hostname."""
     is_listed = peer.is_mirrored if name.is_ordinary else peer.envoy.entry is not None
     return is_listed and peer.envoy.is_eligible and not peer.is_direct
 
 
 def _needs_spreading(peer: PeerAssignment, rules: Iterable[TrafficObject]) -> bool:
-    """Return False for TCP, and for sticky sessions, which the peer's waypoint spreads by their hash."""
+    """Return whether Envoys need several endpoints for this peer's Service.
+
+    They need none for TCP, or for sticky sessions that the peer's waypoint spreads by their hash.
+    """
     service = peer.facts.imported.service
     return service.may_serve_http and not (service.waypoint and any(rule.is_sticky for rule in rules))
 
 
 def _obstacle(name: NameFacts, peer: PeerAssignment, rules: Sequence[TrafficObject]) -> str:
-    """Return why the peer's gateway must stay one endpoint in its usual network, or ""."""
+    """Return why Envoys must get the peer's gateway as one endpoint in its usual network, or ""."""
     if peer.facts.imported.bridge_of_envoys(behind_our_waypoint=name.has_waypoint) is Way.FROM_SIDECARS:
         return "sidecars use the same endpoints for a bridge"  # they would really dial each port
     if peer.status.splitting_rule in {*map(str, rules), MESH_LOCALITY_RULE}:
@@ -211,26 +232,31 @@ def _obstacle(name: NameFacts, peer: PeerAssignment, rules: Sequence[TrafficObje
     return next((f"{rule} names a network" for rule in rules if rule.names_network), "")
 
 
-def _beside_our_pods(name: NameFacts, peer: PeerAssignment, most: int) -> int:
-    """Return the number of endpoints. While our Pods share the requests, each weighs about one Pod.
+def _endpoints_for_weight(name: NameFacts, peer: PeerAssignment, most: int) -> int:
+    """Return the number of gateway endpoints: *most*, but about the peer's weight while local Pods serve too.
 
     Envoy's least-request balancer prefers idle endpoints, so many light ones would get more than their share.
     """
-    return min(most, _power_of_two(peer.weight)) if peer.weight and _shares_with_our_pods(name) else most
+    return min(most, _power_of_two(peer.weight)) if peer.weight and _shares_with_local_pods(name) else most
 
 
-def _shares_with_our_pods(name: NameFacts) -> bool:
+def _shares_with_local_pods(name: NameFacts) -> bool:
+    """Return whether ready local Pods and peers get the hostname's requests at the same priority."""
     return bool(name.local_endpoints) and name.serves_locally and not name.preference.scopes
 
 
 def _plain_networks(peer: PeerAssignment) -> tuple[str, ...]:
+    """Return the Istio networks in which Envoys may see the peer's gateway without spreading."""
     if peer.envoy.entry:
         return private_network(peer.cluster), switched_network(peer.cluster)
     return (network_of_envoys(peer),)
 
 
 def _generation(peers: Iterable[PeerAssignment], weights: Sequence[int] = ()) -> str:
-    """Return a hash that changes when Envoys must reconnect. An older peer sends only its number of Pods."""
+    """Return a hash of the peers' endpoints. When it changes, Envoys must reconnect to reach the new Pods.
+
+    An older peer sends no digest of its endpoints, so the number of Pods counts too.
+    """
     states = [
         (to.facts.imported.service.endpoints_digest, to.ready_pods, to.envoy.passes_peer_routes)
         for to in peers
@@ -239,7 +265,10 @@ def _generation(peers: Iterable[PeerAssignment], weights: Sequence[int] = ()) ->
 
 
 def _power_of_two(wanted: int) -> int:
-    """Round up, within the limit. istiod multiplies all weights by a common multiple of these numbers."""
+    """Round a number of endpoints up to a power of two, within the limit for one peer.
+
+    istiod multiplies all weights by a common multiple of these numbers.
+    """
     return min(SPREAD_ENDPOINTS.value, 1 << (wanted - 1).bit_length())
 
 
@@ -250,6 +279,7 @@ def _cap(_ctx: Context, _is_failover: object, sizes: Sequence[tuple[int, int, in
     """
 
     def added(cap: int) -> int:
+        """Return the total number of gateway endpoints that spreading adds under this *cap*."""
         granted = ((min(most, _for_each_port(cap, ports)), ports * times) for most, ports, times in sizes)
         return sum(endpoints * ports for endpoints, ports in granted if endpoints > 1)
 
@@ -264,18 +294,22 @@ def _for_each_port(cap: int, ports: int) -> int:
     return max(1, cap >> (ports - 1).bit_length())
 
 
-def _spread(_ctx: Context, _key: tuple[str, str], demand: _Demand) -> Spread | None:
+def _spread(_ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> Spread | None:
+    """Return the demand's `Spread`, or None if one plain endpoint for the gateway is enough."""
     return demand.spread if demand.most > 1 or demand.prefers_locality else None
 
 
-def _networks(_ctx: Context, key: tuple[str, str], demand: _Demand) -> tuple[SpreadNetwork, ...]:
-    """Return a network for each size up to the largest. A new one would cost a full push at a fail-over."""
+def _networks(_ctx: Context, key: tuple[str, str], demand: _SpreadDemand) -> tuple[SpreadNetwork, ...]:
+    """Return the Istio networks that a demand may use: one for each power of two up to its largest size.
+
+    They exist in advance, because a new one would cost istiod a full push at a fail-over.
+    """
     sizes = [1 << power for power in range(1, demand.most_at_failover.bit_length())]
     return tuple(SpreadNetwork(key[1], plain, size) for plain in demand.networks for size in sizes)
 
 
-def _shortage(_ctx: Context, key: tuple[str, str], demand: _Demand) -> tuple[str, str, str] | None:
-    """Return the owner, the cluster and the cause, if the peer has more Pods than endpoints."""
+def _shortage(_ctx: Context, key: tuple[str, str], demand: _SpreadDemand) -> tuple[str, str, str] | None:
+    """Return the object to report on, the cluster and the cause, if a peer has more Pods than endpoints."""
     if demand.most >= demand.least or not demand.owner:
         return None
     limit = SPREAD_ENDPOINTS if demand.most == SPREAD_ENDPOINTS.value else SPREAD_ENDPOINTS_TOTAL
@@ -284,6 +318,7 @@ def _shortage(_ctx: Context, key: tuple[str, str], demand: _Demand) -> tuple[str
 
 
 def _report(_ctx: Context, key: str, shortages: Sequence[tuple[str, str, str]]) -> dict[str, Diagnostic]:
+    """Return the warning that Envoys' requests for a hostname may reach only a few Pods of some peers."""
     owners, clusters, causes = zip(*shortages, strict=True)
     host = key.partition("/")[2]
     facts = host, some_of(clusters), min(causes)
@@ -293,7 +328,7 @@ def _report(_ctx: Context, key: str, shortages: Sequence[tuple[str, str, str]]) 
 def main_locality(weights: Iterable[tuple[Locality, int]]) -> Locality:
     """Return the first locality of the region with the most weight, so that one Pod does not move a peer."""
     regions, first = Counter[str](), dict[str, Locality]()
-    for place, weight in sorted(weights, key=lambda pair: pair[0].path):
-        regions[place.region] += weight
-        first.setdefault(place.region, place)
+    for locality, weight in sorted(weights, key=lambda pair: pair[0].path):
+        regions[locality.region] += weight
+        first.setdefault(locality.region, locality)
     return first[regions.most_common(1)[0][0]] if regions else Locality()

@@ -15,7 +15,7 @@ from peerd.derive.global_entries.workload_entries import GeneratedWorkloads
 from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.mirrors.bridge_ports import check_bridge_ports
 from peerd.derive.mirrors.mirrors import MirrorContents
-from peerd.derive.mirrors.services import MirroredNames
+from peerd.derive.mirrors.services import MirrorTargets
 from peerd.derive.mirrors.sizes import MirrorSizes
 from peerd.derive.mirrors.spreading import Spreading
 from peerd.derive.names.segments import Segments
@@ -62,28 +62,30 @@ class Generation:
         self.tables.append(self._services.table)
 
     def for_addon(
-        self, near_pods: Collection[tuple[str, str], Workload]
+        self, same_network_pods: Collection[tuple[str, str], Workload]
     ) -> tuple[Collection[str, LoadAssignment], MirrorContents]:
         called = self._for_any_istiod()
         engine, given, tables, routing = self._engine, self._given, self._tables, self._tables.routing
         detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, routing=routing)
         sidecars = RemoteSidecars(engine, given, routing, near=detours.near)
         of_peers = (tables.remote.wire, self._flat, sidecars.table)
-        targets = MirroredNames(engine, given, detours.by_name).table
+        targets = MirrorTargets(engine, given, detours.by_name).table
         wanted = LoadAssignments(engine, given, tables, targets, of_peers)
         sizes = MirrorSizes(engine, wanted.table)
         assignments = sizes.assignments
         spreading = Spreading(engine, given, wanted.envoys, assignments)
-        mirrors = MirrorContents(engine, given, tables, assignments, spreading, near_pods=near_pods)
+        mirrors = MirrorContents(
+            engine, given, tables, assignments, spreading, same_network_pods=same_network_pods
+        )
         peers = PeerEntries(engine, given, assignments, mirrors.networks.switched_off, spreading.table)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
-        heavy = engine.aggregate("names with heavy Pods", (mirrors.heavy,), served_names)
+        heavy = engine.aggregate("names with heavy Pods", (mirrors.weighted_pods,), served_names)
         local = OrdinaryNameEntries(engine, given, self._placement, heavy)
         entries = engine.union("all generated service entries", detours.entries, local.table)
         self.tables += [entries, detours.table, mirrors.entries]
         self._add_workload_entries(self._services.targets, endpoints)
-        self._add_workload_entries(local.targets, mirrors.heavy)
+        self._add_workload_entries(local.targets, mirrors.weighted_pods)
         limits = AddonLimits(engine, given, tables, assignments)
         self.diagnostics += [detours.diagnostics, sidecars.diagnostics, local.diagnostics]
         self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]

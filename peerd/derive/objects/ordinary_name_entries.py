@@ -2,7 +2,8 @@
 
 If a ServiceEntry has the host of a Service, istiod keeps the Service with all that is attached to it, and
 adds the entry's endpoints. It cannot be told to prefer the Service's own. So in mode split the entry exists
-only while there are none. In mode addon it only adds the weights that a mirror cannot give (near_pods.py).
+only while there are none. In mode addon it only adds the weights that a mirror cannot give
+(peerd/derive/mirrors/same_network_pods.py).
 """
 
 from typing import Any

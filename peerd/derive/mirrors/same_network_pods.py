@@ -1,4 +1,4 @@
-"""The Pods of peers on our own network, with their real addresses and ports.
+"""Mirrors the Pods of peers on our own network, with their real addresses and ports.
 
 A Pod is mirrored once for each Service, so that no Service can change the ports or the weight of another.
 """
@@ -9,7 +9,7 @@ from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE_ENTRY
-from peerd.derive.mirrors.known_pods import KnownPod
+from peerd.derive.mirrors.addressable_pods import AddressablePod
 from peerd.derive.names.generated_names import mirrored_name, pod_name
 from peerd.derive.routing.assignment import MirroredAssignment, MirrorTarget
 from peerd.derive.routing.weights import split_weight
@@ -19,24 +19,30 @@ from peerd.model.mirror import NO_PORT, Mirrored, MirrorEndpoint, MirrorKey, Mir
 from peerd.model.record import Record, shared
 
 
-class _Member(Record, frozen=True):
+class _ServicePod(Record, frozen=True):
+    """A peer's Pod as an endpoint of one Service: its weight, and which proxies may call it."""
+
     target: MirrorTarget
     workload: Workload
     weight: int
     for_envoys: bool
-    counts_once: bool  # in Envoys
+    counts_once: bool  # Envoys give it the weight 1, whatever `weight` says
     for_ztunnels: bool
 
 
 def port_name(number: int) -> str:
-    """Return the name under which each Pod has its own target of a Service's port."""
+    """Return the container port name that a mirrored Service's port *number* has as its `targetPort`.
+
+    Through this name, each Pod can have its own target port.
+    """
     return f"port-{number}"
 
 
-class NearPods:
-    """`objects` has Pods and slices. `heavy` has a Workload for each Pod whose weight is above 1.
+class SameNetworkPods:
+    """Derives, in `objects`, the mirrored Pods and EndpointSlices of peers on our own network.
 
-    ztunnels weigh such a Pod by its copies. An Envoy counts an address once, so it needs a WorkloadEntry.
+    `weighted` has a Workload for each Pod whose weight is above 1. ztunnels weigh such a Pod by its copies.
+    An Envoy counts an address once, so it needs a WorkloadEntry.
     """
 
     def __init__(
@@ -44,24 +50,25 @@ class NearPods:
         engine: Engine,
         given: GivenNames,
         mirrored_assignments: Collection[tuple[str, str], MirroredAssignment],
-        known: Collection[tuple[str, str], KnownPod],
+        addressable: Collection[tuple[str, str], AddressablePod],
     ) -> None:
         self._selecting = given.hostnames.selecting
-        members = engine.derive_many("members on our network", mirrored_assignments, _members)
-        idle = engine.derive("members without calls", known, _without_calls)
+        members = engine.derive_many("members on our network", mirrored_assignments, _service_pods)
+        idle = engine.derive("members without calls", addressable, _unselected)
         everyone = engine.union("members with and without calls", members, idle)
         self.objects = engine.derive_many("mirrored Pods on our network", everyone, self._objects)
-        self.heavy = engine.derive_many("heavy Pods on our network", members, _if_heavy)
+        self.weighted = engine.derive_many("heavy Pods on our network", members, _weighted_workload)
 
-    def _objects(self, ctx: Context, _key: tuple[str, str], member: _Member) -> dict[MirrorKey, Mirrored]:
+    def _objects(self, ctx: Context, _key: tuple[str, str], member: _ServicePod) -> dict[MirrorKey, Mirrored]:
+        """Return a mirrored copy of a peer's Pod for each unit of its weight, and their EndpointSlice."""
         target, workload = member.target, member.workload
-        theirs = {port.service_port: port.target_port for port in workload.services[0].ports}
+        peer_ports = {port.service_port: port.target_port for port in workload.services[0].ports}
         pod = MirrorPod(
             addresses=tuple(map(ip_text, workload.addresses)),
             account=workload.service_account,
             locality=workload.locality or Locality(),
             labels=self._labels(ctx, workload),
-            ports=shared(tuple((port_name(number), port) for number, port in theirs.items())),
+            ports=shared(tuple((port_name(number), port) for number, port in peer_ports.items())),
             service=target.name if member.for_ztunnels else "",
             has_node=True,
             # Peers do not send the hostname. A StatefulSet sets it to the Pod's name.
@@ -71,7 +78,7 @@ class NearPods:
         name = mirrored_name(target.name, repr((workload.uid, pod.account, pod.locality, pod.labels)))
         names = [name, *(f"{name}-{copy}" for copy in range(1, member.weight))]
         ports = tuple(
-            (port.name, theirs[port.number]) for port in target.service.ports if port.number in theirs
+            (port.name, peer_ports[port.number]) for port in target.service.ports if port.number in peer_ports
         )
         endpoints = tuple(MirrorEndpoint(pod.addresses[0], target.namespace, copy) for copy in names)
         cluster = workload.cluster_id
@@ -84,7 +91,10 @@ class NearPods:
         return objects
 
     def _labels(self, ctx: Context, workload: Workload) -> labels.Labels:
-        """Return the labels for metrics. The peer chose their values, so no ServiceEntry may select them."""
+        """Return a mirrored Pod's labels: workload name and version for metrics, and a sidecar's `tlsMode`.
+
+        The peer chose the names, so they are left out if a local ServiceEntry would select them.
+        """
         named = {
             keys.WORKLOAD_NAME: workload.workload_name,
             "service.istio.io/canonical-name": workload.canonical_name,
@@ -93,19 +103,20 @@ class NearPods:
         if any(info.source == SERVICE_ENTRY for info in self._selecting.find(ctx, workload.namespace, named)):
             named = {}
         if workload.native_tunnel:
-            # One sidecar without this label makes ours call a headless Service in plain text.
+            # If one sidecar lacks this label, local sidecars call a headless Service in plain text.
             named[keys.TLS_MODE] = "istio"
         return shared(labels.freeze({label: value for label, value in named.items() if value}))
 
 
-def _members(
+def _service_pods(
     _ctx: Context, key: tuple[str, str], mirrored: MirroredAssignment
-) -> dict[tuple[str, str], _Member]:
+) -> dict[tuple[str, str], _ServicePod]:
+    """Return the Pods of a peer on our network that get a Service's calls, each with its weight."""
     peer, pods = mirrored.peer, mirrored.peer.pods if mirrored.peer.is_direct else ()
     if family := peer.facts.imported.ip_family.single:
         pods = tuple(replace(pod, addresses=(family.choose(pod.addresses),)) for pod in pods)
     return {
-        (key[0], pod.uid): _Member(
+        (key[0], pod.uid): _ServicePod(
             mirrored.target,
             pod,
             weight,
@@ -118,13 +129,20 @@ def _members(
     }
 
 
-def _without_calls(_ctx: Context, _key: tuple[str, str], pod: KnownPod) -> _Member:
-    """Return a member that no proxy calls. It keeps the Pod's name, so ztunnels never lose its address."""
-    return _Member(pod.target, pod.workload, 1, for_envoys=False, counts_once=True, for_ztunnels=False)
+def _unselected(_ctx: Context, _key: tuple[str, str], pod: AddressablePod) -> _ServicePod:
+    """Return a peer's Pod as an endpoint that no proxy calls through the Service.
+
+    It has the same name as when it gets calls, so ztunnels never lose its address.
+    """
+    return _ServicePod(pod.target, pod.workload, 1, for_envoys=False, counts_once=True, for_ztunnels=False)
 
 
-def _if_heavy(_ctx: Context, _key: tuple[str, str], member: _Member) -> dict[str, Workload]:
-    """Istiod takes an entry for a Pod of our own cluster, so `clusterLocal` would not keep Envoys from it."""
+def _weighted_workload(_ctx: Context, _key: tuple[str, str], member: _ServicePod) -> dict[str, Workload]:
+    """Return the Workload for a WorkloadEntry that gives Envoys a Pod's weight, if that is above 1.
+
+    A Pod that Envoys may not call gets none: istiod counts an entry as local, so `clusterLocal` would not
+    keep Envoys from it.
+    """
     if member.weight == 1 or member.counts_once or not member.for_envoys:
         return {}
     uid = f"{member.workload.uid}.{member.target.name}"

@@ -1,4 +1,4 @@
-"""All Pods of peers on our network that ztunnels must know, also those that get no calls of their Service.
+"""Lists all Pods of peers on our network whose addresses ztunnels must know, even if no Service calls them.
 
 The members of a database dial each other's addresses, even of a Pod that is not ready or that stands by.
 ztunnel calls an unknown address in plain text, which STRICT mutual TLS refuses.
@@ -13,7 +13,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.imported_services import import_key
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.mirrors.identities import may_get_calls
-from peerd.derive.mirrors.sizes import exceeds_mirror, room_of_pod
+from peerd.derive.mirrors.sizes import exceeds_mirror, pod_bytes
 from peerd.derive.problems import keyed
 from peerd.derive.routing.assignment import MirroredAssignment, MirrorTarget
 from peerd.model.address import IPFamilies, NetworkMode, Workload
@@ -23,22 +23,28 @@ from peerd.model.problems.addon import AddonProblem
 _Key = tuple[str, str]
 
 
-class KnownPod(NamedTuple):
-    """A peer's Pod, as a member of one Service that gives it no calls."""
+class AddressablePod(NamedTuple):
+    """A peer's Pod on our network, with one Service under which it is mirrored."""
 
     link: str
     target: MirrorTarget
     workload: Workload
 
 
-class _DirectName(NamedTuple):
+class _SameNetworkService(NamedTuple):
+    """A mirrored Service whose Pods callers dial directly. `family` is that of the peer's Service."""
+
     key: str
     target: MirrorTarget
     family: IPFamilies
 
 
-class KnownPods:
-    """`table` is keyed by the name and the Pod's uid. *owned* is `FlatEndpoints.owned`."""
+class AddressablePods:
+    """Derives the peers' Pods on our network that stay in the mirrors while they get no calls.
+
+    `table` is keyed by the hostname and the Pod's uid. It leaves out a peer that has too many. *owned* has
+    the peers' endpoints whose address nobody else claims.
+    """
 
     def __init__(
         self,
@@ -49,7 +55,7 @@ class KnownPods:
     ) -> None:
         self._imported = given.inputs.imported_workloads
         self._names = engine.derive_many(
-            "mirrored imports on our network", mirrored_assignments, _direct_name
+            "mirrored imports on our network", mirrored_assignments, _same_network_service
         )
         pods = engine.derive_many("Pods of mirrored imports", owned, self._pods, joined=(self._imported,))
         sizes = engine.aggregate("sizes of known Pods", (pods,), _size)
@@ -59,8 +65,8 @@ class KnownPods:
         )
         self.diagnostics = engine.derive_many("mirrors without idle Pods", self._too_large, _report)
 
-    def _pods(self, ctx: Context, key: _Key, workload: Workload) -> dict[_Key, KnownPod]:
-        """Return a Pod once for each of our Services that its peer has exported it for."""
+    def _pods(self, ctx: Context, key: _Key, workload: Workload) -> dict[_Key, AddressablePod]:
+        """Return a peer's Pod once for each local Service that the peer has exported it for."""
         link, imported, pods = key[0], ctx.same(self._imported), {}
         is_owner = workload.addresses and workload.network_mode is not NetworkMode.HOST_NETWORK
         for entry in imported.services if imported and is_owner else ():
@@ -69,26 +75,34 @@ class KnownPods:
                 family = name.family.single
                 addresses = (family.choose(workload.addresses),) if family else workload.addresses
                 pod = replace(workload, addresses=addresses, services=(replace(entry, ports=()),))
-                pods[name.key, workload.uid] = KnownPod(link, name.target, pod)
+                pods[name.key, workload.uid] = AddressablePod(link, name.target, pod)
         return pods
 
 
-def _direct_name(_ctx: Context, key: _Key, mirrored: MirroredAssignment) -> dict[_Key, _DirectName]:
+def _same_network_service(
+    _ctx: Context, key: _Key, mirrored: MirroredAssignment
+) -> dict[_Key, _SameNetworkService]:
+    """Return the mirrored Service by link and import, if its peer is on our network and may serve it."""
     peer, imported = mirrored.peer, mirrored.peer.facts.imported
     if not peer.is_direct or not may_get_calls(key[0], peer):
         return {}
     return {
-        (peer.link, imported.service.resource_name): _DirectName(key[0], mirrored.target, imported.ip_family)
+        (peer.link, imported.service.resource_name): _SameNetworkService(
+            key[0], mirrored.target, imported.ip_family
+        )
     }
 
 
-def _size(_key: _Key, pod: KnownPod) -> Iterable[tuple[str, int]]:
-    return [(pod.link, room_of_pod(pod.target, pod.workload))]
+def _size(_key: _Key, pod: AddressablePod) -> Iterable[tuple[str, int]]:
+    """Return a Pod's link and its estimated bytes in the mirror, to be summed for each link."""
+    return [(pod.link, pod_bytes(pod.target, pod.workload))]
 
 
 def _is_too_large(_ctx: Context, _link: str, size: Total) -> bool | None:
+    """Return True if a link's Pods exceed the byte limit of a mirror, and otherwise None."""
     return exceeds_mirror(size.amount) or None
 
 
 def _report(_ctx: Context, link: str, _is_large: object) -> dict[str, Diagnostic]:
+    """Return the warning that a link's mirror has only the Pods that get calls, because all would not fit."""
     return keyed([AddonProblem.IdlePodsNotMirrored(f"Gateway/{link}", "(imports)")])
