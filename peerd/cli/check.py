@@ -19,8 +19,8 @@ from peerd.operate.upgrade_closures import upgrade_closures
 
 _EXAMPLES = """\b
 Examples:
-  peerd check
-  peerd check --contexts east,west --precheck   # before you join or link them
+  peerd check --contexts east,west --precheck   # before `peerd join`
+  peerd check --contexts east,west              # afterwards
   peerd check --contexts east,west --wait 2m    # in a pipeline, after a change
 
 \b
@@ -34,7 +34,9 @@ _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at
 @with_session
 @contexts_option
 @click.option("-p", "--precheck", is_flag=True, help="Check whether the clusters can be joined or linked.")
-@click.option("-v", "--verbose", is_flag=True, help="Also show the results that are OK.")
+@click.option(
+    "-v", "--verbose", is_flag=True, help="Show each cluster in full, also the results that are OK."
+)
 @click.option(
     "--wait",
     "patience",

@@ -22,8 +22,8 @@ from peerd.operate.references import KINDS, Reference, find_pods, is_only_a_serv
 
 _EXAMPLES = """\b
 Examples:
+  peerd explain reviews.shop:80 --from shop/client --contexts east,west
   peerd explain reviews:9080 --from web-0 -n shop
-  peerd explain reviews.shop --from shop/web-0 --contexts east,west
   peerd explain svc/reviews --from deploy/web -n shop
   peerd explain http://reviews/admin --method POST --from shop/web-0
 

@@ -11,15 +11,22 @@ class LazyGroup(click.Group):
     """A group that imports its commands on demand. *helps* maps each command to its short help text.
 
     For example, the command `proxy-status` runs the function `proxy_status` in `peerd.cli.proxy_status`,
-    unless *modules* names another module.
+    unless *modules* names another module. *sections* has the headings of the help, each under the name of the
+    first command below it.
     """
 
     def __init__(
-        self, *args: Any, helps: Mapping[str, str], modules: Mapping[str, str] | None = None, **options: Any
+        self,
+        *args: Any,
+        helps: Mapping[str, str],
+        modules: Mapping[str, str] | None = None,
+        sections: Mapping[str, str] | None = None,
+        **options: Any,
     ) -> None:
         super().__init__(*args, **options)
         self._helps = helps
         self._modules = modules or {}
+        self._sections = sections or {}
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002 (click's signature)
         return list(self._helps)
@@ -34,5 +41,11 @@ class LazyGroup(click.Group):
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
-        with formatter.section("Commands"):
-            formatter.write_dl(list(self._helps.items()))
+        rows: dict[str, list[tuple[str, str]]] = {}
+        heading = "Commands"
+        for name, text in self._helps.items():
+            heading = self._sections.get(name, heading)
+            rows.setdefault(heading, []).append((name, text))
+        for heading, commands in rows.items():
+            with formatter.section(heading):
+                formatter.write_dl(commands)

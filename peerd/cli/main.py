@@ -7,12 +7,12 @@ from peerd import __version__
 from peerd.cli.lazy_group import LazyGroup
 
 _HELPS = {
+    "check": "Check clusters in detail, before or after `join`.",
     "join": "Add peerd to clusters that run Istio, and link them.",
     "status": "Say whether the mesh is well, and what to do if not.",
-    "check": "Check clusters in detail, before or after `join`.",
     "explain": "Follow one call, and say where it fails and how to fix that.",
-    "dashboard": "Open the page that shows a cluster and its peers.",
     "leave": "Remove peerd, and restore what `join` found.",
+    "dashboard": "Open the page that shows a cluster and its peers.",
     "demo": "Run two clusters on this machine, and see calls leave a dead one.",
     "multicluster": "Test, drain, link and unlink clusters that have peerd.",
     "proxy-status": "Show whether ztunnels, gateways and peers are up to date.",
@@ -21,10 +21,11 @@ _HELPS = {
     "certs": "Create, show, check and rotate the CAs of clusters.",
     "machine": "Connect machines outside Kubernetes to the mesh.",
     "charts": "Print the folder with peerd's Helm charts.",
+    "completion": "Print a shell script that completes peerd's commands.",
     "serve": "Run the control plane of one cluster.",
     "gateway": "Give an east-west gateway's Envoy its certificate and files, and drain it.",
-    "completion": "Print a shell script that completes peerd's commands.",
 }
+_SECTIONS = {"check": "Commands", "dashboard": "More commands", "serve": "Commands that run in a cluster"}
 _MODULES = {"demo": "peerd.demo.command", "leave": "peerd.cli.join", "completion": "peerd.cli.main"}
 _ALIASES = {"ps": "proxy-status"}
 
@@ -55,13 +56,19 @@ class _Commands(LazyGroup):
             raise
 
 
+_IMAGE = f"registry.example.com/peerd:{__version__}"
 _EXAMPLES = f"""\b
 Join two clusters that run Istio ambient:
   peerd check --contexts east,west --precheck
-  peerd join --contexts east,west --image registry.example.com/peerd:{__version__} --set-istiod-flags
+  peerd join --contexts east,west --image {_IMAGE} --set-istiod-flags --global-names asked
 Label a Service in both, and its ordinary name reaches the Pods of both:
-  kubectl label service reviews istio.io/global=true
-  peerd status
+  kubectl --context west --namespace shop label service reviews istio.io/global=true
+  kubectl --context east --namespace shop label service reviews istio.io/global=true
+See whether the mesh is well, and where a call goes:
+  peerd status --contexts east,west
+  peerd explain reviews.shop:80 --from shop/client --contexts east,west
+Remove peerd:
+  peerd leave --contexts east,west
 Or try it on this machine:
   peerd demo
 """
@@ -71,6 +78,7 @@ Or try it on this machine:
     cls=_Commands,
     helps=_HELPS,
     modules=_MODULES,
+    sections=_SECTIONS,
     epilog=_EXAMPLES,
     context_settings={"help_option_names": ["-h", "--help"], "show_default": True},
 )

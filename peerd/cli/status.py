@@ -8,14 +8,15 @@ from peerd.operate.check import report
 from peerd.operate.check.catalogue import IDS
 from peerd.operate.check.gather import gather_all
 from peerd.operate.check.status import exit_code, screen
+from peerd.operate.clusters import access_options
 
 _EXAMPLES = """\b
 Examples:
-  peerd status
   peerd status --contexts east,west
+  peerd status                        # only the current context
 
 \b
-Exit code: 0 no errors; 1 errors; 2 wrong usage; 3 a cluster or its peerd could not be asked.
+Exit code: 0 no errors; 1 errors; 2 wrong usage; 3 the state of a cluster is not known.
 """
 
 
@@ -25,10 +26,12 @@ Exit code: 0 no errors; 1 errors; 2 wrong usage; 3 a cluster or its peerd could 
 async def status(session: Session, *, contexts: tuple[str, ...]) -> None:
     """Say whether the mesh is well, and what to do if not.
 
-    It shows the peers with their versions, and the worst problems that `peerd check` finds.
+    It shows the peers with their versions, and the worst problems that `peerd check` finds. If you may
+    only read objects, it goes by the conditions that peerd wrote, and says what it has not checked.
     """
-    mesh = await gather_all(await session.open(contexts), precheck=False, probes=True)
+    clusters = await session.open(contexts)
+    mesh = await gather_all(clusters, precheck=False, probes=True)
     result = report.run(mesh, IDS)
-    for line in screen(mesh, result):
+    for line in screen(mesh, result, access_options(session.kubeconfig, clusters[0])):
         say(line)
     session.codes.append(exit_code(mesh, result))

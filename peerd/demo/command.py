@@ -115,8 +115,8 @@ def _suggest_next(story: Story, show: Show) -> None:
         show.heading("Next, install Envoy and see the calls:")
         show.command(f"{install_envoy_command()} && {peerd} demo")
     else:
-        show.heading("Next, see if your own cluster is ready for `peerd join`. This changes nothing:")
-        show.command(f"{peerd} check")
+        show.heading("Next, see if your own clusters are ready for `peerd join`. This changes nothing:")
+        show.command(f"{peerd} check --contexts east,west --precheck")
 
 
 def _explain(story: Story, root: Path, show: Show) -> None:

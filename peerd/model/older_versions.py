@@ -83,6 +83,16 @@ def renewal_takes_hours(message: str) -> bool:
     return re.search("(is False:|;) calls work from", message) is not None
 
 
+def status_shows(problem: Diagnostic, status: str) -> bool:
+    """Return whether the messages of an object's conditions, joined in *status*, report the *problem*.
+
+    A status has the code after each problem. If it has none, only the problem's sentence can be compared.
+    """
+    if re.search(r"\[(error|warning|info) \w+\]", status):
+        return f"[{problem.severity.value} {problem.code}]" in status
+    return problem.message in status
+
+
 def service_details(federated: str, routed: str, reachable: str) -> ServiceDetails:
     """The arguments are the messages of these conditions."""
     own = "".join(re.findall(r"(\S+) \(this cluster\)", federated))

@@ -21,6 +21,7 @@ from peerd.model.kube.attached import ATTACHED_KINDS
 from peerd.model.kube.gateway import REMOTE_CLASS, Gateway
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import API_SERVER, Settings
+from peerd.model.older_versions import status_shows
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.names import NameProblem
@@ -31,7 +32,8 @@ from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install.running_istio import argument
 from peerd.operate.overview import Overview, read_overview
-from peerd.operate.trees import Tree
+from peerd.operate.trees import Tree, conditions
+from peerd.publish.service_conditions import FEDERATED
 from peerd.sources.decode import DecodeError, decode_checked, decode_tree
 from peerd.sources.faulty_policies import POLICIES
 
@@ -77,9 +79,11 @@ async def upgrade_closures(clusters: Sequence[Cluster]) -> list[tuple[str, Diagn
 
 
 class _UpgradedCluster:
-    """The derivation of one cluster. *statuses* has the conditions that each object shows today."""
+    """The derivation of one cluster. *statuses* has the conditions that each object shows today, by type."""
 
-    def __init__(self, settings: Settings, objects: list[ObjectChange], statuses: dict[str, str]) -> None:
+    def __init__(
+        self, settings: Settings, objects: list[ObjectChange], statuses: dict[str, dict[str, Tree]]
+    ) -> None:
         self._world, self._statuses = World(settings), statuses
         self._problems: dict[str, Diagnostic | None] = {}
         self.exports: dict[str, FederatedService | None] = {}
@@ -106,13 +110,17 @@ class _UpgradedCluster:
     def closures(self) -> list[Diagnostic]:
         """Return the problems that stop calls, and that their objects do not show yet."""
         problems = {each for each in self._problems.values() if each and each.code in _CLOSING}
-        if "is served by" in self._statuses.get(where := f"Service/{API_SERVER}", ""):
+        if FEDERATED in self._statuses.get(where := f"Service/{API_SERVER}", {}):
             problems.add(NameProblem.ApiServerNotShared(where, "metadata.labels"))
         return [
             CheckProblem.UpgradeCloses(each.object, each.field, each.object, each.message, each.fix)
             for each in sorted(problems)
-            if each.message not in self._statuses.get(each.object, "")
+            if not self._is_shown(each)
         ]
+
+    def _is_shown(self, problem: Diagnostic) -> bool:
+        written = self._statuses.get(problem.object, {}).values()
+        return status_shows(problem, " ".join(each.get("message", "") for each in written))
 
     def _apply(self, changes: Sequence[Change]) -> None:
         self._world.apply(changes)
@@ -136,8 +144,7 @@ async def _read(cluster: Cluster, page: Overview) -> _UpgradedCluster:
             with suppress(DecodeError):  # peerd leaves such an object out too
                 obj = decode_checked(kind, tree)[0] if kind.name in POLICIES else decode_tree(kind, tree)
                 objects.append(ObjectChange(kind.name, obj.key, obj))
-                conditions = (tree.get("status") or {}).get("conditions") or ()
-                statuses[f"{kind.name}/{obj.key}"] = " ".join(each.get("message", "") for each in conditions)
+                statuses[f"{kind.name}/{obj.key}"] = conditions(tree)
     return _UpgradedCluster(await _settings(cluster, page), objects, statuses)
 
 

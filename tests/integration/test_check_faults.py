@@ -107,6 +107,15 @@ async def test_a_user_with_few_rights_gets_no_errors(pair):
     assert "Connected to west via 127.0.0.1" in output
 
 
+async def test_status_gives_a_verdict_to_a_user_who_may_only_read(pair):
+    await pair.until_fine()
+    done = await peerd("status", "--context", "viewer", config=pair.kubeconfig, code=None)
+    assert (done.exit_code, "The mesh is well" in done.output) == (0, True), done.output
+    assert "Not checked there" in done.output
+    done = await peerd("status", "--context", "reader", config=pair.kubeconfig, code=None)
+    assert (done.exit_code, "neither peerd's Pods nor its Lease" in done.output) == (3, True), done.output
+
+
 async def test_one_cluster_can_be_checked_before_it_is_linked(pair):
     code, output = await run(pair, "--context", "east", "--precheck")
     assert (code, "Peers Check" in output) == (0, False), output

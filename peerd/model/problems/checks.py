@@ -130,6 +130,12 @@ class CheckProblem(Area):
         "{command}",
         remedy="if calls should go both ways, add the link with `peerd multicluster link`",
     )
+    LinkMissing = Warn[str, str, str, str](
+        "Service {service} has endpoints only in {peers}, and {cluster} has no link there",
+        "{command}",
+        means="a shared Service has no endpoints here, and this cluster has no link to those that have some",
+        remedy="if this cluster should call it, link the two clusters with `peerd join`",
+    )
     PeerHasBrokenLinks = Warn[str, int, str, str](
         "{peer}: {count} broken links, such as the link to {cluster} ({state})",
         "run `peerd check` for cluster {peer}",

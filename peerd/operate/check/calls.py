@@ -8,15 +8,22 @@ from peerd.model.routing import FAULT_FIXES, Effect, Reason
 from peerd.operate.check.facts import AFFECTED_NAMES, ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of
 from peerd.operate.pages import NameRow
+from peerd.operate.trees import conditions, key_of
+from peerd.publish.service_conditions import MOVED, NO_WAY, ROUTED
 
 _NAMED = 5  # the maximum number of names in a finding's text; its details have all
 
+_SEE_LINKS = "let somebody who may open a port-forward to peerd run `peerd check`, which says what fails"
 _FAULTS = {reason.value: reason for reason in FAULT_FIXES}
 
 
 def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Each replica steers its own ztunnels, so the worst answer of any replica counts."""
-    pages = here.pages(AFFECTED_NAMES) or [here.page(AFFECTED_NAMES)]
+    pages = here.pages(AFFECTED_NAMES)
+    if not pages and (written := list(_by_conditions(here))):
+        yield line_of(written)
+        return
+    pages = pages or [here.page(AFFECTED_NAMES)]
     names = [name for page in pages for name in page.names]
     if not all(name.effect for name in names):
         raise UnknownError("this cluster's peerd is too old to say where calls go; upgrade it")
@@ -28,6 +35,19 @@ def calls(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
                 faults.setdefault(fault, {})[name.host] = name
     findings = [_finding(*fault, list(names.values())) for fault, names in sorted(faults.items())]
     yield line_of(findings, "no fault of a cluster moves or stops calls")
+
+
+def _by_conditions(here: ClusterFacts) -> Iterator[Finding]:
+    """Yield the faults that the condition `Routed` of Services shows, for when peerd cannot be asked."""
+    for tree in here.objects.get("services", ()):
+        routed, name = conditions(tree).get(ROUTED) or {}, key_of(tree)
+        if routed.get("reason") == NO_WAY:
+            problem = CheckProblem.CallsHaveNoPath(f"Service/{name}", "", name, _SEE_LINKS)
+        elif routed.get("reason") == MOVED:
+            problem = CheckProblem.CallsAvoidCluster(f"Service/{name}", "", name, "a cluster", _SEE_LINKS)
+        else:
+            continue
+        yield found(problem, reason=routed["message"], since=routed["lastTransitionTime"])
 
 
 def _finding(effect: str, cluster: str, gateway: str, reason: str, names: Sequence[NameRow]) -> Finding:

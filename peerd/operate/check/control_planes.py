@@ -14,18 +14,15 @@ from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.problems.links import LinkProblem
 from peerd.model.problems.process import ProcessProblem
+from peerd.operate.check import conditions_only
 from peerd.operate.check.facts import ClusterFacts, Mesh, containers
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
 from peerd.operate.check.istio_releases import advice
 from peerd.operate.check.problems import finding_of
 from peerd.operate.overview import BASICS, Writer
 from peerd.operate.pages import MIRRORS
-from peerd.operate.times import seconds_of
 from peerd.operate.trees import annotation, key_of
 from peerd.sources.validation import without_nulls
-
-_LEASE_SECONDS = 60.0
-"""A Lease that was not renewed for this long has no holder. This includes a margin for clock skew."""
 
 
 def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
@@ -115,9 +112,9 @@ def writer(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that one replica writes status, Events and generated objects."""
     asked = {replica.name: basics.writer for replica in here.replicas if (basics := replica.page(BASICS))}
     writers = [name for name, view in asked.items() if view and view.here]
-    lease = next(iter(here.objects.get("leases", ())), None)
+    lease = here.lease
     renewed = "" if lease is None else str(lease["spec"].get("renewTime") or "")
-    is_renewed = bool(renewed) and here.now - seconds_of(renewed) < _LEASE_SECONDS
+    is_renewed = lease is not None and conditions_only.is_renewed(here, lease)
     if writers or (is_renewed and not asked):
         name = writers[0] if writers else lease["spec"].get("holderIdentity") if lease else ""
         yield only(Level.OK, f"{name} holds the Lease")

@@ -1,7 +1,9 @@
 """Everything that the checks know about clusters: the raw answers of the API server and of peerd."""
 
+import re
 import shlex
 from collections.abc import Iterator
+from itertools import pairwise
 from typing import Any, TypeVar
 
 from peerd.model.diagnostic import UNLISTED, Diagnostic
@@ -29,6 +31,9 @@ from peerd.operate.pages import (
 from peerd.operate.trees import Tree
 
 T = TypeVar("T")
+
+_LEASE = re.compile(r"peerd(-(?!certificate-lifetime).+)?")
+"""The name of the writer's Lease, which may end in a revision. peerd has one other Lease."""
 
 AFFECTED_NAMES = Page("affected names", Names)
 """The answer to `/debug/names?affected=true`."""
@@ -151,15 +156,15 @@ class ClusterFacts(Record, frozen=True):
         try:
             return self.basics.cluster
         except UnknownError:
-            return self.context
+            return self.option("--cluster-id") or self.context
 
     @property
     def mode(self) -> RunMode:
-        """The mode of peerd, or the default mode if it does not say."""
+        """The mode that peerd says, or else the one in its arguments, or else the default mode."""
         try:
             return self.overview.mode
         except UnknownError:
-            return RunMode.STANDALONE
+            return next((mode for mode in RunMode if mode == self.option("--mode")), RunMode.STANDALONE)
 
     @property
     def has_global_names(self) -> bool:
@@ -167,7 +172,28 @@ class ClusterFacts(Record, frozen=True):
         try:
             return self.overview.global_names
         except UnknownError:
-            return True
+            return self.option("--global-names") != "off"
+
+    @property
+    def has_only_asked_names(self) -> bool:
+        """Whether peerd runs with `--global-names asked`."""
+        try:
+            return self.overview.only_asked_names
+        except UnknownError:
+            return self.option("--global-names") == "asked"
+
+    def option(self, name: str) -> str:
+        """Return the value of an option of `peerd serve`, or "". Reading it needs no port-forward."""
+        trees = (*self.objects.get("peerd deployments", ()), *self.objects.get("peerd pods", ()))
+        return next(filter(None, (_argument(tree, name) for tree in trees)), "")
+
+    @property
+    def lease(self) -> Tree | None:
+        """The Lease of the replica that writes, or None. Of several revisions, the latest renewal counts."""
+        leases = (
+            each for each in self.objects.get("leases", ()) if _LEASE.fullmatch(each["metadata"]["name"])
+        )
+        return max(leases, key=lambda tree: tree["spec"].get("renewTime") or "", default=None)
 
     @property
     def links(self) -> tuple[Link, ...]:
@@ -231,7 +257,10 @@ class Mesh(Record, frozen=True):
 
     @property
     def join_command(self) -> str:
-        return peerd_command("join", self.contexts, "--image", "IMAGE", "--set-istiod-flags")
+        """The README's command. It leaves out `--global-names asked` if that could remove names in use."""
+        is_safe = all(here.awaits_join or here.has_only_asked_names for here in self.clusters)
+        names = ("--global-names", "asked") if is_safe else ()
+        return peerd_command("join", self.contexts, "--image", "IMAGE", "--set-istiod-flags", *names)
 
     def find(self, cluster: str) -> ClusterFacts | None:
         """Return the facts of the cluster with this id, or None if no reachable context has that id."""
@@ -242,6 +271,13 @@ class Mesh(Record, frozen=True):
 def containers(tree: Tree) -> Iterator[Tree]:
     spec = tree["spec"]
     yield from (spec["template"]["spec"] if "template" in spec else spec).get("containers") or ()
+
+
+def _argument(tree: Tree, option: str) -> str:
+    """Return the value of `--option=value` or `--option value`, or ""."""
+    arguments = (word for container in containers(tree) for word in container.get("args") or ())
+    words = [part for word in arguments for part in word.split("=", 1)]
+    return next((value for name, value in pairwise(words) if name == option), "")
 
 
 def variable(tree: Tree, name: str) -> str | None:

@@ -23,6 +23,11 @@ class Finding(Record, frozen=True):
     fix: str = ""
     details: tuple[str, ...] = ()
     code: str = ""  # if it is a problem of the catalogue
+    other_fixes: tuple[str, ...] = ()  # in a merged report: the fixes for the other clusters
+
+    @property
+    def fixes(self) -> tuple[str, ...]:
+        return tuple(filter(None, (self.fix, *self.other_fixes)))
 
 
 class Line(Record, frozen=True):

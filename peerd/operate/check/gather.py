@@ -69,7 +69,7 @@ QUERIES = {
     "istio-cni configuration": Query(resources.CONFIG_MAP, fields="metadata.name=istio-cni-config"),
     "roots": Query(resources.CONFIG_MAP, fields=f"metadata.name={resources.ROOTS_CONFIG_MAP}"),
     "policies": Query(resource_of(kinds.AUTHORIZATION_POLICY), anywhere=True),
-    "leases": Query(resources.LEASE, fields="metadata.name=peerd"),
+    "leases": Query(resources.LEASE, fields="metadata.namespace!=kube-node-lease"),
     "generated workload entries": Query(
         resources.WORKLOAD_ENTRY, f"{GENERATED_LABEL}={GENERATED_VALUE}", anywhere=True
     ),

@@ -1,17 +1,19 @@
 """The report of all checks, as text and as JSON."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import Any
 
 from msgspec.structs import replace
 
 from peerd.model.diagnostic import Level
+from peerd.model.printable import some
 from peerd.model.problems.catalogue import manual_of
 from peerd.model.problems.checks import CHECKS_PAGE
 from peerd.model.record import Record
 from peerd.operate.check.catalogue import CHECKS, MESH_CHECKS, Check
 from peerd.operate.check.facts import ClusterFacts, Mesh
 from peerd.operate.check.findings import Finding, Line, only
+from peerd.operate.check.merging import Group, merge
 from peerd.operate.errors import FINDINGS, NOT_ASKED
 from peerd.operate.times import age, moment, seconds_of
 
@@ -41,6 +43,7 @@ class Section(Record, frozen=True):
     """The part of the report about one cluster, or about all clusters together.
 
     `problem` is the error if the cluster was unreachable. `unread` has the errors from reading debug pages.
+    `is_cluster` is false for a section about several clusters.
     """
 
     name: str
@@ -48,6 +51,7 @@ class Section(Record, frozen=True):
     results: tuple[Result, ...] = ()
     problem: str = ""
     unread: tuple[str, ...] = ()
+    is_cluster: bool = True
 
 
 class Report(Record, frozen=True):
@@ -80,8 +84,30 @@ def run(mesh: Mesh, wanted: Collection[str]) -> Report:
         if asked := tuple(filter(check.fits, mesh.clusters)):
             results += (Result(check, line) for line in check.run(replace(mesh, clusters=asked)))
     if results:
-        sections.append(Section("all", _ALL, tuple(results)))
+        sections.append(Section("all", _ALL, tuple(results), is_cluster=False))
     return Report(tuple(sections), mesh.clusters[0].now)
+
+
+def merged(report: Report, *, only_problems: bool) -> Report:
+    """Return the *report* with what several clusters have in common in a section for these clusters.
+
+    *only_problems* says that the reader will see nothing else.
+    """
+    clusters = [section for section in report.sections if section.is_cluster]
+    checks = {check.id: check for check in CHECKS}
+    lines = [[(each.check.id, each.line) for each in section.results] for section in clusters]
+    groups: dict[Group, list[Result]] = {}
+    for each in merge(lines, only_problems=only_problems):
+        groups.setdefault(each.group, []).append(Result(checks[each.check], each.line))
+    sections = [replace(each, results=tuple(groups.pop((at,), ()))) for at, each in enumerate(clusters)]
+    everywhere = groups.pop(tuple(range(len(clusters))), [])
+    for group, results in groups.items():
+        names = [clusters[at].name for at in group]
+        sections.append(Section(some(names), f"Clusters: {', '.join(names)}", tuple(results), is_cluster=False))
+    everywhere += (each for section in report.sections if not section.is_cluster for each in section.results)
+    if everywhere:
+        sections.append(Section("all", _ALL, tuple(everywhere), is_cluster=False))
+    return replace(report, sections=tuple(sections))
 
 
 def _cluster(here: ClusterFacts, mesh: Mesh, wanted: Collection[str]) -> Section:
@@ -106,20 +132,32 @@ def _wanted(checks: Collection[Check], mesh: Mesh, wanted: Collection[str]) -> I
 
 
 def text(report: Report, *, symbols: bool, verbose: bool = False, short: bool = False) -> Iterator[str]:
-    """With *short*, yield only the problems."""
+    """Yield the lines of the report: with *short* only the problems, with *verbose* each cluster in full."""
+    if not verbose:
+        report = merged(report, only_problems=short)
     marks = _SYMBOLS if symbols else {level: level.name for level in Level}
     for section in report.sections:
         shown = [each for each in section.results if not short or each.line.level > Level.OK]
-        if short and not (shown or section.problem or section.unread):
+        if not (shown or section.problem or section.unread):
             continue
         yield f"=== {section.heading} ==="
         if section.problem:
             yield f"{marks[Level.UNKNOWN]} the cluster could not be reached: {section.problem}"
         for result in shown:
             yield from _result(result, marks, report.now, verbose=verbose, short=short)
-        yield from (f"{marks[Level.UNKNOWN]} not read: {problem}" for problem in section.unread)
+        unread = section.unread if verbose else _first_of_each_cause(section.unread)
+        yield from (f"{marks[Level.UNKNOWN]} not read: {problem}" for problem in unread)
         yield ""
     yield total(report)
+
+
+def _first_of_each_cause(errors: Iterable[str]) -> Iterator[str]:
+    """Yield one of the *errors* for each cause. Each has the form `<Pod and page>: <cause>`."""
+    causes: dict[str, list[str]] = {}
+    for error in errors:
+        causes.setdefault(error.partition(": ")[2] or error, []).append(error)
+    for first, *others in causes.values():
+        yield f"{first} (and {_plural(len(others), 'more page')})" if others else first
 
 
 def _result(
@@ -154,20 +192,20 @@ def _explain(finding: Finding, now: float, *, verbose: bool) -> Iterator[str]:
             yield f"code: {finding.code} ({manual_of(finding.code)})"
         if not finding.text.startswith(finding.object):
             yield f"in {finding.object}" + (f", {finding.field}" if finding.field else "")
-    if finding.fix and finding.level is not Level.OK:
-        yield f"fix: {finding.fix}"
+    if finding.level is not Level.OK:
+        yield from (f"fix: {fix}" for fix in finding.fixes)
     if verbose:
         yield from finding.details
 
 
-def total(report: Report) -> str:
+def total(report: Report, *, with_unknown: bool = True) -> str:
     words = [_plural(report.count(Level.ERROR), "error"), _plural(report.count(Level.WARNING), "warning")]
-    if unknown := report.count(Level.UNKNOWN):
+    if with_unknown and (unknown := report.count(Level.UNKNOWN)):
         words.append(f"{unknown} not known")
     away = sum(bool(section.problem) for section in report.sections)
     if away:
         words.append(f"{_plural(away, 'cluster')} not reached")
-    clusters = sum(section.heading != _ALL for section in report.sections)
+    clusters = sum(section.is_cluster for section in report.sections)
     return f"{', '.join(words)} in {_plural(clusters, 'cluster')}"
 
 
@@ -183,7 +221,7 @@ def tree(report: Report) -> dict[str, Any]:
     return {
         "version": 1,
         "success": not report.exit_code,
-        "clusters": [section.name for section in report.sections if section.heading != _ALL],
+        "clusters": [section.name for section in report.sections if section.is_cluster],
         "categories": [
             {"categoryName": section.name, "checks": list(_checks(section)), "unread": section.unread}
             for section in report.sections

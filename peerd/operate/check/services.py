@@ -1,5 +1,6 @@
 """Checks that other clusters can reach global services."""
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
@@ -17,6 +18,7 @@ from peerd.model.problems.checks import CheckProblem
 from peerd.model.problems.exports import ReachProblem
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding, Line, found, line_of, only
+from peerd.operate.check.missing_links import with_missing_links
 from peerd.operate.check.problems import finding_of
 from peerd.operate.trees import Tree, conditions, key_of, label
 from peerd.publish.conditions import PROBLEM
@@ -52,10 +54,12 @@ def services(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         problems.setdefault((each.object, condition_of(each)), []).append(each)
     # A Service that a mistake keeps from being global has only the condition PROBLEM.
     findings = [finding for tree in here.items("services") for finding in _service(here, tree, problems)]
+    findings = with_missing_links(findings, here, mesh)
     if here.mode is RunMode.ADDON:
         findings += _forgotten_labels(here, mesh)
     if not shared and not findings:
-        fix = f"kubectl label service NAME {sharing_label(here.mode)}"
+        place = shlex.join(("--namespace", "NAMESPACE", "--context", here.context))
+        fix = f"kubectl label service NAME {sharing_label(here.mode)} {place}"
         yield only(Level.INFO, "no service is shared with other clusters yet", fix=fix)
         return
     names = Finding(
@@ -64,7 +68,7 @@ def services(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
         details=tuple(conditions(tree)[FEDERATED]["message"] for tree in shared),
     )
     yield line_of((names, *findings), f"{names.text}; none has a problem")
-    if here.mode is RunMode.ADDON and not here.overview.only_asked_names:
+    if here.mode is RunMode.ADDON and not here.has_only_asked_names:
         yield from _unasked_names(here)
 
 
@@ -108,7 +112,9 @@ def _service(
         reported = [*map(finding_of, problems.get((name, kind), ()))]
         # A further problem does not change the condition's time, so only the oldest of them began then.
         since = condition["lastTransitionTime"] if len(reported) <= 1 else ""
-        for each in reported or [Finding(level, f"{name}: {condition['message']}", name)]:
+        for each in reported or [
+            Finding(level, f"{name}: {condition['message']}", name, f"status.conditions[{kind}]")
+        ]:
             level, fix = Level.UNKNOWN if condition["reason"] == WAITING else each.level, each.fix
             if each.code == ReachProblem.NamespaceOutsideMesh.code:
                 ambient = tree["metadata"]["namespace"], "istio.io/dataplane-mode=ambient"

@@ -1,20 +1,24 @@
 """The report on one screen, for `peerd status`: the peers, the worst problems, and a verdict."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from peerd.model.diagnostic import Level
 from peerd.model.printable import columns, some
+from peerd.operate.check.catalogue import IDS
+from peerd.operate.check.conditions_only import is_asked, why_conditions_may_be_stale, why_not_asked
 from peerd.operate.check.facts import ClusterFacts, Mesh, UnknownError
 from peerd.operate.check.findings import Finding
-from peerd.operate.check.report import Report, Section, total
+from peerd.operate.check.report import Report, Section, merged, total
 from peerd.operate.check.services import exported
 from peerd.operate.clusters import peerd_command
 from peerd.operate.errors import FINDINGS, NOT_ASKED
-from peerd.operate.links import Link
+from peerd.operate.links import Link, problem_of
 from peerd.operate.overview import BASICS
+from peerd.operate.trees import conditions
+from peerd.publish.conditions import ACCEPTED, CONNECTED, DATA_PLANE
 
-_MOST_PEERS, _MOST_PROBLEMS, _VERSION_WIDTH = 8, 5, 30
+_MOST_PEERS, _MOST_PROBLEMS, _MOST_COMMANDS, _VERSION_WIDTH = 8, 5, 3, 30
 _VERSIONS = {"": "unknown", "0.1.0": "before 0.5.0"}  # the first four releases all say 0.1.0
 _HEALTH = {Level.ERROR: "error", Level.WARNING: "warning", Level.UNKNOWN: "not known"}
 _VERDICTS = {
@@ -22,52 +26,93 @@ _VERDICTS = {
     FINDINGS: "The mesh is not well",
     NOT_ASKED: "The mesh's state is not known",
 }
+_ONLY_PEERD_KNOWS = (
+    "new connections to peers, istiod's flags and mirrors, certificates, peerd's rights, differences between"
+    " policies, and the problems of other objects than Services and links"
+)
 _FIRST_STEPS = ("peers", "services")
 """The checks whose hints lead to the first call."""
 
 
 def exit_code(mesh: Mesh, report: Report) -> int:
-    """Return that of `check`, but never call a mesh well whose peerd could not be asked."""
+    """Return that of `check`, but never call a mesh well about which nothing current is known."""
     return report.exit_code or (NOT_ASKED if any(map(_why_unknown, mesh.clusters)) else 0)
 
 
-def screen(mesh: Mesh, report: Report) -> Iterator[str]:
+def screen(mesh: Mesh, report: Report, access: Sequence[str] = ()) -> Iterator[str]:
+    """Yield the lines to print. *access* has the options with which a further command reaches the mesh."""
     for here, section in zip(mesh.clusters, report.sections, strict=False):
         yield _heading(here)
+        if not (here.problem or here.awaits_join or is_asked(here)) and (why := _why_unknown(here)):
+            yield f"  Its conditions give no verdict: {why}"
         with suppress(UnknownError):
             yield from _peers(here, mesh, section)
     yield ""
-    code, problems = exit_code(mesh, report), _problems(report)
+    code, shown = exit_code(mesh, report), merged(report, only_problems=True)
+    problems = _problems(shown)
     for place, finding in problems[:_MOST_PROBLEMS]:
         yield f"{finding.level.name} {place}: " + "; ".join(filter(None, (finding.text, finding.reason)))
-        if finding.fix:
-            yield f"  fix: {finding.fix}"
+        yield from _some_commands("  fix: ", finding.fixes)
     if len(problems) > _MOST_PROBLEMS:
         yield f"and {len(problems) - _MOST_PROBLEMS} more"
     if problems:
         yield ""
     verdict = "The mesh works, but needs a look" if problems and not code else _VERDICTS[code]
-    yield f"{verdict}: {total(report)}."
-    if not code and (step := next(_first_steps(report), None)):
-        yield f"But {step.text}. Next: {step.fix}"
+    unasked = [here for here in mesh.clusters if not is_asked(here) and not _why_unknown(here)]
+    yield f"{verdict}: {total(shown, with_unknown=not unasked)}."
+    if unasked:
+        yield from _not_checked(unasked)
+    if not code and (steps := next(_first_steps(report), None)):
+        yield f"But {steps[0].text}."
+        yield from _some_commands("Next: ", list(dict.fromkeys(step.fix for step in steps)))
     if code or problems or report.count(Level.UNKNOWN):
-        yield f"Details: {peerd_command('check', (here.context for here in mesh.clusters))}"
+        yield f"Details: {peerd_command('check', (here.context for here in mesh.clusters), *access)}"
+
+
+def _some_commands(prefix: str, commands: Sequence[str]) -> Iterator[str]:
+    yield from (prefix + command for command in commands[:_MOST_COMMANDS])
+    if len(commands) > _MOST_COMMANDS:
+        yield f"{' ' * len(prefix)}and the same in {len(commands) - _MOST_COMMANDS} more"
+
+
+def _not_checked(clusters: Sequence[ClusterFacts]) -> Iterator[str]:
+    """Say what a verdict from conditions leaves out."""
+    names = some([here.name for here in clusters])
+    yield f"This rests on the conditions that peerd wrote in {names}, because it could not be asked:"
+    yield f"  {why_not_asked(clusters[0])}"
+    yield f"Not checked there: {_ONLY_PEERD_KNOWS}."
+    if unread := sorted({query for here in clusters for query in here.unknown} - {"peerd"}):
+        yield f"Not read: {', '.join(unread)}."
 
 
 def _why_unknown(here: ClusterFacts) -> str:
-    """Return why no peerd of the cluster has told its links and problems, or ""."""
-    if here.problem or any({"overview", "peers", "diagnostics"} <= pod.pages.keys() for pod in here.replicas):
+    """Return why neither peerd nor its conditions tell the cluster's links and problems, or ""."""
+    if here.problem or is_asked(here):
         return here.problem
-    errors = (error for replica in here.replicas for error in replica.problems.values())
-    return next(errors, here.unknown.get("peerd", "no peerd answers"))
+    try:
+        here.items("services")
+        links = here.links
+    except UnknownError as error:
+        return str(error)
+    if stale := why_conditions_may_be_stale(here):
+        return f"they may be out of date, because {stale}"
+    unsettled = (link for link in links if link.cluster != here.name and _is_unsettled(link))
+    return next((f"for the link to {link.peer}, {problem_of(link.tree)}" for link in unsettled), "")
+
+
+def _is_unsettled(link: Link) -> bool:
+    """Return whether the link's conditions say neither that it works nor that it fails."""
+    by_type = conditions(link.tree)
+    fails = any(by_type.get(kind, {}).get("status") == "False" for kind in (ACCEPTED, CONNECTED, DATA_PLANE))
+    return not fails and bool(problem_of(link.tree))
 
 
 def _heading(here: ClusterFacts) -> str:
     if here.awaits_join:
         return f"{here.name}: runs Istio, and has not joined"
-    if why := _why_unknown(here):
-        return f"{here.name}: {why}"
-    facts = [f"peerd {_own_version(here)} in mode {here.mode}"]
+    if _why_unknown(here):
+        return f"{here.name}: {here.problem or why_not_asked(here)}"
+    facts = [f"peerd {_own_version(here)} in mode {here.mode}" if is_asked(here) else "peerd runs"]
     with suppress(UnknownError):
         facts.append(f"shared Services: {len(exported(here))}")
     return f"{here.name}: {'; '.join(facts)}"
@@ -75,16 +120,17 @@ def _heading(here: ClusterFacts) -> str:
 
 def _peers(here: ClusterFacts, mesh: Mesh, section: Section) -> Iterator[str]:
     """Yield the table of links, the worst first."""
+    by_conditions = not is_asked(here) and not _why_unknown(here)
     worst = {link.object: Level.OK for link in here.links}
     for finding in (finding for result in section.results for finding in result.line.findings):
-        if finding.object in worst:
+        if finding.object in worst and not (by_conditions and finding.level is Level.UNKNOWN):
             worst[finding.object] = max(worst[finding.object], finding.level)
     links = sorted(here.links, key=lambda link: worst[link.object], reverse=True)
     rows = [
         (
             link.peer,
             _HEALTH.get(worst[link.object], "ok"),
-            ", ".join(sorted({row.state for row in link.rows.values()})) or "-",
+            _written_state(link) if by_conditions else _state(link),
             str(max((row.services for row in link.rows.values()), default="-")),
             _peer_version(link, mesh),
         )
@@ -97,6 +143,14 @@ def _peers(here: ClusterFacts, mesh: Mesh, section: Section) -> Iterator[str]:
     if rest := links[_MOST_PEERS:]:
         versions = sorted({_peer_version(link, mesh) for link in rest})
         yield f"  and {len(rest)} more, with version {some(versions)}"
+
+
+def _state(link: Link) -> str:
+    return ", ".join(sorted({row.state for row in link.rows.values()})) or "-"
+
+
+def _written_state(link: Link) -> str:
+    return str(conditions(link.tree).get(CONNECTED, {}).get("reason") or "-").lower()
 
 
 def _peer_version(link: Link, mesh: Mesh) -> str:
@@ -119,18 +173,19 @@ def _versions(told: set[str]) -> str:
 
 def _problems(report: Report) -> list[tuple[str, Finding]]:
     """Return the errors, and then the warnings, each with its place. The checks' order puts causes first."""
+    order = {check: position for position, check in enumerate(IDS)}
+    results = [(section, result) for section in report.sections for result in section.results]
     problems = [
         (f"{section.name} {result.line.part}".rstrip(), finding)
-        for section in report.sections
-        for result in section.results
+        for section, result in sorted(results, key=lambda each: order[each[1].check.id])
         for finding in result.line.findings
         if finding.level >= Level.WARNING
     ]
     return sorted(problems, key=lambda problem: problem[1].level, reverse=True)
 
 
-def _first_steps(report: Report) -> Iterator[Finding]:
-    """Yield the hints that all clusters get: to link, and to share a Service."""
+def _first_steps(report: Report) -> Iterator[list[Finding]]:
+    """Yield the hints that all clusters get, one for each cluster: to link, and to share a Service."""
     for check in _FIRST_STEPS:
         lines = [
             result.line
@@ -139,4 +194,4 @@ def _first_steps(report: Report) -> Iterator[Finding]:
             if result.check.id == check
         ]
         if lines and all(line.level is Level.INFO and line.findings[0].fix for line in lines):
-            yield lines[0].findings[0]
+            yield [line.findings[0] for line in lines]

@@ -62,16 +62,21 @@ class CheckedPair:
         east = self.east.api.access()
         gone = {"server": f"https://127.0.0.1:{unused_ports(1)[0]}"}
         contexts = {"east": east, "west": self.west.api.access(), "gone": (gone, east[1])}
-        kubeconfig.write(self.kubeconfig, {**contexts, "reader": self.east.api.access(self._reader())})
+        for name, more in {"reader": (), "viewer": ("pods", "leases")}.items():
+            contexts[name] = self.east.api.access(self._reader(name, *more))
+        kubeconfig.write(self.kubeconfig, contexts)
 
-    def _reader(self) -> str:
-        """Return a token whose only right is to list east's Gateways and Services."""
+    def _reader(self, name: str, *more: str) -> str:
+        """Return a token whose only right is to list east's Gateways and Services, and *more* resources."""
         admin = self.east.api.admin
-        groups, resources = ["gateway.networking.k8s.io", ""], ["gateways", "services"]
+        groups, resources = (
+            ["gateway.networking.k8s.io", "coordination.k8s.io", ""],
+            ["gateways", "services", *more],
+        )
         rules = [{"apiGroups": groups, "resources": resources, "verbs": ["list"]}]
-        admin.create(kube_object("ClusterRole", "reader", rules=rules))
-        rbac.bind(self.east.api, "reader", "reader")
-        return self.east.api.token(SYSTEM, "reader")
+        admin.create(kube_object("ClusterRole", name, rules=rules))
+        rbac.bind(self.east.api, name, name)
+        return self.east.api.token(SYSTEM, name)
 
     async def check(
         self,

@@ -1,9 +1,23 @@
 """`peerd status`: the verdict, its exit code, and the peers' versions."""
 
 import pytest
+from msgspec.structs import replace
 
 from peerd.operate.check.facts import ClusterFacts, ReplicaFacts
-from tests.support.builders.checked_facts import NOW, cluster, overview, peer_row, replica
+from peerd.publish.conditions import CONNECTED, DATA_PLANE
+from peerd.publish.service_conditions import DETAILS, FEDERATED, REACHABLE, ROUTED
+from tests.support.builders.checked_facts import (
+    HOURS_AGO,
+    NOW,
+    SECONDS_AGO,
+    cluster,
+    condition,
+    metadata,
+    overview,
+    peer_row,
+    pod,
+    replica,
+)
 from tests.support.rigs.newcomer import status_of
 
 
@@ -74,3 +88,120 @@ def test_a_lone_cluster_is_told_how_to_link_in_its_mode(mode, command):
     alone = replica("east", overview=overview("east", mode=mode))
     result = status_of(cluster("east", replicas=(alone,), peerd_deployments=(peerd,)))
     assert f"Next: peerd {command} --contexts east,OTHER" in result.output
+
+
+def test_a_problem_of_all_clusters_is_shown_once_with_the_fix_for_each():
+    off = ({"metadata": metadata("istio-cni-config"), "data": {}},)
+    pairs = ("east", "west"), ("west", "east")
+    output = status_of(*(cluster(*pair, istio_cni_configuration=off) for pair in pairs)).output
+    assert output.count("AMBIENT_DNS_CAPTURE") == 1
+    assert [line.split()[6] for line in output.splitlines() if "fix: helm" in line] == ["east", "west"]
+    assert "1 error, 0 warnings in 2 clusters" in output
+
+
+def read_only(name, *others, renewed=SECONDS_AGO, holder="peerd-0", hidden=(), **objects):
+    """Return a cluster as somebody sees it who may not open a port-forward, nor list what is *hidden*."""
+    peerd = pod("peerd-0")
+    peerd["spec"]["containers"][0]["args"] = ["--mode=addon", f"--cluster-id={name}"]
+    lease = {"metadata": metadata("peerd-blue"), "spec": {"renewTime": renewed, "holderIdentity": holder}}
+    refused = ReplicaFacts("istio-system", "peerd-0", problems={"overview": "pods/portforward is forbidden"})
+    objects = {"peerd_pods": (peerd,), "leases": (lease,)} | objects
+    facts = cluster(name, *others, replicas=(refused,), **objects)
+    return replace(
+        facts,
+        context=f"to-{name}",
+        objects={query: trees for query, trees in facts.objects.items() if query not in hidden},
+        unknown=dict.fromkeys(hidden, "you lack the right"),
+    )
+
+
+def reviews(*more):
+    conditions = [condition(FEDERATED), *more]
+    return ({"metadata": metadata("reviews", "shop"), "status": {"conditions": conditions}},)
+
+
+@pytest.mark.parametrize("hidden", [(), ("leases",), ("peerd pods",)])
+def test_a_reader_gets_a_verdict_and_learns_what_was_not_checked(hidden):
+    result = status_of(read_only("east", "west", hidden=hidden, services=reviews()))
+    assert result.exit_code == 0, result.output
+    assert rows(result)[2].startswith("west ok ")
+    assert "The mesh is well: 0 errors, 0 warnings in 1 cluster." in rows(result)
+    assert "pods/portforward is forbidden\nNot checked there: new connections to peers" in result.output
+    assert all(f"Not read: {query}." in rows(result) for query in hidden)
+
+
+@pytest.mark.parametrize(
+    "facts",
+    [
+        {"renewed": HOURS_AGO},
+        {"holder": ""},
+        {"leases": ()},
+        {"peerd_pods": (), "hidden": ("leases",)},
+        {"peerd_pods": (pod("peerd-0", ready=False),), "hidden": ("leases",)},
+        {"hidden": ("leases", "peerd pods")},
+        {"hidden": ("services",)},
+        {"hidden": ("gateways",)},
+    ],
+)
+def test_good_conditions_do_not_count_unless_peerd_is_seen_to_run(facts):
+    result = status_of(read_only("east", "west", **facts))
+    assert result.exit_code in {1, 3}
+    assert "Its conditions give no verdict" in result.output
+    assert "west ok" not in " ".join(rows(result))
+
+
+@pytest.mark.parametrize(
+    ("changed", "code"),
+    [
+        (condition(CONNECTED, "False", "no route"), 1),
+        (condition(DATA_PLANE, "False", "no route"), 1),
+        (condition(DATA_PLANE, "Unknown", "no route"), 3),
+    ],
+)
+def test_a_reader_sees_a_link_that_fails(changed, code):
+    east = read_only("east", "west")
+    east.links[0].tree["status"]["conditions"].append(changed)
+    result = status_of(east)
+    assert (result.exit_code, "no route" in result.output) == (code, True)
+
+
+@pytest.mark.parametrize(("status", "reason", "code"), [("False", "NoWay", 1), ("True", "Moved", 0)])
+def test_a_reader_sees_calls_that_fail_or_have_moved(status, reason, code):
+    routed = condition(ROUTED, status, "west fails its probes", reason)
+    result = status_of(read_only("east", "west", services=reviews(routed)))
+    assert (result.exit_code, "west fails its probes" in result.output) == (code, True)
+    assert "is well" not in result.output
+
+
+IDLE = condition(REACHABLE, "False", "no running Pod matches the selector", "NoEndpoints")
+SERVED = condition(REACHABLE, reason="InMesh")
+
+
+@pytest.mark.provokes("LinkMissing")
+def test_a_missing_link_is_named_where_a_service_needs_it():
+    north = read_only("north", "east", services=reviews(IDLE))
+    west = read_only("west", "east", services=reviews(SERVED))
+    output = status_of(read_only("east", "west", "north"), west, north).output
+    assert "WARNING north: Service shop/reviews has endpoints only in west, and north has no link" in output
+    assert "fix: peerd join --contexts to-north,to-west\n" in output
+    assert "selector" not in output
+
+    calls_west = condition(DETAILS, message='{"called": ["west"]}')
+    hub = read_only("east", "west", "north", services=reviews(calls_west))
+    assert "fix: peerd join --contexts to-north,west\n" in status_of(hub, north).output
+
+
+@pytest.mark.parametrize("in_north", [(), reviews(SERVED)])
+def test_spokes_that_do_not_need_each_other_are_no_fault(in_north):
+    spokes = (
+        read_only("west", "east", services=reviews(SERVED)),
+        read_only("north", "east", services=in_north),
+    )
+    assert "The mesh is well" in status_of(read_only("east", "west", "north"), *spokes).output
+
+
+def test_no_link_is_advised_to_a_cluster_that_would_not_offer_the_service():
+    (kept,) = reviews(SERVED)
+    kept["metadata"]["annotations"] = {"peering.peerd.io/export-to": "east"}
+    spokes = read_only("west", "east", services=(kept,)), read_only("north", "east", services=reviews(IDLE))
+    assert "has no link" not in status_of(*spokes).output

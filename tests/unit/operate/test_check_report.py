@@ -7,7 +7,7 @@ from peerd.model.diagnostic import Level
 from peerd.operate.check import report
 from peerd.operate.check.catalogue import CHECKS, IDS, MESH_CHECKS
 from peerd.operate.check.facts import ClusterFacts
-from tests.support.builders.checked_facts import NOW, cluster, mesh, peer_row, replica
+from tests.support.builders.checked_facts import NOW, cluster, mesh, peer_row, pod, replica
 
 LOST = replica("east", peers=[peer_row("istio-system/west", "west", "stale", reason="no heartbeat")])
 BROKEN = cluster("east", "west", replicas=(LOST,))
@@ -63,3 +63,33 @@ def test_a_precheck_leaves_out_what_needs_links():
 def test_each_check_has_its_section_in_the_docs():
     page = (Path(__file__).parents[3] / report.CHECKS_PAGE).read_text("utf-8")
     assert re.findall(r"^## (.+)$", page, re.MULTILINE) == [each.id for each in (*CHECKS, *MESH_CHECKS)]
+
+
+def sections(*clusters, **options):
+    """Return the lines below each heading."""
+    text = "\n".join(report.text(report.run(mesh(*clusters), IDS), symbols=False, **options))
+    return dict(re.findall(r"=== (.+?) ===\n(.*?)\n\n", text, re.DOTALL))
+
+
+def test_what_holds_for_all_clusters_is_said_once_except_in_json_and_with_verbose():
+    pair = cluster("east", "west"), cluster("west", "east")
+    found = sections(*pair)
+    assert [name for name, text in found.items() if "License Check" in text] == ["All clusters"]
+    assert "Connected to west" in found["Cluster: east"]
+    assert "License Check" in sections(*pair, verbose=True)["Cluster: west"]
+    east, west, _ = report.tree(report.run(mesh(*pair), IDS))["categories"]
+    assert all("licence" in {check["id"] for check in each["checks"]} for each in (east, west))
+
+
+def test_each_problem_stands_under_exactly_the_clusters_that_have_it():
+    def with_unready(name, *pods):
+        return cluster(name, ztunnel_pods=tuple(pod(each, ready=False) for each in pods))
+
+    clusters = with_unready("east", "a", "b", "c"), with_unready("west", "a", "b"), with_unready("north", "a")
+    found = sections(*clusters, short=True)
+    assert {name: re.findall(r"(\w) is not ready", text) for name, text in found.items()} == {
+        "Cluster: east": ["c"],
+        "Clusters: east, west": ["b"],
+        "All clusters": ["a"],
+    }
+    assert re.findall(r"fix: kubectl --context (\w+)", found["Clusters: east, west"]) == ["east", "west"]

@@ -1,5 +1,7 @@
 """What peerd prints gets a new user past a missing flag, a missing load balancer and a forgotten label."""
 
+import re
+
 import msgspec
 import pytest
 from click.testing import CliRunner
@@ -14,6 +16,7 @@ from tests.support.builders import kube_objects
 from tests.support.fakes.running_istio import SYSTEM, Meshes, recorded, self_signed
 from tests.support.rigs.addon import mesh_of, ours
 from tests.support.rigs.clusters import put
+from tests.support.rigs.documented import ROOT
 from tests.support.rigs.newcomer import again, fixes, next_command, readme, status_of
 from tests.unit.operate.joining import apart, flags, refusal, succeed
 
@@ -39,6 +42,7 @@ def test_before_join_check_and_status_name_the_command_that_works(meshes):
     assert "east: istiod needs AMBIENT_ENABLE_MULTI_NETWORK" in output
     assert "no Pod of peerd" not in output
     command = output.partition("next: peerd ")[2].splitlines()[0]
+    assert command == re.sub(r"--image \S+", "--image IMAGE", JOIN), "it has the README's flags"
     for name in ("check", "status"):  # a pipeline that waits for peerd must not pass
         result = CliRunner().invoke(main, [name, "--contexts=east,west"], catch_exceptions=False)
         assert (result.exit_code, f"fix: peerd {command}\n" in result.output) == (1, True), result.output
@@ -52,6 +56,20 @@ def test_check_finds_what_join_would_refuse(meshes):
     result = meshes.run(CHECK)
     assert result.exit_code == 1
     assert refusal(meshes, JOIN).removeprefix("peerd: error: ") in result.output
+
+
+def test_the_help_shows_the_commands_of_the_readme():
+    def examples(*words):
+        lines = CliRunner().invoke(main, [*words, "--help"]).output.splitlines()
+        return [line.partition("#")[0].strip() for line in lines if re.match(r" +(peerd |kubectl --)", line)]
+
+    assert examples()[:4] == [*readme("peerd"), *readme("kubectl")[:2]]
+    text = (ROOT / "README.md").read_text("utf-8")
+    for name in ("check", "join", "status", "explain", "leave"):
+        assert (
+            examples(name)[0]
+            == re.search(rf"peerd {name} --contexts[^`\n]*|peerd {name} \S+ --from[^`]*", text)[0]
+        )
 
 
 def gateway_objects(known):
