@@ -43,11 +43,11 @@ from peerd.derive.exports.suspects import Suspects
 from peerd.derive.gateways.gateway_config import GatewayConfig
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.given import Given
-from peerd.derive.global_entries.lost_fields import LostFields
-from peerd.derive.global_entries.placement import Placement
+from peerd.derive.global_entries.lost_fields import UnsupportedServiceFields
+from peerd.derive.global_entries.placement import EntryPlacements
 from peerd.derive.hop.links import HopLinks
-from peerd.derive.hop.replicas import Replicas
-from peerd.derive.hop.targets import Targets
+from peerd.derive.hop.replicas import HopReplicas
+from peerd.derive.hop.targets import HopUpstreams
 from peerd.derive.imports.link_trust import LinkTrust
 from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.imports.peers import Peers
@@ -246,10 +246,10 @@ class World:
         self._report(bridges.diagnostics, *audiences.diagnostics)
         return Summaries(self.engine, given, audiences, bridges)
 
-    def _offer_hop(self, given: GivenWorkloads) -> Targets:
+    def _offer_hop(self, given: GivenWorkloads) -> HopUpstreams:
         links = HopLinks(self.engine, given)
-        replicas = Replicas(self.engine, given, links=links)
-        targets = Targets(self.engine, given, links, replicas)
+        replicas = HopReplicas(self.engine, given, links=links)
+        targets = HopUpstreams(self.engine, given, links, replicas)
         self._commit_as("addresses", targets.addresses)
         self._commit_as("hop_listeners", links.listeners)
         self._commit_as("hop_services", links.services)
@@ -264,8 +264,8 @@ class World:
     def _route(self, given: GivenWorkloads, exports: Summaries) -> RoutingTables:
         engine, cluster, names = self.engine, given.settings.cluster_id, self.global_services
         hop_targets = self._offer_hop(given)
-        self._placement = Placement(engine, given, exports.outside.table)
-        tables = RoutingTables(engine, given, exports, hop_targets, self._placement.selects_ours)
+        self._placement = EntryPlacements(engine, given, exports.outside.table)
+        tables = RoutingTables(engine, given, exports, hop_targets, self._placement.selects_local_endpoints)
         self.flat = flat = FlatEndpoints(engine, given, tables.routing)
         services = engine.union(
             "all services", tables.stand_ins.services, names.local_wire, tables.for_machines, names.wire
@@ -387,7 +387,7 @@ class World:
         self._report(*generation.diagnostics)
         if given.settings.mode.has_istiod:
             callers = SidecarCallers(engine, given, workloads=given.workloads)
-            lost = LostFields(engine, given, workloads=given.workloads)
+            lost = UnsupportedServiceFields(engine, given, workloads=given.workloads)
             self._report(callers.diagnostics, lost.diagnostics)
             misread = MisreadPolicies(
                 engine, given, of_peers=self._trust.in_placeholders, sidecars=callers.by_namespace

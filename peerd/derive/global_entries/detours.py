@@ -1,8 +1,9 @@
-"""Leads the ztunnels of an istiod to other networks by a global name (`--mode=addon`).
+"""Lets istiod's ztunnels reach other networks by a global name, in mode addon.
 
 istiod gives a ServiceEntry no endpoints in other networks. But ztunnel calls a waypoint in another network
-through that network's gateway, and asks there for the name that was called. So while we have no ready Pod,
-the entry's waypoint is a *detour*: a Service in the peers' mirrors. No proxy runs for it.
+through that network's gateway, and asks there for the hostname that was called. So while no local Pod is
+ready, the ServiceEntry's waypoint is a *detour*: a waypoint Gateway whose Service exists only in the peers'
+mirrors, with the peers as its endpoints. No proxy runs for it.
 """
 
 from collections.abc import Iterable
@@ -29,10 +30,11 @@ _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
 
 
 class GlobalDetours:
-    """`entries` replaces the ServiceEntries of global names, and `table` has the objects of their detours.
+    """Switches the ServiceEntry of each global name between local Pods and peers, and makes its detour.
 
-    `by_name` has the Gateway of each detour, by the resource name of the entry's first host. `near` has the
-    names with ready endpoints of peers on our network.
+    `entries` has the ServiceEntries after that switch. `table` has the detours' Gateways by object, and
+    `by_name` has them by the resource name of the ServiceEntry's first host. `near` has the hostnames with
+    ready endpoints of peers on the local network.
     """
 
     def __init__(
@@ -49,46 +51,67 @@ class GlobalDetours:
         self._routing = routing
         self._scope = IstiodScope(given)
         self._settings = given.settings
-        self._istios = engine.index("Istio's own east-west gateways", given.inputs.gateways, self._if_istios)
+        self._istio_gateways = engine.index(
+            "Istio's own east-west gateways", given.inputs.gateways, self._key_if_istio_gateway
+        )
         self.near = engine.aggregate("names with peers on our network", (flat,), served_names)
-        self.by_name = engine.derive_many("detours of global names", entries, self._detour)
-        self.entries = engine.derive("entries with their detours", entries, self._entry)
-        self.table = engine.derive_many("objects of detours", self.by_name, _by_object)
-        self.diagnostics = engine.derive_many("global names without a detour", entries, self._check)
+        self.by_name = engine.derive_many("detours of global names", entries, self._detour_gateway)
+        self.entries = engine.derive("entries with their detours", entries, self._with_failover)
+        self.table = engine.derive_many("objects of detours", self.by_name, _keyed_by_object)
+        self.diagnostics = engine.derive_many(
+            "global names without a detour", entries, self._check_reachability
+        )
 
-    def _if_istios(self, _key: str, gateway: Gateway) -> Iterable[str]:
-        is_istios = gateway.spec.gateway_class_name == ISTIOS_EAST_WEST_CLASS
-        return [ISTIOS_EAST_WEST_CLASS] if is_istios and not untrusted(gateway, self._settings) else []
+    def _key_if_istio_gateway(self, _key: str, gateway: Gateway) -> Iterable[str]:
+        """Return an index key if *gateway* is one of Istio's east-west gateways, in a trusted namespace."""
+        is_istio_gateway = gateway.spec.gateway_class_name == ISTIOS_EAST_WEST_CLASS
+        return [ISTIOS_EAST_WEST_CLASS] if is_istio_gateway and not untrusted(gateway, self._settings) else []
 
-    def _is_withheld(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
-        """Istio's gateway ends all its open connections whenever a global Service comes or goes."""
-        return bool(ctx.find(self._istios, ISTIOS_EAST_WEST_CLASS)) and not self._names.is_asked_for(
+    def _would_disturb_istio_gateway(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
+        """Return whether *entry* must get no detour waypoint, because Istio's east-west gateway runs here.
+
+        That gateway ends all its open connections whenever a global Service, such as a detour, comes or goes.
+        A Service whose owner asked for a global name gets its detour anyway.
+        """
+        return bool(ctx.find(self._istio_gateways, ISTIOS_EAST_WEST_CLASS)) and not self._names.is_asked_for(
             ctx, entry.service
         )
 
-    def _is_idle(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
+    def _has_no_local_endpoints(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
+        """Return whether this cluster has no ready endpoint for the ServiceEntry's hostname."""
         return self._routing.own(ctx, entry.service, entry.name_key) is Reason.NO_ENDPOINTS
 
-    def _detour(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, DetourGateway]:
-        """A name with a real waypoint needs none, because that Envoy calls other networks."""
+    def _detour_gateway(
+        self, ctx: Context, _key: str, entry: GeneratedServiceEntry
+    ) -> dict[str, DetourGateway]:
+        """Return the proxyless waypoint Gateway that leads ztunnels from *entry* to other networks.
+
+        Its key is the hostname's resource name. The result is empty if none is needed or possible. A
+        ServiceEntry with a real waypoint needs none, because that Envoy calls other networks itself.
+        """
         if not entry.ports or _NO_WAYPOINT not in entry.labels:
             return {}
-        if not self._is_idle(ctx, entry):
+        if not self._has_no_local_endpoints(ctx, entry):
             # If the detour is created in advance, a fail-over needs only one write. It costs an object,
-            # so we do that only if the Service's owner has asked for the global name.
+            # so that is done only if the Service's owner has asked for the global name.
             name = ctx.get(self._names.names, entry.name_key)
             if not self._names.is_asked_for(ctx, entry.service) or name is None or not name.peers:
                 return {}
         scope = self._scope.global_labels(ctx, entry.namespace)
-        if scope is None or self._is_withheld(ctx, entry):
+        if scope is None or self._would_disturb_istio_gateway(ctx, entry):
             return {}
         detour = detour_name(entry.hosts[0])
         host = self._names.local_host(detour, entry.namespace)
         return {entry.name_key: DetourGateway(entry.namespace, detour, host)}
 
-    def _entry(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> GeneratedServiceEntry:
-        """Select our Pods or the peers, never both. With the Pods' labels, peers would join Services too."""
-        if not entry.ports or not self._is_idle(ctx, entry):
+    def _with_failover(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> GeneratedServiceEntry:
+        """Return *entry* as it is while a local Pod is ready, and otherwise switched over to the peers.
+
+        It then selects the peers' WorkloadEntries. Unless a peer on the local network serves it, its detour
+        also becomes its waypoint. It never selects both local Pods and peers: with the Pods' labels, the
+        WorkloadEntries would become endpoints of Services too.
+        """
+        if not entry.ports or not self._has_no_local_endpoints(ctx, entry):
             return entry
         entry = replace(entry, selector=private_selector(entry.hosts[0]), outside=None)
         detour = ctx.get(self.by_name, entry.name_key)
@@ -97,8 +120,15 @@ class GlobalDetours:
         bound = {keys.USE_WAYPOINT: detour.name, keys.INGRESS_USE_WAYPOINT: "false"}
         return replace(entry, labels=labels.freeze(bound))
 
-    def _check(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> dict[str, Diagnostic]:
-        namespace, name = _namespace(entry), ctx.get(self._names.names, entry.name_key)
+    def _check_reachability(
+        self, ctx: Context, _key: str, entry: GeneratedServiceEntry
+    ) -> dict[str, Diagnostic]:
+        """Report why ztunnels cannot reach other networks by the global name of *entry*.
+
+        The causes are a namespace that istiod does not watch, no rule in `serviceScopeConfigs` that makes the
+        detour global, and a running east-west gateway of Istio.
+        """
+        namespace, name = _service_namespace(entry), ctx.get(self._names.names, entry.name_key)
         if name is None or not name.peers or ctx.get(self.near, entry.name_key) is not None:
             return {}
         where = f"Namespace/{namespace}"
@@ -108,18 +138,21 @@ class GlobalDetours:
             )
         if _NO_WAYPOINT in entry.labels and self._scope.global_labels(ctx, entry.namespace) is None:
             return keyed([AddonProblem.NoGlobalScope(where, "MeshConfig.serviceScopeConfigs", namespace)])
-        if _NO_WAYPOINT in entry.labels and self._is_withheld(ctx, entry):
+        if _NO_WAYPOINT in entry.labels and self._would_disturb_istio_gateway(ctx, entry):
             return keyed([AddonProblem.IstiosGatewayRuns(where, "metadata.name", namespace)])
         return {}
 
 
-def _by_object(_ctx: Context, _key: str, detour: DetourGateway) -> dict[str, DetourGateway]:
+def _keyed_by_object(_ctx: Context, _key: str, detour: DetourGateway) -> dict[str, DetourGateway]:
+    """Return the Gateway of a detour under the key `Gateway/<namespace>/<name>`."""
     return {f"Gateway/{detour.namespace}/{detour.name}": detour}
 
 
-def _namespace(entry: GeneratedServiceEntry) -> str:
+def _service_namespace(entry: GeneratedServiceEntry) -> str:
+    """Return the namespace of the Service that *entry* stands for. The entry itself may be in another one."""
     return entry.service.partition("/")[0]
 
 
 def served_names(_uid: str, workload: Workload) -> Iterable[tuple[str, int]]:
+    """Return the resource name of each service of *workload* with the count 1, if it is healthy."""
     return [(each.service, 1) for each in workload.services if workload.status is WorkloadStatus.HEALTHY]

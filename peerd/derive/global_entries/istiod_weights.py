@@ -1,6 +1,7 @@
-"""The parts of a weighted name for the proxies of an istiod, and what they cannot do (docs/apps/steering.md).
+"""Turns the clusters' shares of a service into weights of WorkloadEntries (docs/apps/steering.md).
 
-istiod gives each of our Pods the weight 1. So the weights of the WorkloadEntries are chosen relative to ours.
+istiod gives each local Pod the weight 1, so the weights of remote endpoints are chosen relative to the local
+Pods. This module also reports the steering that istiod's proxies cannot follow.
 """
 
 from collections.abc import Iterator
@@ -8,7 +9,7 @@ from collections.abc import Iterator
 import msgspec
 
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.global_entries.placement import Placement
+from peerd.derive.global_entries.placement import EntryPlacements
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.problems import keyed
 from peerd.derive.routing.pod_counts import max_mirrored_pods
@@ -24,10 +25,19 @@ _TOLERANCE = 0.03
 
 
 class IstiodWeights:
-    """`workloads` replace the remote Workloads of names that are weighted or have standbys, by uid."""
+    """Weights remote endpoints so that istiod's proxies follow the annotations for weights and fail-over.
+
+    `workloads` has, by uid, replacements for the remote Workloads of hostnames that have weights or standby
+    clusters.
+    """
 
     def __init__(
-        self, engine: Engine, given: GivenNames, tables: RoutingTables, placement: Placement, weights: Weights
+        self,
+        engine: Engine,
+        given: GivenNames,
+        tables: RoutingTables,
+        placement: EntryPlacements,
+        weights: Weights,
     ) -> None:
         self._cluster = given.settings.cluster_id
         self._mode = given.settings.mode
@@ -35,61 +45,84 @@ class IstiodWeights:
         self._placement = placement
         steering, plans = tables.steering.table, tables.routing.plans
         self._weights = weights
-        self.workloads = engine.derive_many("workloads with istiod's weights", plans, self._workloads)
+        self.workloads = engine.derive_many(
+            "workloads with istiod's weights", plans, self._weighted_workloads
+        )
         self.diagnostics = engine.derive_many(
-            "steering that istiod cannot do", steering, self._check, joined=(weights.plans,)
+            "steering that istiod cannot do", steering, self._check_steering, joined=(weights.plans,)
         )
 
-    def _totals(self, plan: SteeringPlan, endpoints: dict[str, list[Workload]]) -> dict[str, int]:
-        """Return the weight of all endpoints of each cluster. A small part may be rounded to 0."""
-        ours = sum(each.weight for each in endpoints.get(self._cluster, ()))
-        whole = min(ALL_PEERS, plan.whole_weight(ours) or ALL_PEERS)
-        if ours and self._mode.has_mirrors:
-            whole = min(whole, ours + max_mirrored_pods(ours))
-        totals = {cluster: round(whole * part) for cluster, part in plan.parts.items()}
-        return totals | {self._cluster: ours} if self._cluster in totals else totals
+    def _cluster_weights(self, plan: SteeringPlan, endpoints: dict[str, list[Workload]]) -> dict[str, int]:
+        """Return each cluster's total endpoint weight, so that it gets its fraction of the calls in *plan*.
 
-    def _workloads(self, ctx: Context, key: str, plan: SteeringPlan) -> dict[str, Workload]:
+        The local cluster keeps the weight of its Pods. A small fraction may be rounded to 0.
+        """
+        local_weight = sum(each.weight for each in endpoints.get(self._cluster, ()))
+        total_weight = min(ALL_PEERS, plan.whole_weight(local_weight) or ALL_PEERS)
+        if local_weight and self._mode.has_mirrors:
+            total_weight = min(total_weight, local_weight + max_mirrored_pods(local_weight))
+        cluster_weights = {
+            cluster: round(total_weight * fraction) for cluster, fraction in plan.parts.items()
+        }
+        return (
+            cluster_weights | {self._cluster: local_weight}
+            if self._cluster in cluster_weights
+            else cluster_weights
+        )
+
+    def _weighted_workloads(self, ctx: Context, key: str, plan: SteeringPlan) -> dict[str, Workload]:
+        """Return a hostname's remote Workloads by uid, weighted so that each cluster gets its fraction.
+
+        A Workload whose weight would be 0 leaves the service. The result is empty if *plan* needs no change.
+        """
         if not plan.weighted and not (plan.standbys and self._mode.istiod_is_multi_network):
             return {}
         endpoints = self._weights.endpoints(ctx, key)
         return {
             workload.uid: self._with_weight(workload, weight)
             if weight
-            else self._without(ctx, workload, plan.service)
-            for cluster, total in self._totals(plan, endpoints).items()
+            else self._without_service(ctx, workload, plan.service)
+            for cluster, total in self._cluster_weights(plan, endpoints).items()
             if cluster != self._cluster
             for workload, weight in split_weight(total, endpoints.get(cluster, ()))
         }
 
     def _with_weight(self, workload: Workload, weight: int) -> Workload:
-        """Endpoints behind a gateway lose their locality, because it would spoil the weights in an Envoy.
+        """Return *workload* with *weight* as its capacity, and without a locality if it is behind a gateway.
 
-        istiod lists a gateway once for each locality, and Envoy keeps only the first with its weight. With
-        outlier detection, Envoy would also prefer a near locality to a heavy one.
+        The locality would spoil the weights in an Envoy. istiod lists a gateway once for each locality, and
+        Envoy keeps only the first with its weight. With outlier detection, Envoy would also prefer a near
+        locality to a heavy one.
         """
         keeps_locality = workload.addresses or not self._mode.istiod_is_multi_network
         locality = workload.locality if keeps_locality else None
         return msgspec.structs.replace(workload, capacity=weight, locality=locality)
 
-    def _without(self, ctx: Context, workload: Workload, service: str) -> Workload:
-        """Take a Workload out of all names of *service*, because they may share one ServiceEntry."""
+    def _without_service(self, ctx: Context, workload: Workload, service: str) -> Workload:
+        """Return *workload* removed from all hostnames of *service*, which may share one ServiceEntry."""
         rest = (entry for entry in workload.services if self._service_of(ctx, entry.service) != service)
         return msgspec.structs.replace(workload, services=tuple(rest))
 
     def _service_of(self, ctx: Context, key: str) -> str:
+        """Return the `<namespace>/<name>` of the service with the hostname *key*, or "" if it is unknown."""
         name = ctx.get(self._global_services.names, key)
         return "" if name is None else f"{name.namespace}/{name.name}"
 
-    def _check(self, ctx: Context, _key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
+    def _check_steering(self, ctx: Context, _key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
+        """Report where istiod's proxies cannot follow a Service's annotations for weights and fail-over."""
         scoped = ctx.get(self._global_services.scoped, policy.service)
         where = f"{'Service' if scoped is None else scoped.info.source}/{policy.service}"
         callers = "ingress gateways and waypoints" if self._mode.istiod_serves_only_envoys else "its proxies"
-        return keyed(self._problems(ctx, policy, where, callers))
+        return keyed(self._steering_problems(ctx, policy, where, callers))
 
-    def _problems(
+    def _steering_problems(
         self, ctx: Context, policy: SteeringPolicy, where: str, callers: str
     ) -> Iterator[Diagnostic]:
+        """Yield each way in which istiod's proxies deviate from the weights or fail-over in *policy*.
+
+        Two Services may share a selector or remote Pods, remote sidecars are not steered, and whole weights
+        may be too coarse. *where* and *callers* name the object and the affected proxies in the messages.
+        """
         if other := self._placement.same_selector(ctx, policy.service):
             text = f"Service {other} has the same selector, so the annotations of the older apply to both"
             yield SteeringProblem.SteeringSharesSelector(where, policy.steering.field, callers, text)
@@ -101,10 +134,13 @@ class IstiodWeights:
         if plan is None:
             return
         endpoints = self._weights.endpoints(ctx, policy.key)
-        totals = self._totals(plan, endpoints)
-        whole = sum(totals.values())
-        errors = (abs(totals[cluster] / whole - part) for cluster, part in plan.parts.items())
-        if whole and max(errors) > _TOLERANCE:
+        cluster_weights = self._cluster_weights(plan, endpoints)
+        total_weight = sum(cluster_weights.values())
+        errors = (
+            abs(cluster_weights[cluster] / total_weight - fraction)
+            for cluster, fraction in plan.parts.items()
+        )
+        if total_weight and max(errors) > _TOLERANCE:
             text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
             yield SteeringProblem.WeightsTooCoarse(where, policy.steering.field, callers, text)
         if self._mode.has_mirrors and ctx.get(self._global_services.local_ports, policy.key) is not None:

@@ -1,4 +1,4 @@
-"""What a global name loses, because istiod serves it as a ServiceEntry."""
+"""Reports the fields and ports of a Service that the ServiceEntry of its global name cannot express."""
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -12,7 +12,7 @@ from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.istiod import IstiodProblem
 
 
-class LostFields:
+class UnsupportedServiceFields:
     """Reports the fields of a global Service that its ServiceEntry cannot express."""
 
     def __init__(
@@ -21,10 +21,11 @@ class LostFields:
         self._mode = given.settings.mode
         self._dual_stack = engine.distinct("dual-stack services", workloads, _services_of_dual_stack)
         self.diagnostics = engine.derive_many(
-            "fields that istiod loses", given.global_services.scoped, self._check
+            "fields that istiod loses", given.global_services.scoped, self._check_fields
         )
 
-    def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+    def _check_fields(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """Warn if a Service's global name ignores its `publishNotReadyAddresses` or its single IP family."""
         if scoped.definition is None or is_narrow(key) or not scoped.has_global_names:
             return {}
         service, host = scoped.info.service, scoped.definition.host
@@ -41,11 +42,15 @@ class LostFields:
 
 
 def _services_of_dual_stack(workload: Workload) -> list[str]:
+    """Return the resource names of the services of *workload* if it has several IP addresses, or none."""
     return [entry.service for entry in workload.services] if len(workload.addresses) > 1 else []
 
 
 def lost_ports(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:
-    """Report the ports that a name of peers loses. A Service of our own would report the conflict."""
+    """Report the ports that a global name lacks because only some of the peers that serve it have them.
+
+    This is only for hostnames without a local Service, because such a Service reports the conflict itself.
+    """
     lost = {str(port.number) for port in name.ports if port.number not in name.common_ports}
     if not lost or name.own or is_narrow(name.name):
         return {}

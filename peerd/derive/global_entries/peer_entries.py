@@ -1,8 +1,9 @@
-"""One endpoint for each peer of a global name, if an Envoy can call it (`--mode=addon`).
+"""Makes one endpoint for each peer of a global name that Envoys call, in mode addon.
 
-istiod gives a ServiceEntry no endpoints of a mirror, so these become WorkloadEntries. While another peer has
-the name too, an entry is in a network whose gateway leaves the mirror when the peer fails. The entry then
-stays as it is, so a fail-over needs no write. Behind a local hop, not even the gateway changes.
+istiod gives a ServiceEntry no endpoints of a mirror, so these become WorkloadEntries. While another peer
+serves the hostname too, a WorkloadEntry is in a network whose gateway leaves the mirror when the peer fails.
+The WorkloadEntry then stays as it is, so a fail-over needs no write. Behind a local hop, not even the gateway
+changes.
 """
 
 from collections.abc import Sequence
@@ -20,13 +21,17 @@ from peerd.derive.routing.assignment import EntryAssignment, LoadAssignment
 from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid, remote_workloads
 from peerd.model.address import Locality, ServicePorts, Workload
 
-_Peer = tuple[
-    Import, EntryAssignment, bool
-]  # not the whole Share, whose weight changes with every other peer
+# An import, its WorkloadEntry, and whether requests pass the peer's routes. The whole PeerAssignment would
+# cause needless work, because its weight changes with every other peer.
+_PeerEntry = tuple[Import, EntryAssignment, bool]
 
 
-class PeerEntries:
-    """Workloads by uid. *switched_off* has the clusters whose gateway has left the mirror."""
+class PeerGatewayEndpoints:
+    """Derives the addressless Workloads through which Envoys reach the peers' gateways by a global name.
+
+    `table` has them by uid. *switched_off* has the clusters whose gateway has left the mirror, and *spreads*
+    says how often Envoys must list a gateway to spread their requests over the Pods behind it.
+    """
 
     def __init__(
         self,
@@ -40,11 +45,17 @@ class PeerEntries:
         self._gateways = given.gateways
         self._switched_off = switched_off
         self._spreads = spreads
-        peers = engine.derive_many("peers with an entry", assignments, _with_entries)
-        self.table = engine.derive_many("entries of peers", peers, self._workload)
+        peers = engine.derive_many("peers with an entry", assignments, _peers_with_entry)
+        self.table = engine.derive_many("entries of peers", peers, self._gateway_workloads)
 
-    def _workload(self, ctx: Context, of: tuple[str, str], peer: _Peer) -> dict[str, Workload]:
-        key, (imported, entry, meets_routes) = of[0], peer
+    def _gateway_workloads(self, ctx: Context, of: tuple[str, str], peer: _PeerEntry) -> dict[str, Workload]:
+        """Return the addressless Workloads, by uid, that stand for one peer's endpoints of one global name.
+
+        Their network leads Envoys to the peer's gateway. There is none if the peer has the weight 0, usually
+        one, and two if requests are spread and need a fallback. *of* is the hostname's resource name and the
+        link.
+        """
+        key, (imported, entry, passes_peer_routes) = of[0], peer
         if (name := ctx.get(self._ports, key)) is None:
             return {}
         origin, weight, is_switched = imported.origin, entry.weight, entry.is_switched
@@ -54,8 +65,10 @@ class PeerEntries:
         elif is_off or not entry.is_selected:
             weight = entry.weight_if_healthy  # no call uses the entry, so it need not follow the health
         uid = self._uid(ctx, imported, key)
-        places = [fill_locality(capacity.locality, origin.locality) for capacity in imported.service.capacity]
-        place = _common(places) if entry.keeps_locality else Locality()
+        localities = [
+            fill_locality(capacity.locality, origin.locality) for capacity in imported.service.capacity
+        ]
+        locality = _common_locality(localities) if entry.keeps_locality else Locality()
         workload = Workload(
             uid=uid,
             name=uid,
@@ -63,39 +76,53 @@ class PeerEntries:
             network=switched_network(origin.cluster) if is_switched else private_network(origin.cluster),
             cluster_id=origin.cluster,
             services=(ServicePorts(key, remote_ports(imported.service.ports, name.ports)),),
-            locality=locality_via_waypoint(place) if meets_routes else place,
+            locality=locality_via_waypoint(locality) if passes_peer_routes else locality,
             capacity=weight,
         )
         spread = ctx.get(self._spreads, (key, origin.cluster))
         if not weight or spread is None:
             return {uid: workload} if weight else {}
         if entry.keeps_locality and not spread.keeps_zone:
-            place = main_locality(
-                zip(places, (pods.healthy for pods in imported.service.capacity), strict=True)
+            locality = main_locality(
+                zip(localities, (pods.healthy for pods in imported.service.capacity), strict=True)
             )
-        return {each.uid: each for each in _spread_over(workload, spread, place)}
+        return {each.uid: each for each in _with_spread_endpoints(workload, spread, locality)}
 
     def _uid(self, ctx: Context, imported: Import, key: str) -> str:
-        """Return the uid that a peerd without mirrors has for its first entry, if there is one.
+        """Return the uid for a peer's Workload of the hostname *key*. It determines the WorkloadEntry's name.
 
-        After a rollback, it then changes the entry in place. Its deletion of ours could overtake a creation.
+        If possible, it is the uid that a release without mirrors gives its first WorkloadEntry. After a
+        rollback, that release then changes the object in place. Otherwise its deletion of this one could
+        overtake its creation of another.
         """
         gateways = self._gateways.for_calls(ctx, imported.origin.peer, imported.origin.network)
-        usual = remote_workloads(imported, gateways[:1], (), own_network="") if key == imported.key else {}
-        return next(iter(usual), "") or remote_uid(imported, key)
+        without_mirrors = (
+            remote_workloads(imported, gateways[:1], (), own_network="") if key == imported.key else {}
+        )
+        return next(iter(without_mirrors), "") or remote_uid(imported, key)
 
 
-def _spread_over(plain: Workload, spread: Spread, place: Locality) -> list[Workload]:
-    """Return the entry that gives Envoys the endpoints of *spread*, and *plain* as their fallback."""
+def _with_spread_endpoints(plain: Workload, spread: Spread, locality: Locality) -> list[Workload]:
+    """Return *plain* changed so that Envoys list its gateway as many times as *spread* says.
+
+    Each listing gets its own connections, so requests reach more of the peer's Pods. If *spread* asks for a
+    fallback, the result also has a Workload that lists the gateway once.
+    """
     network = spread.network(plain.cluster_id, plain.network)
-    many = replace(plain, network=network, locality=spread.locality(place))
+    spread_workload = replace(plain, network=network, locality=spread.locality(locality))
     if spread.endpoints == 1 or not spread.has_fallback:
-        return [many]
+        return [spread_workload]
     uid = f"{plain.uid}.spread"
-    return [replace(plain, locality=spread.fallback_locality(place)), replace(many, uid=uid, name=uid)]
+    return [
+        replace(plain, locality=spread.fallback_locality(locality)),
+        replace(spread_workload, uid=uid, name=uid),
+    ]
 
 
-def _with_entries(_ctx: Context, key: str, assignment: LoadAssignment) -> dict[tuple[str, str], _Peer]:
+def _peers_with_entry(
+    _ctx: Context, key: str, assignment: LoadAssignment
+) -> dict[tuple[str, str], _PeerEntry]:
+    """Return the peers in *assignment* that need a WorkloadEntry, by the hostname's key and the link."""
     return {
         (key, to.link): (to.facts.imported, to.envoy.entry, to.envoy.passes_peer_routes)
         for to in assignment.peers
@@ -103,6 +130,7 @@ def _with_entries(_ctx: Context, key: str, assignment: LoadAssignment) -> dict[t
     }
 
 
-def _common(places: Sequence[Locality]) -> Locality:
-    levels = zip(*map(astuple, places), strict=True)
+def _common_locality(localities: Sequence[Locality]) -> Locality:
+    """Return the longest prefix of region, zone and subzone that all *localities* share."""
+    levels = zip(*map(astuple, localities), strict=True)
     return Locality(*(values[0] for values in takewhile(lambda values: len(set(values)) == 1, levels)))

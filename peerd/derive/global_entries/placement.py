@@ -1,4 +1,4 @@
-"""Choose the namespace and the selector of generated objects (D38, D41; docs/reference/modes.md).
+"""Chooses the namespace and the selector of generated objects (D38, D41; docs/reference/modes.md).
 
 A ServiceEntry selects only Pods of its own namespace. So an entry with local endpoints gets the namespace and
 the selector of its Service. The entry's WorkloadEntries get labels that match this selector. If using the
@@ -33,8 +33,8 @@ _MESH_LABELS = ("istio.io/", "istio-injection", "solo.io/")
 _OFF = frozenset({"none", "disabled", "false"})
 
 
-class Place(Record, frozen=True):
-    """Where the objects of a global service are, and how they are connected."""
+class EntryPlacement(Record, frozen=True):
+    """The namespace and the selector of a generated ServiceEntry, and whether it gets WorkloadEntries."""
 
     namespace: str
     selector: labels.Labels = ()  # of the ServiceEntry; empty if the entry selects by a private label
@@ -44,7 +44,9 @@ class Place(Record, frozen=True):
     outside: Outside | None = None
 
 
-class _Selection(Record, frozen=True):
+class _ServiceSelector(Record, frozen=True):
+    """The Pod selector of a local global Service, with what is needed to rank it against overlapping ones."""
+
     key: str
     namespace: str
     selector: labels.Labels
@@ -53,16 +55,16 @@ class _Selection(Record, frozen=True):
 
     @property
     def rank(self) -> tuple[int, str, str]:
-        """If selectors overlap, the smallest rank wins: the fewest labels, then the oldest Service."""
+        """The sort key by which overlapping selectors win: the fewest labels, then the oldest Service."""
         return (len(self.selector), oldest_first(self.created), self.key)
 
-    def wins_over(self, other: "_Selection") -> bool:
+    def wins_over(self, other: "_ServiceSelector") -> bool:
         """Return whether this selector ranks before *other* and matches the WorkloadEntries of *other*."""
         return self.rank < other.rank and labels.contains(dict(other.selector), self.selector)
 
 
-class Placement:
-    """Decides on the Place of each global service."""
+class EntryPlacements:
+    """Chooses the namespace and the selector for the generated ServiceEntry of each global service."""
 
     def __init__(self, engine: Engine, given: GivenNames, outside: Collection[str, Outside]) -> None:
         self._outside = outside
@@ -73,7 +75,7 @@ class Placement:
         self._global_services = given.global_services
         self._flags = given.inputs.istiod
         self._selections = engine.derive(
-            "selecting global services", given.global_services.scoped, self._selection
+            "selecting global services", given.global_services.scoped, self._service_selector
         )
         self._by_selector = SelectorIndex(
             engine,
@@ -84,19 +86,26 @@ class Placement:
         self._sharing = engine.distinct(
             "namespaces that share", (given.global_services.scoped,), lambda own: [own.info.object.namespace]
         )
-        self._place = engine.memo("places of generated objects", self._find)
+        self._place = engine.memo("places of generated objects", self._choose_placement)
 
-    def of(self, ctx: Context, service: str, *, own: bool) -> Place:
-        """*service* is `<namespace>/<name>`. *own* is true if our own Service serves the global name."""
+    def of(self, ctx: Context, service: str, *, own: bool) -> EntryPlacement:
+        """Return the namespace and the selector for the ServiceEntry of *service* (`<namespace>/<name>`).
+
+        *own* is true if a local Service serves the global name. The result is cached.
+        """
         return ctx.ask(self._place, (service, own))
 
-    def selects_ours(self, ctx: Context, service: str) -> bool:
-        """Return whether istiod gives the global name of our *service* the endpoints of this cluster."""
-        place = self.of(ctx, service, own=True)
-        return bool(place.selector or place.outside)
+    def selects_local_endpoints(self, ctx: Context, service: str) -> bool:
+        """Return whether the generated ServiceEntry of a local *service* includes the local endpoints."""
+        placement = self.of(ctx, service, own=True)
+        return bool(placement.selector or placement.outside)
 
     def same_selector(self, ctx: Context, service: str) -> str:
-        """Return another global Service that may share its WorkloadEntries with *service*, or empty."""
+        """Return the key of another global Service with the same selector as *service*, or "".
+
+        Two such Services may share their WorkloadEntries. In mode addon they never do, so the result is empty
+        there.
+        """
         own = ctx.get(self._selections, service)
         if own is None or self._settings.mode.has_mirrors:
             return ""
@@ -104,32 +113,45 @@ class Placement:
         return min((each.key for each in others if each != own and each.selector == own.selector), default="")
 
     def _istiod_flags(self, ctx: Context) -> IstiodFlags:
+        """Return whether istiod's flags make generated entries safe in an application's namespace.
+
+        It is always safe without an istiod, and in mode addon. Unknown flags count as unsafe.
+        """
         if not self._settings.mode.has_istiod or self._settings.mode.has_mirrors:
             return IstiodFlags(True)
         return ctx.get(self._flags, ONLY) or UNKNOWN_FLAGS
 
-    def _find(self, ctx: Context, argument: tuple[str, bool]) -> Place:
+    def _choose_placement(self, ctx: Context, argument: tuple[str, bool]) -> EntryPlacement:
+        """Compute the namespace and the selector of a ServiceEntry. *argument* has the two arguments of `of`.
+
+        The namespace is the service's own, unless istiod's flags are unsafe or a service of peers has no
+        usable namespace here. Then it is the system namespace.
+        """
         service, own = argument
         namespace = service.partition("/")[0]
         system = self._settings.system_namespace
         flags = self._istiod_flags(ctx)
         if not flags.safe:
-            return Place(system, problem=flags.problem)
+            return EntryPlacement(system, problem=flags.problem)
         if not own:
             facts = ctx.get(self._namespaces, namespace)
             is_usable = (
                 facts is not None and not facts.terminating and ctx.ask(self._mesh.discovered, namespace)
             )
-            return Place(namespace if is_usable and self._is_in_mesh(ctx, namespace) else system)
+            return EntryPlacement(namespace if is_usable and self._is_in_mesh(ctx, namespace) else system)
         if is_narrow(service) and (scoped := ctx.get(self._global_services.scoped, service)) is not None:
-            return Place(namespace, scoped.info.selector, has_workload_entries=False)
+            return EntryPlacement(namespace, scoped.info.selector, has_workload_entries=False)
         selection = ctx.get(self._selections, service)
         if selection is None:
-            return self._without_selection(ctx, service, namespace)
-        return self._among_rivals(ctx, selection)
+            return self._without_service_selector(ctx, service, namespace)
+        return self._resolve_selector_conflicts(ctx, selection)
 
     def _is_in_mesh(self, ctx: Context, namespace: str) -> bool:
-        """Return whether a peer may cause objects in *namespace*. Only mode addon keeps them out."""
+        """Return whether peers' services may get generated objects in *namespace*.
+
+        In mode addon, the namespace must have a global Service or a mesh label. Other modes allow every
+        namespace.
+        """
         if not self._settings.mode.has_mirrors or ctx.get(self._sharing, namespace) is not None:
             return True
         facts = ctx.get(self._namespaces, namespace)
@@ -137,52 +159,66 @@ class Placement:
             label.startswith(_MESH_LABELS) and value not in _OFF for label, value in facts.labels.items()
         )
 
-    def _among_rivals(self, ctx: Context, selection: _Selection) -> Place:
+    def _resolve_selector_conflicts(self, ctx: Context, selection: _ServiceSelector) -> EntryPlacement:
+        """Return the placement for a Service with a selector, considering others that select the same labels.
+
+        The ServiceEntry gets the Service's selector, unless a user's ServiceEntry or another global Service
+        would then also select its WorkloadEntries. In that case it leaves out the local Pods, and the result
+        says why. Two Services with the same selector and the same remote endpoints share their
+        WorkloadEntries instead.
+        """
         namespace = selection.namespace
         if self._settings.mode.has_mirrors:
-            return Place(namespace, selection.selector)
-        rival = self._user_entry(ctx, selection)
-        if not rival:
-            first = self._winner(ctx, selection)
+            return EntryPlacement(namespace, selection.selector)
+        conflict = self._conflicting_user_entry(ctx, selection)
+        if not conflict:
+            first = self._winning_service(ctx, selection)
             if first is None or self._has_same_endpoints(ctx, first, selection):
-                return Place(namespace, selection.selector, has_workload_entries=first is None)
-            rival = f"global Service {first.key}"
-        return Place(namespace, problem=f"{rival} selects the same endpoints")
+                return EntryPlacement(namespace, selection.selector, has_workload_entries=first is None)
+            conflict = f"global Service {first.key}"
+        return EntryPlacement(namespace, problem=f"{conflict} selects the same endpoints")
 
-    def _without_selection(self, ctx: Context, service: str, namespace: str) -> Place:
-        """Return the place of a ServiceEntry, or of a Service without a selector."""
+    def _without_service_selector(self, ctx: Context, service: str, namespace: str) -> EntryPlacement:
+        """Return the placement for a user's global ServiceEntry, or for a Service that has no selector.
+
+        If the generated ServiceEntry must leave out the local or the remote endpoints, the result says why.
+        """
         scoped = ctx.get(self._global_services.scoped, service)
         if scoped is not None and (outside := ctx.get(self._outside, service)) is not None:
-            has_peers = (
-                self._settings.mode.has_mirrors
-            )  # there, they replace our endpoints when those are gone
-            return Place(namespace, scoped.info.selector, has_workload_entries=has_peers, outside=outside)
+            # In mode addon, the peers replace the local endpoints when those are gone.
+            has_peers = self._settings.mode.has_mirrors
+            return EntryPlacement(
+                namespace, scoped.info.selector, has_workload_entries=has_peers, outside=outside
+            )
         if scoped is None or scoped.definition is None or scoped.info.source != SERVICE_ENTRY:
-            return Place(namespace, problem="the Service has no selector")
+            return EntryPlacement(namespace, problem="the Service has no selector")
         if not scoped.info.selector:
-            return Place(namespace, problem="it lists its endpoints instead of selecting them")
+            return EntryPlacement(namespace, problem="it lists its endpoints instead of selecting them")
         if self._settings.mode.has_mirrors:
-            return Place(namespace, scoped.info.selector)
+            return EntryPlacement(namespace, scoped.info.selector)
         name = ctx.get(self._global_services.names, scoped.definition.key)
         problem = "the ServiceEntry's own hosts would get them too" if name is not None and name.peers else ""
-        return Place(namespace, scoped.info.selector, problem, has_workload_entries=False)
+        return EntryPlacement(namespace, scoped.info.selector, problem, has_workload_entries=False)
 
-    def _user_entry(self, ctx: Context, own: _Selection) -> str:
-        """Return the name of a user's ServiceEntry that would also select our WorkloadEntries, or empty."""
+    def _conflicting_user_entry(self, ctx: Context, own: _ServiceSelector) -> str:
+        """Return the name of a user's ServiceEntry that also selects the WorkloadEntries of *own*, or ""."""
         infos = self._hostnames.selecting.find(ctx, own.namespace, dict(own.selector))
         return min(
             (f"ServiceEntry {info.object}" for info in infos if info.source == SERVICE_ENTRY), default=""
         )
 
-    def _winner(self, ctx: Context, own: _Selection) -> _Selection | None:
-        """Return the first other global Service whose ServiceEntry would also select our WorkloadEntries."""
+    def _winning_service(self, ctx: Context, own: _ServiceSelector) -> _ServiceSelector | None:
+        """Return the best-ranked other global Service that also selects the WorkloadEntries of *own*.
+
+        Only Services that rank before *own* count. Without one, the result is None.
+        """
         others = self._by_selector.find(ctx, own.namespace, dict(own.selector))
         return min(
             (other for other in others if other.wins_over(own)), key=lambda other: other.rank, default=None
         )
 
-    def _has_same_endpoints(self, ctx: Context, first: _Selection, own: _Selection) -> bool:
-        """Return whether the same endpoints in other clusters serve both Services."""
+    def _has_same_endpoints(self, ctx: Context, first: _ServiceSelector, own: _ServiceSelector) -> bool:
+        """Return whether two Services have one selector, and the same peers and identities serve them."""
         if first.selector != own.selector:
             return False
         one, other = (
@@ -191,10 +227,17 @@ class Placement:
         )
         return one == other
 
-    def _selection(self, ctx: Context, key: str, scoped: ScopedService) -> _Selection | None:
+    def _service_selector(self, ctx: Context, key: str, scoped: ScopedService) -> _ServiceSelector | None:
+        """Return the Pod selector of a local global Service, or None if its ServiceEntry cannot use one.
+
+        That is so for a user's ServiceEntry, a Service without a selector, the hostname of a single cluster
+        or Pod, and a hostname that gets no endpoints because its calls would skip a policy.
+        """
         info = scoped.info
         if scoped.definition is None or info.source != SERVICE or not info.selector or is_narrow(key):
             return None
         if self._global_services.is_closed(ctx, scoped.definition.key):
             return None
-        return _Selection(key, info.service.namespace, info.selector, info.created, scoped.definition.key)
+        return _ServiceSelector(
+            key, info.service.namespace, info.selector, info.created, scoped.definition.key
+        )

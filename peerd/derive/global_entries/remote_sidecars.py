@@ -1,8 +1,8 @@
-"""Endpoints with a sidecar in other clusters, for the Envoys of an istiod.
+"""Derives the endpoints through which istiod's Envoys call Pods with a sidecar in other clusters.
 
-Istiod sees each such endpoint as a sidecar at the address of the peer's gateway. Local sidecars and ingress
+istiod sees each such endpoint as a sidecar at the address of the peer's gateway. Local sidecars and ingress
 gateways connect to that address with Istio's older mutual TLS. The peer's gateway forwards each connection by
-its SNI. A waypoint would send plain text, so a name with a waypoint in this cluster has no such endpoints.
+its SNI. A waypoint would send plain text, so a hostname with a local waypoint has no such endpoints.
 """
 
 from collections.abc import Iterable
@@ -27,10 +27,11 @@ from peerd.model.problems.istiod import IstiodProblem
 
 
 class RemoteSidecars:
-    """The Workloads of remote sidecars, by uid. No ztunnel may call them.
+    """Derives Workloads that stand for the peers' Pods with a sidecar. No ztunnel may call them.
 
-    In mode addon, ordinary names get them too. The generated ServiceEntries whose names are *near* get none,
-    because ztunnels call their endpoints.
+    `table` has them by uid. In mode addon, ordinary names get them too, and *near* has the hostnames that
+    peers serve on the local network. The ServiceEntries of those get none, because ztunnels call their
+    endpoints.
     """
 
     def __init__(
@@ -43,18 +44,34 @@ class RemoteSidecars:
         self._routing = routing
         imports = given.global_services.imports
         self._ranks = Ranks(engine, given.global_services, for_sidecars=True)
-        self.table = engine.derive_many("remote sidecars", imports, self._workloads)
-        peers = engine.aggregate("peers with sidecars", (imports,), _peer_of)
-        self.diagnostics = engine.derive_many("remote sidecars without an address", peers, self._check)
+        self.table = engine.derive_many("remote sidecars", imports, self._sidecar_workloads)
+        peers = engine.aggregate("peers with sidecars", (imports,), _networks_with_sidecars)
+        self.diagnostics = engine.derive_many(
+            "remote sidecars without an address", peers, self._check_gateway_ip
+        )
 
-    def _addresses(self, ctx: Context, peer: str, network: str) -> list[bytes]:
-        """Host names are left out, because istiod ignores an endpoint whose address is a host name."""
-        places = [
+    def _gateway_ips(self, ctx: Context, peer: str, network: str) -> list[bytes]:
+        """Return the IP addresses of a peer's healthiest gateways into *network*.
+
+        Hostnames are left out, because istiod ignores an endpoint whose address is a hostname.
+        """
+        destinations = [
             each.address.destination for each in healthiest(self._gateways.for_calls(ctx, peer, network))
         ]
-        return list(dict.fromkeys(place.address for place in places if isinstance(place, NetworkAddress)))
+        return list(
+            dict.fromkeys(
+                destination.address for destination in destinations if isinstance(destination, NetworkAddress)
+            )
+        )
 
-    def _names(self, ctx: Context, key: tuple[str, str], imported: Import) -> list[ServicePorts]:
+    def _candidate_hostnames(
+        self, ctx: Context, key: tuple[str, str], imported: Import
+    ) -> list[ServicePorts]:
+        """Return the hostnames, with their ports, that may get the sidecar endpoints of an imported service.
+
+        These are its global name and aliases. Mode addon adds the ordinary name, and leaves out the global
+        names that peers serve on the local network.
+        """
         names = self._global_services
         if self._near is None:
             return names.served_names(ctx, imported, None)
@@ -64,7 +81,13 @@ class RemoteSidecars:
             if ctx.get(names.local_ports, name.service) or ctx.get(self._near, name.service) is None
         ]
 
-    def _workloads(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Workload]:
+    def _sidecar_workloads(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Workload]:
+        """Return the Workloads, by uid, for the Pods with a sidecar of one service in one peer.
+
+        There is one for each locality and gateway IP, weighted by its share of those Pods. Its port is the
+        gateway's port for sidecars. Hostnames with a local waypoint, and those whose calls do not go to this
+        peer, are left out.
+        """
         if not imported.service.sidecars or not imported.origin.sidecar_port:
             return {}
         names = tuple(
@@ -75,19 +98,25 @@ class RemoteSidecars:
                     for port in remote_ports(imported.service.ports, to.ports)
                 ),
             )
-            for to in self._names(ctx, key, imported)
+            for to in self._candidate_hostnames(ctx, key, imported)
             if not self._routing.has_waypoint(ctx, to.service)
         )
         route, services = self._routing.choose(ctx, imported, names, self._ranks)
         workloads: dict[str, Workload] = {}
         for capacity, weight, before in weighed_places(imported.service.sidecars, route):
-            addresses = self._addresses(ctx, imported.origin.peer, capacity.network)
+            addresses = self._gateway_ips(ctx, imported.origin.peer, capacity.network)
             if not services or not addresses:
                 continue
             locality = fill_locality(capacity.locality, imported.origin.locality)
             for address, share in zip(addresses, split(weight, len(addresses), before), strict=True):
-                place = (capacity.network, locality.region, locality.zone, locality.subzone, ip_text(address))
-                uid = remote_uid(imported, "\0".join(("sidecars", *place)))
+                destination = (
+                    capacity.network,
+                    locality.region,
+                    locality.zone,
+                    locality.subzone,
+                    ip_text(address),
+                )
+                uid = remote_uid(imported, "\0".join(("sidecars", *destination)))
                 workloads[uid] = Workload(
                     uid=uid,
                     name=uid,
@@ -102,14 +131,23 @@ class RemoteSidecars:
                 )
         return {uid: workload for uid, workload in workloads.items() if workload.capacity}
 
-    def _check(self, ctx: Context, peer: tuple[str, str, str], _total: Total) -> dict[str, Diagnostic]:
+    def _check_gateway_ip(
+        self, ctx: Context, peer: tuple[str, str, str], _total: Total
+    ) -> dict[str, Diagnostic]:
+        """Report a peer whose sidecars cannot be called, because its gateway has only a hostname."""
         gateway, cluster, network = peer
-        if self._addresses(ctx, gateway, network) or not self._gateways.for_calls(ctx, gateway, network):
+        if self._gateway_ips(ctx, gateway, network) or not self._gateways.for_calls(ctx, gateway, network):
             return {}
         return keyed([IstiodProblem.SidecarsNeedGatewayIp(f"Gateway/{gateway}", "spec.addresses", cluster)])
 
 
-def _peer_of(_key: tuple[str, str], imported: Import) -> Iterable[tuple[tuple[str, str, str], int]]:
+def _networks_with_sidecars(
+    _key: tuple[str, str], imported: Import
+) -> Iterable[tuple[tuple[str, str, str], int]]:
+    """Yield the link, the cluster and each network in which an import has sidecars, with the count 1.
+
+    Nothing is yielded if the peer's gateway has no port for sidecars.
+    """
     if imported.origin.sidecar_port:
         for network in sorted({capacity.network for capacity in imported.service.sidecars}):
             yield (imported.origin.peer, imported.origin.cluster, network), 1

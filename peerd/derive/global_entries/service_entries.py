@@ -1,7 +1,7 @@
-"""ServiceEntries of global names (decisions D25, D26, D28, D38; docs/reference/modes.md).
+"""Generates the ServiceEntries of global names (decisions D25, D26, D28, D38; docs/reference/modes.md).
 
-If several host names of a service lead to the same endpoints, they share one ServiceEntry. If only some peers
-may serve a local host name, it gets a separate ServiceEntry (D23). A name of another segment gets one too.
+If several hostnames of a service lead to the same endpoints, they share one ServiceEntry. If only some peers
+may serve an ordinary name, it gets a separate ServiceEntry (D23). A hostname of another segment gets one too.
 """
 
 from collections.abc import Callable, Sequence
@@ -12,7 +12,7 @@ import msgspec
 from peerd.derive import labels
 from peerd.derive.addresses import GLOBAL_POOL, choose_allocation
 from peerd.derive.exports.given_workloads import GivenWorkloads
-from peerd.derive.global_entries.placement import Place, Placement
+from peerd.derive.global_entries.placement import EntryPlacement, EntryPlacements
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.protocols import of_peer
 from peerd.derive.local.services import LOCAL_NODE, SERVICE_ENTRY, ServiceInfo, hostname
@@ -61,34 +61,42 @@ _WAYPOINT_LABELS = (
 
 
 class EntrySelector(Record, frozen=True):
-    """The values that a WorkloadEntry needs to be an endpoint of a host."""
+    """The namespace, labels and ports that a WorkloadEntry needs to be an endpoint of a ServiceEntry."""
 
     namespace: str
     selector: labels.Labels
     ports: tuple[GeneratedPort, ...]
 
 
-class _Host(Record, frozen=True):
+class _EntryHost(Record, frozen=True):
+    """One hostname of a global service that needs a ServiceEntry."""
+
     service: str  # `<namespace>/<name>`
-    # Distinguishes the hosts of one service. It is empty for the global name in our own domain. Otherwise it
-    # is LOCAL, an alias, or the domain of another segment.
+    # Distinguishes the hosts of one service. It is empty for the global name in the local domain. Otherwise
+    # it is LOCAL, an alias, or the domain of another segment.
     role: str
     name: GlobalName
     is_alias: bool = False
     closed: bool = False
 
 
-class _Group(Record, frozen=True):
+class _EntryGroup(Record, frozen=True):
+    """All ServiceEntries of one global service, and the facts for the warnings about them."""
+
     entries: tuple[GeneratedServiceEntry, ...]
     targets: tuple[tuple[str, EntrySelector], ...]  # by the resource name of each host
-    place: Place
+    placement: EntryPlacement
     source: str  # the kind of the local object that defines the service, or empty
     separate: tuple[str, ...] = ()  # host names that this cluster has, but some other clusters lack
     ingress_uses_waypoint: bool = False
 
 
-class GeneratedServices:
-    """ServiceEntries under `ServiceEntry/<namespace>/<name>`, and targets under `<namespace>/<host>`."""
+class GlobalServiceEntries:
+    """Generates the ServiceEntries for the hostnames of all global services.
+
+    `table` has them by `ServiceEntry/<namespace>/<name>`. `targets` says, by `<namespace>/<host>`, what a
+    WorkloadEntry needs to be selected by them.
+    """
 
     def __init__(
         self,
@@ -96,7 +104,7 @@ class GeneratedServices:
         given: GivenWorkloads,
         *,
         segments: Segments,
-        placement: Placement,
+        placement: EntryPlacements,
         weighted: Collection[str, SteeringPlan],
     ) -> None:
         self._settings = given.settings
@@ -112,84 +120,107 @@ class GeneratedServices:
         hosts = engine.derive(
             "generated hosts",
             given.global_services.names,
-            self._host,
+            self._entry_host,
             joined=(given.hostnames.table, given.global_services.closed.names),
         )
         by_service = engine.index("generated hosts by service", hosts, lambda _key, host: (host.service,))
-        groups = engine.derive("generated groups", by_service, self._group)
-        self.table = engine.derive_many("generated service entries", groups, _entries)
+        groups = engine.derive("generated groups", by_service, self._entries_of_service)
+        self.table = engine.derive_many("generated service entries", groups, _keyed_by_object)
         self.targets: Collection[str, EntrySelector] = engine.derive_many(
             "generated targets", groups, lambda _ctx, _service, group: dict(group.targets)
         )
-        self.diagnostics = engine.derive_many("generated diagnostics", groups, self._diagnostics)
+        self.diagnostics = engine.derive_many("generated diagnostics", groups, self._check_entries)
 
-    def _host(self, ctx: Context, _key: str, name: GlobalName) -> _Host | None:
+    def _entry_host(self, ctx: Context, _key: str, name: GlobalName) -> _EntryHost | None:
+        """Classify a hostname as its service's main global name, its ordinary name or a further name.
+
+        The result also says whether the hostname is closed, which means that it gets no ports because its
+        calls would skip a policy. It is None if a local object already defines the hostname, so that no
+        ServiceEntry is needed.
+        """
         if ctx.same(self._hostnames.table) is not None:
             return None  # an object of this cluster already defines this host name
         service, prefix = f"{name.namespace}/{name.name}", f"{name.name}.{name.namespace}."
         if name.host == hostname(name.name, name.namespace, self._settings.domain):
-            return _Host(service, LOCAL, name)
+            return _EntryHost(service, LOCAL, name)
         role, is_alias = alias_role(name.namespace, name.name, name.host), not name.host.startswith(prefix)
         closed = name.own and (
-            ctx.same(self._global_services.closed.names) is not None or self._is_unguarded(ctx, name)
+            ctx.same(self._global_services.closed.names) is not None or self._would_skip_policies(ctx, name)
         )
         is_main = not is_alias and role == self._segments.of(ctx).domain
-        return _Host(service, "" if is_main else role, name, is_alias, closed)
+        return _EntryHost(service, "" if is_main else role, name, is_alias, closed)
 
-    def _is_unguarded(self, ctx: Context, name: GlobalName) -> bool:
-        """With wrong flags of istiod, the entry is in the system namespace, where no policy applies."""
-        own, protections = self._global_services.own_service(ctx, name), self._global_services.protections
+    def _would_skip_policies(self, ctx: Context, name: GlobalName) -> bool:
+        """Return whether calls by the global name would skip the local Service's waypoint policies.
+
+        That happens if istiod's flags force the ServiceEntry into the system namespace, where those policies
+        do not apply. The answer is no if the Service's owner allows such gaps.
+        """
+        local, protections = self._global_services.own_service(ctx, name), self._global_services.protections
         if (
-            own is None
-            or not protections.policies.of_service(ctx, own)[1]
-            or protections.allows_gaps(ctx, own)
+            local is None
+            or not protections.policies.of_service(ctx, local)[1]
+            or protections.allows_gaps(ctx, local)
         ):
             return False
-        return self._placement.of(ctx, str(own.object), own=True).namespace != name.namespace
+        return self._placement.of(ctx, str(local.object), own=True).namespace != name.namespace
 
-    def _group(self, ctx: Context, service: str, hosts: tuple[_Host, ...]) -> _Group:
+    def _entries_of_service(self, ctx: Context, service: str, hosts: tuple[_EntryHost, ...]) -> _EntryGroup:
+        """Build all ServiceEntries for the *hosts* of one service, and the labels for their WorkloadEntries.
+
+        Hostnames that lead to the same endpoints as the main global name share its ServiceEntry.
+        """
         by_role = {host.role: host for host in hosts}
         main = by_role.get("")
         is_addon = self._settings.mode.has_mirrors
         # These hosts share the ServiceEntry of the global name.
-        joined = sorted(
-            (host for host in hosts if main is not None and host.role and self._are_equal(ctx, main, host)),
+        shared = sorted(
+            (
+                host
+                for host in hosts
+                if main is not None and host.role and self._can_share_entry(ctx, main, host)
+            ),
             key=lambda host: (host.role != LOCAL, host.name.host),
         )
         entries: list[GeneratedServiceEntry] = []
         targets: list[tuple[str, EntrySelector]] = []
         separate: list[str] = []
-        for role in sorted(by_role.keys() - {host.role for host in joined}):
+        for role in sorted(by_role.keys() - {host.role for host in shared}):
             host = by_role[role]
-            own = self._global_services.own_service(ctx, host.name)
-            has_ours = own is not None and not host.closed
+            local = self._global_services.own_service(ctx, host.name)
+            has_local_endpoints = local is not None and not host.closed
             # Only the main entry uses the Service's selector. With that selector, a second entry would also
             # get the endpoints of clusters that do not have the second entry's host.
-            if has_ours and host is not main and not is_addon:
+            if has_local_endpoints and host is not main and not is_addon:
                 separate.append(host.name.host)
-                has_ours = False
-            place = self._placement.of(ctx, service, own=has_ours)
-            served = (host, *(joined if host is main else ()))
-            entry = self._entry(ctx, host, own, place, served)
+                has_local_endpoints = False
+            placement = self._placement.of(ctx, service, own=has_local_endpoints)
+            served = (host, *(shared if host is main else ()))
+            entry = self._service_entry(ctx, host, local, placement, served)
             entries += _split_if_refused(entry, served)
-            if place.has_workload_entries and not host.closed:
+            if placement.has_workload_entries and not host.closed:
                 selector = private_selector(host.name.host) if is_addon else entry.selector
                 target = EntrySelector(entry.namespace, selector, entry.ports)
                 targets += [(each.name.key, target) for each in served]
         info = None if main is None or main.closed else self._global_services.own_service(ctx, main.name)
-        place = self._placement.of(ctx, service, own=info is not None)
+        placement = self._placement.of(ctx, service, own=info is not None)
         source = "" if info is None or is_narrow(service) else info.source
         by_waypoint = info is not None and info.service.ingress_use_waypoint
-        return _Group(tuple(entries), tuple(targets), place, source, tuple(separate), by_waypoint)
+        return _EntryGroup(tuple(entries), tuple(targets), placement, source, tuple(separate), by_waypoint)
 
-    def _are_equal(self, ctx: Context, main: _Host, other: _Host) -> bool:
+    def _can_share_entry(self, ctx: Context, main: _EntryHost, other: _EntryHost) -> bool:
+        """Return whether two hostnames can share a ServiceEntry, which they never do in mode addon.
+
+        They need the same peers, ports and traffic distribution, and must both be open or both be closed.
+        """
         if self._settings.mode.has_mirrors:
-            return False  # each host changes between our Pods and its detour on its own
+            return False  # each host changes between local Pods and its detour on its own
         names = main.name, other.name
         definitions = self._global_services.definitions
         peers, other_peers = ({each.peer for each in ctx.find(definitions, name.key)} for name in names)
         distributions = {
-            self._distribution(ctx, name, self._global_services.own_service(ctx, name)) for name in names
+            self._traffic_distribution(ctx, name, self._global_services.own_service(ctx, name))
+            for name in names
         }
         return (
             peers == other_peers
@@ -199,101 +230,134 @@ class GeneratedServices:
             and main.name.common_ports == other.name.common_ports
         )
 
-    def _entry(
-        self, ctx: Context, host: _Host, own: ServiceInfo | None, place: Place, served: tuple[_Host, ...]
+    def _service_entry(
+        self,
+        ctx: Context,
+        host: _EntryHost,
+        local: ServiceInfo | None,
+        placement: EntryPlacement,
+        served: tuple[_EntryHost, ...],
     ) -> GeneratedServiceEntry:
+        """Build one ServiceEntry, named after *host*, that lists the hostnames in *served*.
+
+        It has the ports and the peers' identities, and the waypoint and traffic distribution of the *local*
+        Service.
+        """
         name = host.name
         object_name = service_entry_name(name.namespace, name.name, host.role)
         private_label = LOCAL_ENTRY_LABEL if host.role == LOCAL else ENTRY_LABEL
         if name.is_alias or is_narrow(name.name):
             private_label = alias_label(name.host)
-        waypoint_labels, annotations = self._waypoint(ctx, own, place)
+        waypoint_labels, annotations = self._waypoint_metadata(ctx, local, placement)
         # A sidecar without DNS capture listens on 0.0.0.0 for each port of an entry. On its own HBONE port,
         # which a waypoint's Service has, it refuses that update, and a new sidecar never gets ready.
-        numbered = entry_ports(self._ports(ctx, name, own), own, partial(self._pod_port, ctx))
+        numbered = _generated_ports(
+            self._service_ports(ctx, name, local), local, partial(self._container_port, ctx)
+        )
         ports = tuple(port for port in numbered if port.number != HBONE_PORT)
         return GeneratedServiceEntry(
-            namespace=place.namespace,
+            namespace=placement.namespace,
             name=object_name,
             service=host.service,
             hosts=tuple(each.name.host for each in served),
             ports=() if host.closed else ports,
-            selector=place.selector or ((private_label, label_value(object_name)),),
-            address=self._address(ctx, name.host, own, ports),
+            selector=placement.selector or ((private_label, label_value(object_name)),),
+            address=self._proposed_address(ctx, name.host, local, ports),
             subject_alt_names=name.identities,
-            outside=place.outside,
+            outside=placement.outside,
             labels=waypoint_labels,
-            annotations=labels.freeze({**annotations, DISTRIBUTION.name: self._distribution(ctx, name, own)}),
+            annotations=labels.freeze(
+                {**annotations, DISTRIBUTION.name: self._traffic_distribution(ctx, name, local)}
+            ),
             # A peer has only one global name for a service. So a name in another domain must be an alias.
             aliases=tuple(
                 each.name.host for each in served if each.is_alias or each.role not in {"", host.role, LOCAL}
             ),
         )
 
-    def _ports(self, ctx: Context, name: GlobalName, own: ServiceInfo | None) -> Sequence[FederatedPort]:
-        """Return the ports that all clusters have, or else those of the service's oldest definition.
+    def _service_ports(
+        self, ctx: Context, name: GlobalName, local: ServiceInfo | None
+    ) -> Sequence[FederatedPort]:
+        """Return the ports for a ServiceEntry: those that all clusters have, or else the oldest definition's.
 
-        But a peer opens no port on our waypoint, nor on our Pods where they alone serve the name.
+        If the clusters have no port in common, a local Service with a waypoint keeps its own ports, and in
+        mode addon so does one with Pods. A peer must not be able to open a port on them.
         """
         if name.common_ports:
             return [port for port in name.ports if port.number in name.common_ports]
-        if own is not None and (
-            own.service.has_waypoint or (self._settings.mode.has_mirrors and ctx.find(self._kinds, own.key))
+        if local is not None and (
+            local.service.has_waypoint
+            or (self._settings.mode.has_mirrors and ctx.find(self._kinds, local.key))
         ):
-            numbers = {port.service_port for port in own.service.ports}
-            return [FederatedPort(number) for number in dict(own.protocols) if number in numbers]
+            numbers = {port.service_port for port in local.service.ports}
+            return [FederatedPort(number) for number in dict(local.protocols) if number in numbers]
         return name.ports
 
-    def _pod_port(self, ctx: Context, own: ServiceInfo, number: int) -> int:
-        """Return the number that our Pods give to the named target of a port; the lowest if they differ."""
-        ports = (port for kind in ctx.find(self._kinds, own.key) for port in kind.entry.ports)
+    def _container_port(self, ctx: Context, local: ServiceInfo, number: int) -> int:
+        """Return the container port that local Pods have for the service port *number*, or 0 without Pods.
+
+        This resolves a named `targetPort`. If the Pods differ, the lowest number wins.
+        """
+        ports = (port for kind in ctx.find(self._kinds, local.key) for port in kind.entry.ports)
         return min((port.target_port for port in ports if port.service_port == number), default=0)
 
-    def _address(
-        self, ctx: Context, host: str, own: ServiceInfo | None, ports: tuple[GeneratedPort, ...]
+    def _proposed_address(
+        self, ctx: Context, host: str, local: ServiceInfo | None, ports: tuple[GeneratedPort, ...]
     ) -> str:
-        """Propose an address for the spec of an entry with a port that is not HTTP (decision D28).
+        """Propose a virtual IP for a ServiceEntry with a port that is not HTTP, in mode addon (decision D28).
 
-        Without one, a sidecar without DNS capture sends all its connections on that port to this entry,
-        whichever address they were meant for. A waypoint would know only one of two, so there is one family.
+        Other entries get "", and istiod allocates their address. Without an address in the spec, a sidecar
+        without DNS capture sends all its connections on that port to this entry, whichever address they were
+        meant for. A waypoint would know only one of two addresses, so there is only one IP family.
         """
         if not self._settings.mode.has_mirrors or all(port.protocol in _HTTP for port in ports):
             return ""
-        if own is not None and own.source != SERVICE_ENTRY and own.service.addresses:
-            is_ipv6 = len(own.service.addresses[0].address) == 16
+        if local is not None and local.source != SERVICE_ENTRY and local.service.addresses:
+            is_ipv6 = len(local.service.addresses[0].address) == 16
         else:
             api_server = ctx.get(self._objects, "default/kubernetes")
             is_ipv6 = api_server is not None and ":" in api_server.spec.cluster_ip
         first = choose_allocation(host, GLOBAL_POOL, frozenset())
         return "" if first is None else ip_text(first.ipv6 if is_ipv6 else first.ipv4)
 
-    def _distribution(self, ctx: Context, name: GlobalName, own: ServiceInfo | None) -> str:
-        """Every entry gets this annotation, because otherwise the Namespace's value would apply."""
-        if own is not None and own.service.load_balancing == LOCAL_NODE:
+    def _traffic_distribution(self, ctx: Context, name: GlobalName, local: ServiceInfo | None) -> str:
+        """Return a ServiceEntry's traffic distribution, as a value of the annotation that istiod knows.
+
+        The default is `PreferClose`, and a weighted hostname gets `Any`. Every entry gets the annotation,
+        because otherwise the Namespace's value would apply.
+        """
+        if local is not None and local.service.load_balancing == LOCAL_NODE:
             return "PreferSameNode"
         if self._settings.mode.has_istiod and ctx.get(self._weighted, name.key) is not None:
             return "Any"  # a preference would come before the weights
         return _DISTRIBUTIONS.get(self._global_services.distribution(ctx, name).lower(), "PreferClose")
 
-    def _waypoint(
-        self, ctx: Context, own: ServiceInfo | None, place: Place
+    def _waypoint_metadata(
+        self, ctx: Context, local: ServiceInfo | None, placement: EntryPlacement
     ) -> tuple[labels.Labels, dict[str, str]]:
-        """Return the labels and annotations that bind an entry to our Service's waypoint, if any (D30)."""
-        if own is None or own.service.waypoint is None:
+        """Return the labels and annotations that bind a ServiceEntry to the local Service's waypoint (D30).
+
+        Without such a waypoint, the only label is `istio.io/use-waypoint=none`.
+        """
+        if local is None or local.service.waypoint is None:
             return ((keys.USE_WAYPOINT, "none"),), {}
-        meta = self._global_services.protections.metadata_of(ctx, own)
+        meta = self._global_services.protections.metadata_of(ctx, local)
         all_labels, weight = {} if meta is None else meta.labels, CANARY_WEIGHT.read(meta)
-        is_elsewhere = place.namespace != own.object.namespace
+        is_elsewhere = placement.namespace != local.object.namespace
         if is_elsewhere and keys.USE_WAYPOINT not in all_labels:
-            facts = ctx.get(self._namespaces, own.object.namespace)
+            facts = ctx.get(self._namespaces, local.object.namespace)
             all_labels = {**({} if facts is None else facts.labels), **all_labels}
         bound = {label: all_labels[label] for label in _WAYPOINT_LABELS if label in all_labels}
         if is_elsewhere:
-            bound.setdefault(keys.USE_WAYPOINT_NAMESPACE, own.object.namespace)
+            bound.setdefault(keys.USE_WAYPOINT_NAMESPACE, local.object.namespace)
         return labels.freeze(bound), {CANARY_WEIGHT.name: weight} if weight else {}
 
-    def _diagnostics(self, ctx: Context, service: str, group: _Group) -> dict[str, Diagnostic]:
-        """Warn where istiod behaves differently from peerd. The warnings name our own Service, if any."""
+    def _check_entries(self, ctx: Context, service: str, group: _EntryGroup) -> dict[str, Diagnostic]:
+        """Warn where istiod serves a service's global name differently from what the Service asks for.
+
+        Examples are endpoints that are left out, and a traffic distribution that istiod lacks. The warnings
+        name the local Service, or else the ServiceEntry.
+        """
         if not self._settings.mode.has_istiod:
             return {}
         entry = group.entries[0]
@@ -303,10 +367,14 @@ class GeneratedServices:
         problems = self._check_visibility(ctx, where, entry)
         if not group.source:
             return keyed(problems)
-        if group.place.problem and group.place.has_workload_entries:
-            problems.append(IstiodProblem.LocalEndpointsLeftOut(where, "spec.selector", group.place.problem))
-        elif group.place.problem:
-            problems.append(IstiodProblem.RemoteEndpointsLeftOut(where, "spec.selector", group.place.problem))
+        if group.placement.problem and group.placement.has_workload_entries:
+            problems.append(
+                IstiodProblem.LocalEndpointsLeftOut(where, "spec.selector", group.placement.problem)
+            )
+        elif group.placement.problem:
+            problems.append(
+                IstiodProblem.RemoteEndpointsLeftOut(where, "spec.selector", group.placement.problem)
+            )
         if group.separate:
             hosts = ", ".join(group.separate)
             problems.append(IstiodProblem.AliasWithoutLocalEndpoints(where, "metadata.labels", hosts))
@@ -330,7 +398,10 @@ class GeneratedServices:
         return keyed(problems)
 
     def _check_visibility(self, ctx: Context, where: str, entry: GeneratedServiceEntry) -> list[Diagnostic]:
-        """Warn if istiod hides the host from other namespaces. No field of the entry can change that."""
+        """Warn if the mesh's `serviceEntryVisibility` hides *entry* from other namespaces.
+
+        No field of the ServiceEntry can change that.
+        """
         visibility = self._mesh.visibility(ctx, entry.namespace)
         if visibility not in {"NAMESPACE", "NONE"}:
             return []
@@ -348,9 +419,12 @@ class GeneratedServices:
 
 
 def _split_if_refused(
-    entry: GeneratedServiceEntry, served: tuple[_Host, ...]
+    entry: GeneratedServiceEntry, served: tuple[_EntryHost, ...]
 ) -> tuple[GeneratedServiceEntry, ...]:
-    """Return one entry for each host if istiod would refuse *entry* because it has several hosts."""
+    """Return *entry* alone, or one ServiceEntry for each of its hosts if istiod would refuse it.
+
+    istiod's webhook refuses several hosts in one entry unless all ports are HTTP or TLS.
+    """
     if len(served) == 1 or all(port.protocol in _PROTOCOLS_WITH_HOST for port in entry.ports):
         return (entry,)
     first, *others = served
@@ -368,34 +442,34 @@ def _split_if_refused(
     )
 
 
-def entry_ports(
-    ports: Sequence[FederatedPort], own: ServiceInfo | None, pod_port: Callable[[ServiceInfo, int], int]
+def _generated_ports(
+    ports: Sequence[FederatedPort], local: ServiceInfo | None, pod_port: Callable[[ServiceInfo, int], int]
 ) -> tuple[GeneratedPort, ...]:
-    """Give each port of a ServiceEntry its name, protocol and target.
+    """Return *ports* as the ports of a ServiceEntry, each with its name, protocol and target port.
 
-    A waypoint decides for each port number whether it waits for the client's first bytes, for all its
-    services at once. And it checks no tokens on a TCP port. So our protocols win over a peer's.
+    The protocols of the *local* Service win over a peer's. A waypoint decides for each port number whether it
+    waits for the client's first bytes, for all its services at once. And it checks no tokens on a TCP port.
 
-    Istiod maps a port to the Pod's container port of the same name. If there is none, istiod uses the target
+    istiod maps a port to the Pod's container port of the same name. If there is none, istiod uses the target
     port. So if a Service's `targetPort` is a name, the generated port gets that name. A port of a user's
     ServiceEntry keeps its name. Other ports get a name that is too long to match any container port.
     """
     names, protocols = {}, {}
-    if own is not None:
-        names = dict(zip((port.service_port for port in own.service.ports), own.port_names, strict=True))
-        protocols = dict(own.protocols)
+    if local is not None:
+        names = dict(zip((port.service_port for port in local.service.ports), local.port_names, strict=True))
+        protocols = dict(local.protocols)
     generated: list[GeneratedPort] = []
     used: set[str] = set()
     for port in ports:
         port_name, target_name = names.get(port.number, ("", ""))
-        target = target_port(port, own)
-        if own is not None and own.source == SERVICE_ENTRY:
+        target = target_port(port, local)
+        if local is not None and local.source == SERVICE_ENTRY:
             chosen = port_name  # so that istiod maps the port as in the user's ServiceEntry
         else:
             chosen = target_name
             target = 0 if target_name else target
         if chosen in used:  # a ServiceEntry cannot have two ports with the same name
-            chosen, target = "", pod_port(own, port.number) if own and target_name else target
+            chosen, target = "", pod_port(local, port.number) if local and target_name else target
         used.add(chosen)
         protocol = protocols.get(port.number, of_peer(port.app_protocol))
         generated.append(
@@ -410,5 +484,6 @@ def entry_ports(
     return tuple(generated)
 
 
-def _entries(_ctx: Context, _service: str, group: _Group) -> dict[str, GeneratedServiceEntry]:
+def _keyed_by_object(_ctx: Context, _service: str, group: _EntryGroup) -> dict[str, GeneratedServiceEntry]:
+    """Return the ServiceEntries of one service, each under the key `ServiceEntry/<namespace>/<name>`."""
     return {f"ServiceEntry/{entry.namespace}/{entry.name}": entry for entry in group.entries}

@@ -1,8 +1,8 @@
-"""Keeps the waypoints of two clusters from passing a request back and forth.
+"""Finds the services for which the waypoints of two clusters could pass a request back and forth.
 
-A waypoint cannot tell a peer's request from one of its own cluster. That is harmless while it uses only its
-own Pods, and while it has none, because peers then send it nothing. Otherwise it gets the waypoints of peers
-only if a route marks each request, and gives a marked one to its own Pods.
+A waypoint cannot tell a peer's request from one of its own cluster. That is harmless while it uses only local
+Pods, and while it has none, because peers then send it nothing. Otherwise it gets the waypoints of peers as
+endpoints only if a route marks each request with a header, and sends a marked request to local Pods.
 """
 
 from collections.abc import Collection as Hosts
@@ -21,19 +21,27 @@ from peerd.model.routing import Reason
 
 
 class WaypointLoops:
-    """`table` has a problem for each service whose waypoint could start a loop, by `<namespace>/<name>`."""
+    """Detects possible request loops between the local waypoint of a service and a peer's waypoint.
+
+    `table` has a problem for each such service, by `<namespace>/<name>`.
+    """
 
     def __init__(self, engine: Engine, names: GlobalServices, routing: Routing) -> None:
         self._names = names
         self._routing = routing
-        sums = engine.aggregate("imports with a waypoint", (names.imports,), _with_waypoint)
+        sums = engine.aggregate("imports with a waypoint", (names.imports,), _count_if_has_waypoint)
         self._of_peers = engine.view("services with a waypoint of a peer", sums, lambda _old, _new: True)
-        self.table = engine.derive("possible loops", names.scoped, self._check, joined=(self._of_peers,))
+        self.table = engine.derive("possible loops", names.scoped, self._find_loop, joined=(self._of_peers,))
         self.diagnostics = engine.derive_many(
             "problems of loops", self.table, lambda _ctx, _key, problem: keyed((problem,), "loop")
         )
 
-    def _check(self, ctx: Context, key: str, scoped: ScopedService) -> Diagnostic | None:
+    def _find_loop(self, ctx: Context, key: str, scoped: ScopedService) -> Diagnostic | None:
+        """Return a problem if requests for a local service could loop between its waypoint and a peer's.
+
+        They could if it has ready Pods, a rule or its traffic distribution sends requests to peers anyway,
+        and no route stops the second pass. Otherwise the result is None.
+        """
         info, definition = scoped.info, scoped.definition
         if definition is None or not info.service.has_waypoint or ctx.same(self._of_peers) is None:
             return None
@@ -46,22 +54,27 @@ class WaypointLoops:
             causes = [str(each) for each in objects if each.leaves_ready_pods]
             if self._names.distribution(ctx, name).lower() == "any":
                 causes.append("the traffic distribution Any")
-            if causes and not _ends_loops([each for each in objects if each.rules], hosts):
+            if causes and not _routes_prevent_loops([each for each in objects if each.rules], hosts):
                 return WaypointProblem.WaypointsCouldLoop(
                     f"{info.source}/{key}", ATTACHED_FIELD, host, causes[0]
                 )
         return None
 
 
-def _with_waypoint(key: tuple[str, str], imported: Import) -> list[tuple[str, int]]:
+def _count_if_has_waypoint(key: tuple[str, str], imported: Import) -> list[tuple[str, int]]:
+    """Return an imported service's key with the count 1 if the peer has a waypoint for it, or nothing."""
     return [(key[1], 1)] if imported.service.waypoint else []
 
 
-def _ends_loops(routes: list[TrafficObject], hosts: Hosts[str]) -> bool:
-    """Each rule that leads to *hosts* must set the headers by which an earlier rule keeps a request here."""
+def _routes_prevent_loops(routes: list[TrafficObject], hosts: Hosts[str]) -> bool:
+    """Return whether *routes* keep a request from being forwarded to the global *hosts* a second time.
+
+    Each rule that leads to *hosts* must set the headers that an earlier rule matches to keep a request in
+    this cluster. Without any rule, the answer is no.
+    """
     rules = [rule for _, rule in in_order(routes)]
-    onward = [rule for rule in rules if any(each.host in hosts for each in rule.backends)]
-    staying = rules[: rules.index(onward[0])] if onward else []
+    forwarding = [rule for rule in rules if any(each.host in hosts for each in rule.backends)]
+    local_rules = rules[: rules.index(forwarding[0])] if forwarding else []
     return bool(rules) and all(
-        any(set(each.matches) <= set(rule.sets) for each in staying) for rule in onward
+        any(set(each.matches) <= set(rule.sets) for each in local_rules) for rule in forwarding
     )

@@ -1,8 +1,8 @@
-"""WorkloadEntries of remote endpoints (decisions D27, D38; docs/reference/modes.md).
+"""Generates the WorkloadEntries of remote endpoints (decisions D27, D38; docs/reference/modes.md).
 
 There is one WorkloadEntry for each remote Workload, so ztunnels get the same endpoints from istiod as they
 would from peerd. An entry for endpoints behind a gateway has no address, and its weight is the Workload's
-capacity. An entry on our own network stands for one Pod.
+capacity. An entry on the local network stands for one Pod.
 """
 
 from msgspec.structs import replace
@@ -31,7 +31,9 @@ _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
 _UNUSABLE_ADDRESS = "255.255.255.255"
 
 
-class _Origin(Record, frozen=True):
+class _ImportFacts(Record, frozen=True):
+    """What a WorkloadEntry needs to know about the imported service that its Workload belongs to."""
+
     cluster: str = ""
     gateway: str = ""
     # The service account that all endpoints share, if it is in the service's own namespace. Otherwise empty.
@@ -43,8 +45,8 @@ class _Origin(Record, frozen=True):
     with_bridge: Import | None = None
 
 
-class GeneratedWorkloads:
-    """WorkloadEntries under `WorkloadEntry/<namespace>/<name>`."""
+class RemoteWorkloadEntries:
+    """Turns remote Workloads into WorkloadEntries. `table` has them by `WorkloadEntry/<namespace>/<name>`."""
 
     def __init__(
         self,
@@ -64,12 +66,19 @@ class GeneratedWorkloads:
         # By cluster and the global service's resource name.
         self._origins = engine.index(
             "origins of remote endpoints",
-            engine.derive("origins of imports", given.global_services.imports, _origin),
+            engine.derive("origins of imports", given.global_services.imports, _import_facts),
             lambda _key, origin: [(origin.cluster, name) for name in origin.names],
         )
-        self.table = engine.derive_many("generated workload entries", workloads, self._entry)
+        self.table = engine.derive_many("generated workload entries", workloads, self._workload_entry)
 
-    def _entry(self, ctx: Context, uid: str, workload: Workload) -> dict[str, GeneratedWorkloadEntry]:
+    def _workload_entry(
+        self, ctx: Context, uid: str, workload: Workload
+    ) -> dict[str, GeneratedWorkloadEntry]:
+        """Return the WorkloadEntry of a remote *workload* by key, with labels that ServiceEntries select.
+
+        The result is empty if the Workload is unhealthy, fits no ServiceEntry, or must not be called by
+        istiod's Envoys.
+        """
         if workload.status is not WorkloadStatus.HEALTHY:
             # Write no WorkloadEntry. It has no health field, so the unhealthy endpoint would get requests.
             return {}
@@ -91,15 +100,17 @@ class GeneratedWorkloads:
             if ports[port.number] != (port.target or port.number)
         }
         namespace = targets[0][0].namespace
-        origin = self._origin(ctx, workload)
+        origin = self._import_of(ctx, workload)
         if origin.refuses_envoys and not workload.sidecar:
-            return {}  # only our ztunnels can call it, and they get it from peerd (D63)
+            return {}  # only local ztunnels can call it, and they get it from peerd (D63)
         if origin.behind_waypoint and self._loops and ctx.get(self._loops.table, origin.behind_waypoint):
             return {}
         way = None
         if origin.with_bridge and self._uses_bridges and not workload.sidecar:
-            guarded = any(self._routing.has_waypoint(ctx, name.service) for name in workload.services)
-            way = origin.with_bridge.bridge_of_envoys(behind_our_waypoint=guarded)
+            has_local_waypoint = any(
+                self._routing.has_waypoint(ctx, name.service) for name in workload.services
+            )
+            way = origin.with_bridge.bridge_of_envoys(behind_our_waypoint=has_local_waypoint)
         if way is Way.TO_SIDECARS:
             return {}  # Envoys reach these Pods with their own identity, through the entries of sidecars
         account = workload.service_account or origin.account
@@ -110,9 +121,9 @@ class GeneratedWorkloads:
             gateway=origin.gateway,
             network=workload.network,
             labels=labels.freeze(entry_labels),
-            address=_address(workload, origin.ip_family),
+            address=_entry_address(workload, origin.ip_family),
             weight=workload.weight,
-            locality=_locality(workload.locality),
+            locality=_locality_text(workload.locality),
             # In another namespace, the account's name would mean another account.
             service_account=account if namespace == workload.namespace else "",
             sidecar=workload.sidecar,
@@ -120,22 +131,24 @@ class GeneratedWorkloads:
             ports=tuple(sorted(different_ports.items())),
         )
         if self._has_mirrors and workload.addresses:
-            # istiod may know our network by no name. For Envoys, it looks up by network whether an address
+            # istiod may have no name for this network. For Envoys, it looks up by network whether an address
             # takes HBONE, so without this label they would send plain text.
             tunnel = {} if workload.sidecar else {"networking.istio.io/tunnel": "http"}
             entry = replace(entry, network="", labels=labels.freeze(entry_labels | tunnel))
         return {f"WorkloadEntry/{namespace}/{entry.name}": entry}
 
-    def _origin(self, ctx: Context, workload: Workload) -> _Origin:
+    def _import_of(self, ctx: Context, workload: Workload) -> _ImportFacts:
+        """Return the facts about the imported service that *workload* serves, or else empty ones."""
         origins = (
             origin
             for entry in workload.services
             for origin in ctx.find(self._origins, (workload.cluster_id, entry.service))
         )
-        return next(origins, _Origin())
+        return next(origins, _ImportFacts())
 
 
-def _origin(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Origin:
+def _import_facts(_ctx: Context, _key: tuple[str, str], imported: Import) -> _ImportFacts:
+    """Extract what WorkloadEntries need from an imported service, such as its cluster and hostnames."""
     identities = [parse_spiffe_id(identity) for identity in imported.service.identities]
     has_own_account = len(identities) == 1 and identities[0].namespace == imported.service.namespace
     account = identities[0].service_account if has_own_account else ""
@@ -143,7 +156,7 @@ def _origin(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Origin:
     service = imported.service
     hosts = dict.fromkeys((service.global_host, service.local_host, *imported.aliases))
     names = tuple(f"{service.namespace}/{host}" for host in hosts)
-    return _Origin(
+    return _ImportFacts(
         origin.cluster,
         origin.peer,
         account,
@@ -155,7 +168,12 @@ def _origin(_ctx: Context, _key: tuple[str, str], imported: Import) -> _Origin:
     )
 
 
-def _address(workload: Workload, family: IPFamilies) -> str:
+def _entry_address(workload: Workload, family: IPFamilies) -> str:
+    """Return the `address` of a WorkloadEntry: the Pod's IP in *family*, or "" if it is behind a gateway.
+
+    If that gateway has a hostname, the result is a dummy IP, because Envoy would refuse an endpoint without
+    an address.
+    """
     if workload.addresses:
         return ip_text(family.choose(workload.addresses))
     gateway = workload.network_gateway
@@ -165,10 +183,12 @@ def _address(workload: Workload, family: IPFamilies) -> str:
 
 
 def _has_all_ports(target: EntrySelector, ports: dict[int, int]) -> bool:
+    """Return whether a Workload's *ports*, keyed by service port, include every port of the ServiceEntry."""
     return all(port.number in ports for port in target.ports)
 
 
-def _locality(locality: Locality | None) -> str:
+def _locality_text(locality: Locality | None) -> str:
+    """Return *locality* as Istio's `region/zone/subzone` without empty parts at its end, or "" for None."""
     if locality is None:
         return ""
     return f"{locality.region}/{locality.zone}/{locality.subzone}".rstrip("/")

@@ -1,4 +1,4 @@
-"""Which of our gateways have a local hop, and which links use it."""
+"""Decides which local east-west Gateways run the hop, and which links send their calls through it."""
 
 from collections.abc import Iterable
 
@@ -25,8 +25,8 @@ from peerd.model.record import Record
 _OLDEST_ENVOY = 40
 
 
-class Links(Record, frozen=True):
-    """The keys of istio-remote Gateways."""
+class HopLinkSelection(Record, frozen=True):
+    """The links that the hop serves, each as the `<namespace>/<name>` of its istio-remote Gateway."""
 
     used: frozenset[str]  # ztunnels send their calls to the hop
     # The hop can call these. So it is ready before a link begins to use it, and until all calls have left.
@@ -35,30 +35,36 @@ class Links(Record, frozen=True):
 
 
 def wants_hop(gateway: Gateway) -> bool:
-    """Whether the Pods of one of our Gateways get the hop's port."""
-    return _asks(gateway) and not _has_port(gateway)
+    """Return whether the Pods of a local east-west Gateway should expose the hop's port, 15007.
+
+    They do if the Gateway's annotation enables the hop, and none of its other listeners has that port.
+    """
+    return _enables_hop(gateway) and not _has_port_conflict(gateway)
 
 
 class HopLinks:
-    """`gateways` has our Gateways that listen on the hop's port.
+    """Selects the local Gateways that run the hop and the links that use it, and reports where it cannot run.
 
-    While there is one, `table` and `callers` have a record under `ONLY`. In mode addon, `services` has the
-    ports of its Service.
+    `gateways` has the Gateways that listen on the hop's port, and `listeners` their Envoy listeners. While
+    there is such a Gateway, `table` has the selected links and `callers` the admitted clients, both under the
+    key `ONLY`. In mode addon, `services` has the ports of the Kubernetes Service in front of each hop.
     """
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
         self._inputs = given.inputs
-        self._pods = engine.index("Pods with the hop's port", given.inputs.pods, _gateway_of)
+        self._pods = engine.index("Pods with the hop's port", given.inputs.pods, _gateway_and_account_of)
         self._links = engine.index("all links", given.gateways.remote, lambda _key, _link: (ONLY,))
-        self.gateways = engine.derive_many("gateways with a hop", given.info.gateways, self._listening)
+        self.gateways = engine.derive_many(
+            "gateways with a hop", given.info.gateways, self._gateways_with_hop
+        )
         self._all = engine.index("all gateways with a hop", self.gateways, lambda _key, _gateway: (ONLY,))
-        self.table = engine.derive("links of the hop", self._all, self._choose)
+        self.table = engine.derive("links of the hop", self._all, self._select_links)
         self.table.common = True  # every import reads it
-        self.callers = engine.derive("callers of the hop", self._all, self._callers)
-        self.listeners = engine.derive_many("listeners of the hop", self.gateways, _listeners)
-        self.services = engine.derive("Services of the hop", self.gateways, self._ports)
+        self.callers = engine.derive("callers of the hop", self._all, self._allowed_callers)
+        self.listeners = engine.derive_many("listeners of the hop", self.gateways, _hop_listeners)
+        self.services = engine.derive("Services of the hop", self.gateways, self._service_ports)
         self.diagnostics = (
             engine.derive_many("gateways that get no hop", given.info.gateways, self._check_gateways),
             engine.derive_many(
@@ -67,24 +73,35 @@ class HopLinks:
         )
 
     def host(self, ctx: Context, link: str) -> NamespacedHostname | None:
-        """Return what ztunnels get in place of the gateways of a *link*, if it uses the hop."""
+        """Return the hostname that ztunnels get as a peer's gateway if its *link* uses the hop, or None."""
         links = ctx.get(self.table, ONLY)
         return None if links is None or link not in links.used else hop_host(link)
 
     def pods(self, ctx: Context, gateway: Gateway) -> tuple[PodFacts, ...]:
+        """Return the Pods of a local east-west Gateway that expose the hop's port, ready or not."""
         return ctx.find(self._pods, (str(gateway.key), gateway_service_account(gateway)))
 
-    def _listening(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> dict[str, Gateway]:
-        """A hop that was turned off goes on until its Pods are replaced, so that no call is lost."""
+    def _gateways_with_hop(
+        self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]
+    ) -> dict[str, Gateway]:
+        """Return those local east-west *gateways* that get a listener for the hop, by `<namespace>/<name>`.
+
+        A hop that was turned off keeps its listener until its Pods are replaced, so that no call is lost.
+        """
         return {
             str(each.key): each
             for each in gateways
             if is_own(each)
-            and (_asks(each) or self.pods(ctx, each))
-            and self._refusal(each, gateways[0]) is None
+            and (_enables_hop(each) or self.pods(ctx, each))
+            and self._why_unsupported(each, gateways[0]) is None
         }
 
-    def _refusal(self, gateway: Gateway, first: Gateway) -> Diagnostic | None:
+    def _why_unsupported(self, gateway: Gateway, first: Gateway) -> Diagnostic | None:
+        """Return the problem that keeps *gateway* from running the hop, or None if it can run it.
+
+        The causes are peerd's mode, an old Envoy and a port conflict. In mode addon, only the cluster's
+        *first* east-west Gateway can run the hop.
+        """
         where = f"Gateway/{gateway.key}", LOCAL_HOP.field
         mode = self._settings.mode
         if not (mode.serves_ztunnels or mode.has_mirrors):
@@ -93,20 +110,29 @@ class HopLinks:
             return HopProblem.HopOnOtherGateway(*where, str(first.key))
         if is_older_envoy(self._settings.envoy_image, _OLDEST_ENVOY):
             return HopProblem.HopEnvoyTooOld(*where, _OLDEST_ENVOY)
-        return HopProblem.HopPortTaken(*where, HOP_PORT) if _has_port(gateway) else None
+        return HopProblem.HopPortTaken(*where, HOP_PORT) if _has_port_conflict(gateway) else None
 
-    def _choose(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> Links:
-        offers = {LOCAL_HOP.read(each.metadata) for each in gateways if _asks(each)}
+    def _select_links(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> HopLinkSelection:
+        """Return the links whose calls use the hop, and those that the hop must be able to reach.
+
+        The annotations of the local *gateways* and of the links decide. Above the limit, the oldest links
+        win.
+        """
+        gateway_values = {LOCAL_HOP.read(each.metadata) for each in gateways if _enables_hop(each)}
         links = sorted(ctx.find(self._links, ONLY), key=lambda e: oldest_first(e.metadata.creation_timestamp))
-        used = [str(link.key) for link in links if _uses(link, offers)]
+        used = [str(link.key) for link in links if _link_uses_hop(link, gateway_values)]
         known = list(dict.fromkeys([*used, *(str(link.key) for link in links)]))
         limit = HOP_LINKS.value
         if len(used) > limit:
             hit(HOP_LINKS)
-        return Links(frozenset(used[:limit]), frozenset(known[:limit]), len(used) > limit)
+        return HopLinkSelection(frozenset(used[:limit]), frozenset(known[:limit]), len(used) > limit)
 
-    def _callers(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> HopCallers:
-        """Certificates outlive a change of our CA's key. Each gateway's Service lists the recent keys."""
+    def _allowed_callers(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> HopCallers:
+        """Return the trust domain and the CA keys that a client's certificate must have to use the hop.
+
+        Certificates outlive a rotation of the local CA's key, so the recent keys count too. Each gateway's
+        Service lists them in an annotation.
+        """
         issuers = {ctx.get(self._inputs.own_issuer, ONLY) or ""}
         for gateway in gateways:
             if service := ctx.get(self._inputs.services, str(gateway.key)):
@@ -114,21 +140,31 @@ class HopLinks:
         domain = self._mesh.of(ctx).identity_domain
         return HopCallers(domain, tuple(sorted(issuers - {""})), are_named=self._settings.mode.has_mirrors)
 
-    def _ports(self, ctx: Context, _key: str, _gateway: Gateway) -> tuple[int, ...] | None:
+    def _service_ports(self, ctx: Context, _key: str, _gateway: Gateway) -> tuple[int, ...] | None:
+        """Return the ports of the Kubernetes Service in front of the hop: 15008, and one for each link.
+
+        Only mode addon has that Service, so other modes get None.
+        """
         links = ctx.get(self.table, ONLY) if self._settings.mode.has_mirrors else None
         return None if links is None else (HBONE_PORT, *sorted(set(map(port_of_link, links.known))))
 
-    def _check_gateways(self, ctx: Context, _key: str, own: tuple[Gateway, ...]) -> dict[str, Diagnostic]:
-        links, asking = ctx.get(self.table, ONLY), list(filter(_asks, own))
-        problems = [problem for gateway in asking if (problem := self._refusal(gateway, own[0]))]
+    def _check_gateways(
+        self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]
+    ) -> dict[str, Diagnostic]:
+        """Report each local Gateway that enables the hop but cannot run it, and an excess of links."""
+        links, enabled = ctx.get(self.table, ONLY), list(filter(_enables_hop, gateways))
+        problems = [
+            problem for gateway in enabled if (problem := self._why_unsupported(gateway, gateways[0]))
+        ]
         if links is not None and links.too_many:
-            where = f"Gateway/{asking[0].key}"
+            where = f"Gateway/{enabled[0].key}"
             problems.append(HopProblem.HopTooManyLinks(where, LOCAL_HOP.field, HOP_LINKS.value))
         return keyed(problems, "hop")
 
     def _check_link(self, ctx: Context, key: str, link: Gateway) -> dict[str, Diagnostic]:
+        """Report a link whose hop has no effect: no local Gateway enables it, or the network is flat."""
         where, view = (f"Gateway/{key}", LOCAL_HOP.field), ctx.same(self._inputs.views)
-        if _asks(link) and not any(map(_asks, ctx.find(self._all, ONLY))):
+        if _enables_hop(link) and not any(map(_enables_hop, ctx.find(self._all, ONLY))):
             return keyed((HopProblem.HopNotOffered(*where),), "hop")
         info = None if view is None else view.info
         if info is not None and self.host(ctx, key) and info.network == self._mesh.of(ctx).network:
@@ -136,25 +172,41 @@ class HopLinks:
         return {}
 
 
-def _asks(gateway: Gateway) -> bool:
+def _enables_hop(gateway: Gateway) -> bool:
+    """Return whether the annotation `local-hop` of a Gateway or link is `true` or `per-link`."""
     return LOCAL_HOP.read(gateway.metadata) in {"true", "per-link"}
 
 
-def _uses(link: Gateway, offers: set[str]) -> bool:
-    return bool(offers) and _asks(link) if LOCAL_HOP.read(link.metadata) else "true" in offers
+def _link_uses_hop(link: Gateway, gateway_values: set[str]) -> bool:
+    """Return whether calls over *link* go through the hop, given the local Gateways' values of `local-hop`.
+
+    The link's own annotation decides, provided that a Gateway enables the hop. Without that annotation, the
+    link uses the hop only if a Gateway has the value `true`.
+    """
+    return (
+        bool(gateway_values) and _enables_hop(link)
+        if LOCAL_HOP.read(link.metadata)
+        else "true" in gateway_values
+    )
 
 
-def _has_port(gateway: Gateway) -> bool:
+def _has_port_conflict(gateway: Gateway) -> bool:
+    """Return whether one of the Gateway's other listeners already has the hop's port."""
     return HOP_PORT in {hbone_port(gateway), exposed_port(gateway), sidecar_port(gateway)}
 
 
-def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[tuple[str, str]]:
+def _gateway_and_account_of(_uid: str, pod: PodFacts) -> Iterable[tuple[str, str]]:
+    """Return the index key of a Pod that exposes the hop's port: its Gateway and its service account.
+
+    Other Pods get no key.
+    """
     shape = pod.shape
     if (HOP_PORT_NAME, HOP_PORT) not in shape.ports:
         return ()
     return [(f"{shape.namespace}/{dict(shape.labels).get(GATEWAY_NAME, '')}", pod.service_account)]
 
 
-def _listeners(_ctx: Context, key: str, gateway: Gateway) -> dict[str, GatewayListener]:
+def _hop_listeners(_ctx: Context, key: str, gateway: Gateway) -> dict[str, GatewayListener]:
+    """Return the Envoy listeners on the hop's port by name, one for each address that the Gateway binds."""
     listeners = (GatewayListener(key, ListenerKind.HOP, bind, HOP_PORT) for bind in bind_addresses(gateway))
     return {each.name: each for each in listeners}

@@ -1,4 +1,4 @@
-"""The Pods that run the local hop, and in mode addon the Service in front of them."""
+"""Finds the gateway Pods that run the local hop, and in mode addon the Service in front of them."""
 
 import msgspec
 
@@ -23,8 +23,8 @@ from peerd.model.record import Record
 from peerd.model.routing import Health, Probed
 
 
-class Replica(Record, frozen=True):
-    """A ready Pod of one of our gateways. `gateway` has the address, identity and health of its hop."""
+class HopReplica(Record, frozen=True):
+    """A ready Pod of a local east-west gateway. `gateway` has the address, identity and health of its hop."""
 
     pod: str
     gateway: NetworkGateway
@@ -32,29 +32,36 @@ class Replica(Record, frozen=True):
     hbone_port: int
 
 
-class _Hop(Record, frozen=True):
-    replicas: tuple[Replica, ...]
+class _HopBackends(Record, frozen=True):
+    """The ready Pods of one Gateway's hop, and in mode addon the Service in front of them."""
+
+    replicas: tuple[HopReplica, ...]
     service: NetworkGateway | None
 
     @property
-    def silent(self) -> list[str]:
+    def failing_pods(self) -> list[str]:
+        """The names of the ready Pods that fail peerd's probes."""
         return [replica.pod for replica in self.replicas if replica.gateway.health is Health.FAILING]
 
     @property
-    def fault_of_service(self) -> str:
-        """Only Kubernetes can take a replica out of the Service. Until then, no call may use that."""
+    def service_fault(self) -> str:
+        """Why the hop's Service must not get calls, as part of a message; empty if it works.
+
+        One failing Pod is enough, because only Kubernetes can take a Pod out of the Service.
+        """
         if self.service is None:
             return f"is missing, or does not lead port {HBONE_PORT} to the gateway's port {HOP_PORT_NAME}"
-        if self.silent:
-            return f"includes {some(self.silent)}, where probes get no answer"
+        if self.failing_pods:
+            return f"includes {some(self.failing_pods)}, where probes get no answer"
         return "does not answer probes" if self.service.health is Health.FAILING else ""
 
 
-class Replicas:
-    """`probed` has the form of `Commit.paths`.
+class HopReplicas:
+    """Tracks the readiness and the probed health of the hop's Pods and of their Service.
 
-    Under `ONLY`, `usable` has the replicas that get calls, `service` has their Service, and
-    `service_works` a record while that may get calls.
+    `probed` has the addresses to probe, in the form of `Commit.paths`. Under the key `ONLY`, `usable` has the
+    replicas that get calls, `service` has the address of their Service, and `service_works` has a record
+    while that Service may get calls.
     """
 
     def __init__(self, engine: Engine, given: Given, *, links: HopLinks) -> None:
@@ -62,23 +69,26 @@ class Replicas:
         self._inputs = given.inputs
         self._links = links
         self._needs_service = given.settings.mode.has_mirrors
-        self.service = engine.derive_many("Service of the hop", links.gateways, self._service)
+        self.service = engine.derive_many("Service of the hop", links.gateways, self._service_address)
         ready = engine.derive(
-            "ready replicas of hops", links.gateways, self._ready, joined=(given.inputs.probes,)
+            "ready replicas of hops", links.gateways, self._ready_backends, joined=(given.inputs.probes,)
         )
-        self.probed = engine.derive_many("probed replicas of hops", ready, _probed)
+        self.probed = engine.derive_many("probed replicas of hops", ready, _probe_targets)
         every = engine.index("all replicas of hops", ready, lambda _key, _hop: (ONLY,))
-        self.usable = engine.derive("usable replicas of hops", every, _usable)
+        self.usable = engine.derive("usable replicas of hops", every, _usable_replicas)
         self.service_works = engine.derive("usable Service of the hop", every, _service_works)
-        self.diagnostics = engine.derive_many("hops without replicas", ready, self._check)
+        self.diagnostics = engine.derive_many("hops without replicas", ready, self._check_backends)
 
-    def _ready(self, ctx: Context, _key: str, gateway: Gateway) -> _Hop | None:
+    def _ready_backends(self, ctx: Context, _key: str, gateway: Gateway) -> _HopBackends | None:
+        """Return the ready Pods and the Service of a Gateway's hop, with their health; None if it is off."""
         if not wants_hop(gateway):
             return None
         replicas = tuple(
-            Replica(
+            HopReplica(
                 pod.name,
-                self._judged(ctx, self._entrance(ctx, gateway, pod.addresses[0], HOP_PORT)),
+                self._with_probed_health(
+                    ctx, self._as_network_gateway(ctx, gateway, pod.addresses[0], HOP_PORT)
+                ),
                 ctx.get(self._inputs.localities, pod.node),
                 hbone_port(gateway),
             )
@@ -86,9 +96,13 @@ class Replicas:
             if pod.healthy and not pod.terminating
         )
         service = ctx.get(self.service, ONLY)
-        return _Hop(replicas, service and self._judged(ctx, service))
+        return _HopBackends(replicas, service and self._with_probed_health(ctx, service))
 
-    def _service(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, NetworkGateway]:
+    def _service_address(self, ctx: Context, _key: str, gateway: Gateway) -> dict[str, NetworkGateway]:
+        """Return the cluster IP of the hop's Service as a network gateway, under the key `ONLY`.
+
+        The result is empty outside mode addon, and while no such Service leads port 15008 to the hop's port.
+        """
         if not self._needs_service:
             return {}
         meta = gateway.metadata
@@ -97,9 +111,12 @@ class Replicas:
             return {}
         if all((port.port, port.target_port) != (HBONE_PORT, HOP_PORT_NAME) for port in service.spec.ports):
             return {}
-        return {ONLY: self._entrance(ctx, gateway, address, HBONE_PORT)}
+        return {ONLY: self._as_network_gateway(ctx, gateway, address, HBONE_PORT)}
 
-    def _entrance(self, ctx: Context, gateway: Gateway, address: bytes, port: int) -> NetworkGateway:
+    def _as_network_gateway(
+        self, ctx: Context, gateway: Gateway, address: bytes, port: int
+    ) -> NetworkGateway:
+        """Describe an IP address and port of the hop as a gateway of the local network, with its identity."""
         mesh = self._mesh.of(ctx)
         return NetworkGateway(
             network=mesh.network,
@@ -111,36 +128,41 @@ class Replicas:
             value=ip_text(address),
         )
 
-    def _judged(self, ctx: Context, hop: NetworkGateway) -> NetworkGateway:
+    def _with_probed_health(self, ctx: Context, hop: NetworkGateway) -> NetworkGateway:
+        """Return *hop* with the health that probes found for its address. Without a result, it is healthy."""
         probed = ctx.same(self._inputs.probes) or Probed()
         health = {result.address: result.health for result in probed.addresses}
         return msgspec.structs.replace(hop, health=health.get(address_text(hop), Health.GOOD))
 
-    def _check(self, _ctx: Context, key: str, hop: _Hop) -> dict[str, Diagnostic]:
+    def _check_backends(self, _ctx: Context, key: str, hop: _HopBackends) -> dict[str, Diagnostic]:
+        """Report the worst fault of a Gateway's hop: no ready Pod, an unusable Service, or failing Pods."""
         where = f"Gateway/{key}", LOCAL_HOP.field
         if not hop.replicas:
             problem = HopProblem.HopHasNoReplica(*where, HOP_PORT)
-        elif self._needs_service and hop.fault_of_service:
+        elif self._needs_service and hop.service_fault:
             name = hop_service(key.partition("/")[2])
-            problem = HopProblem.HopServiceUnusable(*where, name, hop.fault_of_service)
-        elif hop.silent:
-            problem = HopProblem.HopReplicaSilent(*where, some(hop.silent), HOP_PORT)
+            problem = HopProblem.HopServiceUnusable(*where, name, hop.service_fault)
+        elif hop.failing_pods:
+            problem = HopProblem.HopReplicaSilent(*where, some(hop.failing_pods), HOP_PORT)
         else:
             return {}
         return keyed((problem,), "hop replicas")
 
 
-def _probed(_ctx: Context, key: str, hop: _Hop) -> dict[tuple[str, str, str], NetworkGateway]:
+def _probe_targets(_ctx: Context, key: str, hop: _HopBackends) -> dict[tuple[str, str, str], NetworkGateway]:
+    """Return the hop's Service and Pods as probe targets, by the Gateway's namespace, name and address."""
     namespace, _, name = key.partition("/")
-    entrances = filter(None, (hop.service, *(replica.gateway for replica in hop.replicas)))
-    return {(namespace, name, address_text(entrance)): entrance for entrance in entrances}
+    addresses = filter(None, (hop.service, *(replica.gateway for replica in hop.replicas)))
+    return {(namespace, name, address_text(address)): address for address in addresses}
 
 
-def _usable(_ctx: Context, _key: str, hops: tuple[_Hop, ...]) -> tuple[Replica, ...]:
+def _usable_replicas(_ctx: Context, _key: str, hops: tuple[_HopBackends, ...]) -> tuple[HopReplica, ...]:
+    """Return the replicas that get calls: the healthy ones, or else the recovering ones; no failing one."""
     replicas = [replica for hop in hops for replica in hop.replicas]
     best = min([Health.RECOVERING, *(replica.gateway.health for replica in replicas)])
     return tuple(replica for replica in replicas if replica.gateway.health is best)
 
 
-def _service_works(_ctx: Context, _key: str, hops: tuple[_Hop, ...]) -> bool | None:
-    return any(hop.replicas and not hop.fault_of_service for hop in hops) or None
+def _service_works(_ctx: Context, _key: str, hops: tuple[_HopBackends, ...]) -> bool | None:
+    """Return True if a hop has ready Pods and its Service may get calls, or else None."""
+    return any(hop.replicas and not hop.service_fault for hop in hops) or None

@@ -6,12 +6,12 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.global_entries.detours import GlobalDetours, served_names
 from peerd.derive.global_entries.istiod_weights import IstiodWeights
 from peerd.derive.global_entries.lost_fields import lost_ports
-from peerd.derive.global_entries.peer_entries import PeerEntries
-from peerd.derive.global_entries.placement import Placement
+from peerd.derive.global_entries.peer_entries import PeerGatewayEndpoints
+from peerd.derive.global_entries.placement import EntryPlacements
 from peerd.derive.global_entries.remote_sidecars import RemoteSidecars
-from peerd.derive.global_entries.service_entries import EntrySelector, GeneratedServices
+from peerd.derive.global_entries.service_entries import EntrySelector, GlobalServiceEntries
 from peerd.derive.global_entries.waypoint_loops import WaypointLoops
-from peerd.derive.global_entries.workload_entries import GeneratedWorkloads
+from peerd.derive.global_entries.workload_entries import RemoteWorkloadEntries
 from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.mirrors.bridge_ports import check_bridge_ports
 from peerd.derive.mirrors.mirrors import MirrorContents
@@ -43,14 +43,14 @@ class Generation:
         given: GivenWorkloads,
         *,
         segments: Segments,
-        placement: Placement,
+        placement: EntryPlacements,
         tables: RoutingTables,
         flat: Collection[str, Workload],
         weights: Weights,
     ) -> None:
         self._engine, self._given, self._placement = engine, given, placement
         self._tables, self._flat, self._weights = tables, flat, weights
-        self._services = GeneratedServices(
+        self._services = GlobalServiceEntries(
             engine, given, segments=segments, placement=placement, weighted=weights.plans
         )
         self.tables: list[Collection[str, Any]] = [ServiceImports(engine, given).table]
@@ -77,7 +77,9 @@ class Generation:
         mirrors = MirrorContents(
             engine, given, tables, assignments, spreading, same_network_pods=same_network_pods
         )
-        peers = PeerEntries(engine, given, assignments, mirrors.networks.switched_off, spreading.table)
+        peers = PeerGatewayEndpoints(
+            engine, given, assignments, mirrors.networks.switched_off, spreading.table
+        )
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
         heavy = engine.aggregate("names with heavy Pods", (mirrors.weighted_pods,), served_names)
@@ -155,5 +157,5 @@ class Generation:
         loops: WaypointLoops | None = None,
     ) -> None:
         engine, given, routing = self._engine, self._given, self._tables.routing
-        entries = GeneratedWorkloads(engine, given, routing, targets, workloads, loops=loops)
+        entries = RemoteWorkloadEntries(engine, given, routing, targets, workloads, loops=loops)
         self.tables.append(entries.table)

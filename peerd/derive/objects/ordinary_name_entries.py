@@ -10,7 +10,7 @@ from typing import Any
 
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.global_entries.placement import Placement
+from peerd.derive.global_entries.placement import EntryPlacements
 from peerd.derive.global_entries.service_entries import EntrySelector
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE
@@ -28,10 +28,10 @@ from peerd.model.routing import Reason
 
 
 class OrdinaryNameEntries:
-    """`table` and `targets` are keyed like those of `GeneratedServices`. Only *needed* names get one."""
+    """`table` and `targets` are keyed like those of `GlobalServiceEntries`, for the *needed* names."""
 
     def __init__(
-        self, engine: Engine, given: GivenNames, placement: Placement, needed: Collection[str, Any]
+        self, engine: Engine, given: GivenNames, placement: EntryPlacements, needed: Collection[str, Any]
     ) -> None:
         self._names = given.global_services.names
         self._objects = given.inputs.services

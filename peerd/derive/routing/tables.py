@@ -5,7 +5,7 @@ from collections.abc import Callable
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.past_waypoints import PastWaypoints
 from peerd.derive.exports.summaries import Summaries
-from peerd.derive.hop.targets import Targets
+from peerd.derive.hop.targets import HopUpstreams
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.drained_exports import DrainedExports
@@ -25,7 +25,7 @@ class RoutingTables:
         engine: Engine,
         given: GivenWorkloads,
         exports: Summaries,
-        hop: Targets,
+        hop: HopUpstreams,
         istiod_has_ours: Callable[[Context, str], bool],
     ) -> None:
         self.exports, self.hop = exports, hop
