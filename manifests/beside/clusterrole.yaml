@@ -46,6 +46,10 @@ rules:
   - apiGroups: [telemetry.istio.io]
     resources: [telemetries]
     verbs: [list, watch]
+  # To say in a Service's status which Ingress does not reach its Pods in other clusters.
+  - apiGroups: [networking.k8s.io]
+    resources: [ingresses]
+    verbs: [list, watch]
   # To find out whether a missing kind is not installed, or only not served yet.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]

@@ -57,6 +57,7 @@ from peerd.model.generated import IstiodFlags
 from peerd.model.kube.attached import ATTACHED_KINDS, ISTIO_GATEWAY, Attached
 from peerd.model.kube.core import ConfigMap, EndpointSlice, Namespace, Node, Pod, Service
 from peerd.model.kube.gateway import Gateway, GatewayClass
+from peerd.model.kube.ingress import Ingress
 from peerd.model.kube.istio import (
     AuthorizationPolicy,
     PeerAuthentication,
@@ -107,6 +108,7 @@ class Inputs:
         self.authentications: Input[str, PeerAuthentication] = engine.input("all peer authentications")
         self.attached: Input[str, Attached] = engine.input("attached objects")  # the key begins with the kind
         self.istio_gateways: Input[str, Attached] = engine.input("gateways of Istio's own API")
+        self.ingresses: Input[str, Ingress] = engine.input("ingresses")
         self.segments: Input[str, Segment] = engine.input("segments")
         self.service_exports: Input[str, ServiceExport] = engine.input("service exports")
         self.network_policies: Input[str, NetworkPolicy] = engine.input("network policies")
@@ -140,6 +142,7 @@ class Inputs:
             "WorkloadEntry": self.workload_entries,
             "AuthorizationPolicy": self.authorizations,
             "PeerAuthentication": self.authentications,
+            "Ingress": self.ingresses,
             "Segment": self.segments,
             "ServiceExport": self.service_exports,
             "NetworkPolicy": self.network_policies,

@@ -29,7 +29,7 @@ from peerd.model.kube.meta import KubeObject, ObjectMeta
 from peerd.model.problems.keys import KeyProblem, LabelProblem
 
 # Only keys in peerd's domains are checked on these. Many charts give a Service and its Pods the same labels.
-_OWN_DOMAINS_ONLY = frozenset({"Pod", "Node", "ConfigMap"})
+_OWN_DOMAINS_ONLY = frozenset({"Pod", "Node", "ConfigMap", "Ingress"})
 
 
 def find_typos(kind: str, obj: KubeObject, system_namespace: str) -> tuple[Diagnostic, ...]:

@@ -97,6 +97,11 @@ BRIDGE: Key[tuple[Callers, ...]] = Key(
     "peering.peerd.io/bridge", ("Service",), values.callers, (),
     "The service accounts that may call over [the bridge for sidecars](../optional/sidecars.md), or `*`",
     example="web/front,shop/*", may_be_empty=False, if_invalid="the bridge is closed")
+INGRESS_UPSTREAM = Key(
+    "peering.peerd.io/ingress-upstream", ("Ingress", "Gateway", "GatewayClass", "Service"),
+    values.one_of("service", "local"), "",
+    "What [an ingress that is not Istio's](../apps/ingress.md#tell-peerd-what-it-cannot-see) calls:"
+    " the cluster IP (`service`), or on purpose only this cluster's Pods (`local`)", example="service")
 
 # -- namespaces ------------------------------------------------------------------------------------------
 

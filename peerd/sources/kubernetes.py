@@ -23,7 +23,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import GENERATED_KINDS, GENERATED_PREFIX, is_derived
 from peerd.model.keys import DOMAIN_LABEL, GENERATED_LABEL, REVISION
 from peerd.model.kube.attached import ALL_UNREADABLE, ATTACHED_KINDS, ISTIO_GATEWAY, Attached
-from peerd.model.kube.kinds import CONFIG_MAP, KINDS, POD, Kind
+from peerd.model.kube.kinds import CONFIG_MAP, INGRESS, KINDS, POD, Kind
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.problems.sources import SourceProblem
 from peerd.sources.base import Sink
@@ -63,7 +63,7 @@ class KubernetesSource:
         self._system_namespace = system_namespace
         self._revision = revision
         self._has_istiod = has_istiod
-        self._kinds = (*KINDS, *ATTACHED_KINDS.values(), ISTIO_GATEWAY) if has_istiod else KINDS
+        self._kinds = (*KINDS, *ATTACHED_KINDS.values(), ISTIO_GATEWAY, INGRESS) if has_istiod else KINDS
 
     async def run(self, sink: Sink) -> None:
         batcher = Batcher(sink)

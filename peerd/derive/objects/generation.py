@@ -23,6 +23,7 @@ from peerd.derive.objects.addon_limits import AddonLimits
 from peerd.derive.objects.ingress_limits import IngressLimits
 from peerd.derive.objects.istiod_limits import check_flags, check_takeover
 from peerd.derive.objects.ordinary_name_entries import OrdinaryNameEntries, idle_names
+from peerd.derive.objects.other_ingresses import OtherIngresses
 from peerd.derive.objects.service_imports import ServiceImports
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.load_assignments import LoadAssignments
@@ -93,6 +94,7 @@ class Generation:
         self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]
         self.diagnostics += [
             spreading.diagnostics,
+            OtherIngresses(engine, given, tables.exports).diagnostics,
             StandbyLoad(engine, given, tables, assignments).diagnostics,
         ]
         if given.settings.global_names:

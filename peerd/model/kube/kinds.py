@@ -1,6 +1,6 @@
 """The kinds that peerd reads. The sources, the RBAC rules and the documentation all use this one table."""
 
-from peerd.model.kube import core, gateway, istio, multicluster, networking
+from peerd.model.kube import core, gateway, ingress, istio, multicluster, networking
 from peerd.model.kube.meta import KubeObject
 from peerd.model.record import Record
 
@@ -95,6 +95,8 @@ NETWORK_POLICY = Kind(
     networking.NetworkPolicy,
     optional=True,
 )
+INGRESS = Kind("Ingress", "networking.k8s.io", ("v1",), "ingresses", True, ingress.Ingress, optional=True)
+"""peerd follows this kind only in a cluster with an istiod, so it is not among `KINDS`."""
 
 KINDS: tuple[Kind, ...] = (
     NAMESPACE,

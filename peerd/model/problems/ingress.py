@@ -1,7 +1,11 @@
-"""Why one of Istio's ingress gateways does not reach the endpoints of other clusters."""
+"""Why an ingress gateway or controller does not reach the endpoints of other clusters."""
 
 from peerd.model.ingress import LABEL_FIX
+from peerd.model.keys import INGRESS_UPSTREAM
 from peerd.model.problems.base import Area, Error, Warn
+
+_OR_LOCAL = f"{{fix}}. If it should stay in this cluster, annotate the Service with {INGRESS_UPSTREAM}=local"
+_REMEDY = "run the controller in ambient mode, and let it call the Service's cluster IP"
 
 
 class IngressProblem(Area):
@@ -18,6 +22,18 @@ class IngressProblem(Area):
         "requests from gateway {gateways} to {host} fail when they are sent to {clusters}, because istiod"
         " does not count it as an ingress gateway. Retries can hide that until a fail-over",
         LABEL_FIX,
+    )
+    IngressStaysLocal = Warn[str, str](
+        "requests through {routes} reach only this cluster's Pods, so they will not fail over",
+        _OR_LOCAL,
+        means="an ingress controller that is not Istio's reaches only this cluster's Pods of the Service",
+        remedy=_REMEDY,
+    )
+    IngressHasNoBackend = Error[str, str](
+        "requests through {routes} fail: they reach only this cluster's Pods, and none is ready",
+        _OR_LOCAL,
+        means="an ingress controller that is not Istio's has no backend, although other clusters have Pods",
+        remedy=_REMEDY,
     )
     IngressTakesBridge = Warn[str, str, str](
         "since Istio 1.32, gateway {gateways} calls {host} in {clusters} over the bridge for sidecars, which"

@@ -18,6 +18,7 @@ BUILT_IN = (
     Definition("", "v1", "serviceaccounts", "ServiceAccount"),
     Definition("discovery.k8s.io", "v1", "endpointslices", "EndpointSlice"),
     Definition("networking.k8s.io", "v1", "networkpolicies", "NetworkPolicy"),
+    Definition("networking.k8s.io", "v1", "ingresses", "Ingress"),
     Definition("events.k8s.io", "v1", "events", "Event"),
     Definition("coordination.k8s.io", "v1", "leases", "Lease"),
     Definition("apps", "v1", "deployments", "Deployment"),
