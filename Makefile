@@ -168,8 +168,8 @@ simulate-many: $(STAMP)  ## simulate 1,000 new seeds; fail if a fault or a trans
 shrink: $(STAMP)  ## make a failing history shorter: SEED=n
 	$(BIN)/python -m tests.simulation.shrink $(SEED)
 
-mutate: $(STAMP)  ## insert about a hundred bugs, one at a time, and report which ones the simulation finds: SLICE=i/n
-	$(BIN)/python -m tests.simulation.mutate --slice $(SLICE)
+mutate: $(STAMP)  ## insert 180 bugs, one at a time, and report which ones the tests miss: AREA=routing|mirrors|waypoints|protocols SLICE=i/n
+	$(BIN)/python -m tests.simulation.mutate --slice $(SLICE) --area $(AREA)
 
 proto: $(STAMP)  ## generate peerd/api from api/*.proto
 	$(BIN)/python api/generate.py peerd/api

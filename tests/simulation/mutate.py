@@ -1,8 +1,11 @@
-"""Test the tests: `make mutate SLICE=1/4` runs seeds against generated errors (mutants.py).
+"""Test the tests: `make mutate AREA=routing SLICE=1/4` runs them against generated errors (mutants.py).
 
-The mutants are drawn with a fixed seed. Each mutant runs in its own process until a seed fails. It counts as
-killed if a *named* guarantee was broken (validators.py). An unchanged peerd must pass first.
-`build/mutation.jsonl` keeps the results, so the next call tries only the rest.
+Each mutant runs in its own process, until the first failure. Unit tests and the judge of routing judge the
+rules of routing, mirrors and waypoints (rule_tests.py). The simulation judges the protocols, where a mutant
+counts as killed if a *named* guarantee was broken (validators.py). An unchanged peerd must pass first.
+
+The mutants with the lowest fingerprints are drawn, so renames do not change the draw. `build/mutation.jsonl`
+keeps the results, and the next call tries only the new mutants and the unexplained survivors.
 """
 
 import argparse
@@ -11,16 +14,14 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
-from random import Random
 
-from tests.simulation import mutants
+from tests.simulation import mutants, rule_tests
+from tests.simulation.mutants import AREAS, PROTOCOLS
 
-DRAWN = 120
-DRAW_SEED = 8
+DRAWN = dict.fromkeys(AREAS, 20) | {PROTOCOLS: 120}
 MOST_SEEDS = 200
-RESULTS = Path("build/mutation.jsonl")
+RESULTS = mutants.ROOT / "build/mutation.jsonl"
 KNOWN_SURVIVORS = Path(__file__).with_name("mutation_survivors.json")
 _WHOLE = "whole"  # peerd without a mutant
 _SECONDS_A_SEED = 60  # seconds of processor time, after which a mutant counts as hanging
@@ -28,6 +29,7 @@ _SECONDS_A_SEED = 60  # seconds of processor time, after which a mutant counts a
 
 def main(arguments=None):
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--area", nargs="*", choices=list(AREAS), help="by default all")
     parser.add_argument("--slice", default="1/1", help="i/n: every n-th mutant, from the i-th on")
     parser.add_argument("--seeds", type=int, default=MOST_SEEDS)
     parser.add_argument("--one", help=argparse.SUPPRESS)
@@ -35,28 +37,44 @@ def main(arguments=None):
     if chosen.one:
         print(json.dumps(_one(chosen.one, chosen.seeds)))
         return 0
-    if failure := _run(_WHOLE, 0)["guarantee"]:
-        print(f"the unchanged peerd breaks a guarantee, so no mutant can be judged: {failure}")
-        return 1
-    RESULTS.parent.mkdir(exist_ok=True)
-    lines = RESULTS.read_text().splitlines() if RESULTS.exists() else []
-    done = {each["name"]: each for each in map(json.loads, lines)}
     index, _, count = chosen.slice.partition("/")
-    drawn = Random(DRAW_SEED).sample(mutants.population(), DRAWN)[int(index) - 1 :: int(count)]
-    for mutant in drawn:
-        if mutant.name not in done:
-            started = time.monotonic()
-            row = done[mutant.name] = {"name": mutant.name, **_run(mutant.id, chosen.seeds)}
-            with RESULTS.open("a") as file:
-                file.write(json.dumps(row) + "\n")
-            how = f"killed by {row['guarantee']}, seed {row['seed']}" if row["guarantee"] else "SURVIVED"
-            print(f"{mutant.name}: {how} ({time.monotonic() - started:.0f} s)", flush=True)
-    survivors = [each for each in drawn if not done[each.name]["guarantee"]]
-    print(f"{len(drawn)} mutants, {len(drawn) - len(survivors)} killed")
+    drawn = draw(chosen.area or AREAS)[int(index) - 1 :: int(count)]
     reasons = json.loads(KNOWN_SURVIVORS.read_text())
+    RESULTS.parent.mkdir(exist_ok=True)
+    rows = list(map(json.loads, RESULTS.read_text().splitlines() if RESULTS.exists() else []))
+    killed = {row["fingerprint"] for row in rows if row.get("killer")}
+    settled = killed | {row.get("fingerprint") for row in rows} & reasons.keys()
+    for mutant, killer in _judge([each for each in drawn if each.fingerprint not in settled], chosen.seeds):
+        with RESULTS.open("a") as file:
+            row = {"fingerprint": mutant.fingerprint, "name": mutant.name, "killer": killer}
+            file.write(json.dumps(row) + "\n")
+        killed |= {mutant.fingerprint} if killer else set()
+        print(f"{mutant.name}: {f'killed by {killer}' if killer else 'SURVIVED'}", flush=True)
+    survivors = [each for each in drawn if each.fingerprint not in killed]
+    print(f"{len(drawn)} mutants, {len(drawn) - len(survivors)} killed")
     for each in survivors:
-        print(f"{each.name}: {reasons.get(each.place, 'NOT KNOWN YET; try more seeds first')}")
+        reason = reasons.get(each.fingerprint, "NOT KNOWN YET; add a test, or say why none can notice it")
+        print(f"{each.fingerprint} {each.name}: {reason}")
     return 0
+
+
+def draw(areas):
+    """Return the mutants to try in *areas*."""
+    ordered = sorted(mutants.population(), key=lambda each: each.fingerprint)
+    return [
+        mutant for area in areas for mutant in [each for each in ordered if each.area == area][: DRAWN[area]]
+    ]
+
+
+def _judge(waiting, seeds):
+    """Yield each mutant with the test or guarantee that killed it, or with "" if it survived."""
+    yield from rule_tests.judge([each for each in waiting if each.area != PROTOCOLS])
+    simulated = [each for each in waiting if each.area == PROTOCOLS]
+    if simulated and (failure := _run(_WHOLE, 0)["guarantee"]):
+        sys.exit(f"the unchanged peerd breaks a guarantee, so no mutant can be judged: {failure}")
+    for mutant in simulated:
+        result = _run(mutant.id, seeds)
+        yield mutant, result["guarantee"] and f"{result['guarantee']}, seed {result['seed']}"
 
 
 def _run(which, seeds):

@@ -1,0 +1,97 @@
+"""Judges mutants of routing, mirrors and waypoints by the unit tests of derivation and the judge of routing.
+
+One run of the unchanged peerd notes in which tests each mutant would change a value. A mutant then gets only
+those tests, the fastest first, until one fails.
+"""
+
+import io
+import multiprocessing
+import signal
+import sys
+from collections import defaultdict
+from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures.process import BrokenProcessPool
+from contextlib import redirect_stdout
+
+import pytest
+
+from tests.simulation import mutants
+
+TESTS = ("tests/unit/derive", "tests/conformance/addon/test_shares.py")
+_OPTIONS = ("-x", "-m", "not hypothesis", "-p", "no:cacheprovider", f"--rootdir={mutants.ROOT}")
+_SECONDS_A_TEST = 60  # seconds of processor time, after which a mutant counts as hanging
+
+
+def judge(waiting):
+    """Yield each mutant with the first test that fails for it, or with "" if none does."""
+    if not waiting:
+        return
+    failure, reaching = _in_new_process(_find_reaching_tests, waiting)
+    if failure:
+        sys.exit(f"the unchanged peerd fails {failure}, so no mutant can be judged")
+    for mutant in waiting:
+        tests = reaching[mutant]
+        try:
+            yield mutant, _in_new_process(_first_failure, mutant, tests) if tests else ""
+        except BrokenProcessPool:
+            yield mutant, "a test that crashed or never ended"
+
+
+def _in_new_process(function, *arguments):
+    """Call *function* in a process that has not imported peerd yet."""
+    with ProcessPoolExecutor(1, mp_context=multiprocessing.get_context("spawn")) as pool:
+        return pool.submit(function, *arguments).result()
+
+
+def _find_reaching_tests(waiting):
+    """Return the unchanged peerd's first failure, and the tests that reach each mutant, fastest first."""
+    run, reaching = _Run(), defaultdict(set)
+    mutants.watch(waiting, lambda mutant: reaching[mutant].add(run.current))
+    run.start(TESTS)
+    fastest = sorted(run.seconds, key=run.seconds.get)
+    # What is computed during an import can affect any test.
+    return run.failure, {
+        mutant: [test for test in fastest if {test, ""} & reaching[mutant]] for mutant in waiting
+    }
+
+
+def _first_failure(mutant, tests):
+    mutants.install(mutant)
+    run = _Run(only=tests)
+    run.start(dict.fromkeys(test.partition("::")[0] for test in tests))
+    return run.failure
+
+
+class _Run:
+    """A run of pytest, and its plug-in. With *only*, it runs just those tests, in that order."""
+
+    def __init__(self, only=None):
+        self._only = only
+        self.current = self.failure = ""
+        self.seconds = defaultdict(float)
+
+    def start(self, paths):
+        arguments = [*_OPTIONS, *(str(mutants.ROOT / path) for path in paths)]
+        with redirect_stdout(io.StringIO()):
+            code = pytest.main(arguments, plugins=[self])
+        if code not in {pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED} and not self.failure:
+            raise RuntimeError(f"pytest ended with {code!r}: pytest {' '.join(arguments)}")
+
+    def pytest_collectreport(self, report):
+        if report.failed:
+            self.failure = self.failure or report.nodeid
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_collection_modifyitems(self, items):
+        if self._only is not None:
+            by_id = {item.nodeid: item for item in items}
+            items[:] = [by_id[test] for test in self._only if test in by_id]
+
+    def pytest_runtest_logstart(self, nodeid):
+        self.current = nodeid
+        signal.setitimer(signal.ITIMER_PROF, _SECONDS_A_TEST)  # the signal ends the process
+
+    def pytest_runtest_logreport(self, report):
+        self.seconds[report.nodeid] += report.duration
+        if report.failed:
+            self.failure = self.failure or report.nodeid
