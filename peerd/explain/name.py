@@ -7,6 +7,7 @@ from fractions import Fraction
 import msgspec
 
 from peerd.derive.names.clusterset import clusterset_host
+from peerd.derive.names.generated_names import pod_name
 from peerd.derive.names.scope import sharing_label
 from peerd.explain.facts import Call, dig
 from peerd.explain.hostnames import GLOBAL_DOMAINS, expansions, object_of, service_of
@@ -58,16 +59,30 @@ def is_headless(service: Service, home: View) -> bool:
     return not has_address and is_ordinary(service.hostname, home)
 
 
-def _named_pod(call: Call, home: View) -> list[Workload] | None:
+def _pods_of_headless(call: Call, home: View) -> tuple[str, list[Workload]]:
+    """Split a name `<pod>.<headless Service>` into its first label and the ready Pods of that Service."""
     for host in expansions(call.host, call.namespace, home.served.domain):
         name, _, parent = host.partition(".")
         service = home.records.service(msgspec.structs.replace(call, host=parent))
         if service is not None and service.hostname == parent and is_headless(service, home):
-            ready = home.records.ready(service)
-            return [
-                each for each in ready if (dig(home.pod(each), "spec", "hostname") or each.name) == name
-            ] or None
-    return None
+            return name, home.records.ready(service)
+    return "", []
+
+
+def _named_pod(call: Call, home: View) -> list[Workload] | None:
+    name, ready = _pods_of_headless(call, home)
+    return [each for each in ready if (dig(home.pod(each), "spec", "hostname") or each.name) == name] or None
+
+
+def _pod_of_peer(call: Call, home: View) -> Step | None:
+    """Return the step for the ordinary name of a peer's Pod on our network, which only some callers know."""
+    name, ready = _pods_of_headless(call, home)
+    of_peers = (each for each in ready if each.uid.startswith("autogenflat."))
+    pod = next((each for each in of_peers if pod_name(each.uid) == name), None)
+    if pod is None or not home.served.mode.has_mirrors:
+        return None
+    text = f"{call.host} is a Pod in {pod.cluster_id}. Sidecars resolve this name, but no ztunnel up to 1.31"
+    return home.step(StepKind.NAME, Result.UNKNOWN, text, "use a newer ztunnel, or the Pod's global name")
 
 
 def resolved(call: Call, service: Service, port: int, home: View) -> Step:
@@ -163,7 +178,7 @@ def unresolved(call: Call, home: View, others: Sequence[View]) -> Step:
     if not home.sees(place[0]) and (is_full or host.count(".") < 2):
         return hidden(call, home)
     if is_full or "." not in host or (host.count(".") == 1 and home.objects.of("Namespace", place[0])):
-        return home.fails(
+        return _pod_of_peer(call, home) or home.fails(
             StepKind.NAME, CallProblem.NameDoesNotResolve.of(host, *next(_of_ordinary(call, home, others)))
         )
     text = f"{host} is no name of the mesh, so the cluster's DNS decides where the call goes"

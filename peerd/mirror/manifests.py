@@ -107,7 +107,7 @@ def _pod(pod: MirrorPod) -> _Tree:
             "serviceAccountName": pod.account,
             "nodeName": node_name(pod.locality) if pod.has_node else "",
             "containers": [{"name": "app", "ports": ports}] if ports else [],
-            **({"hostname": pod.hostname, "subdomain": pod.service} if pod.hostname else {}),
+            **({"hostname": pod.hostname, "subdomain": pod.subdomain} if pod.hostname else {}),
         },
         "status": {
             "phase": "Running",
@@ -125,13 +125,13 @@ def _slice(namespace: str, record: MirrorSlice) -> _Tree:
     have no uid here, because istiod would compute them again at each change of the slice.
     """
     of_ztunnels = (to for to in record.endpoints if record.for_ztunnels and not to.only_for_envoys)
-    in_other_namespace = {to for to in of_ztunnels if to.namespace != namespace}
+    unselected = {to for to in of_ztunnels if to.by_uid or to.namespace != namespace}
     endpoints = [
         {
             "addresses": [endpoint.address],
             "conditions": {"ready": True},
             "targetRef": {"kind": "Pod", "namespace": endpoint.namespace, "name": endpoint.pod}
-            | ({"uid": f"{endpoint.namespace}/{endpoint.pod}"} if endpoint in in_other_namespace else {}),
+            | ({"uid": f"{endpoint.namespace}/{endpoint.pod}"} if endpoint in unselected else {}),
         }
         for endpoint in record.endpoints
     ]

@@ -95,7 +95,8 @@ class MirrorPod(Record, frozen=True):
     ambient: bool = True
     service: str = ""  # the Service of its namespace that gives it to ztunnels
     has_node: bool = False  # ztunnels take the locality from there, but only on our network
-    hostname: str = ""  # its own name below that of a headless `service`
+    hostname: str = ""  # sidecars resolve `<hostname>.<subdomain>` to it
+    subdomain: str = ""  # a headless Service
 
 
 def unused_address(number: int) -> str:
@@ -115,6 +116,7 @@ class MirrorEndpoint(Record, frozen=True):
     namespace: str
     pod: str
     only_for_envoys: bool = False
+    by_uid: bool = False  # ztunnels get the Pod although the Service does not select it
 
 
 class MirrorSlice(Record, frozen=True):

@@ -69,7 +69,7 @@ class MirrorContents:
             engine.derive_many(
                 "objects of portions", mirrored_assignments, self._objects, joined=(self._spreads,)
             ),
-            same_network.objects,
+            *same_network.objects,
             identities.objects,
             networks.gateways,
         )

@@ -10,6 +10,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE_ENTRY
 from peerd.derive.mirrors.addressable_pods import AddressablePod
+from peerd.derive.mirrors.named_pods import NamedPod, NamedPods, named_pod_key
 from peerd.derive.names.generated_names import mirrored_name, pod_name
 from peerd.derive.routing.assignment import MirroredAssignment, MirrorTarget
 from peerd.derive.routing.weights import split_weight
@@ -56,39 +57,64 @@ class SameNetworkPods:
         members = engine.derive_many("members on our network", mirrored_assignments, _service_pods)
         idle = engine.derive("members without calls", addressable, _unselected)
         everyone = engine.union("members with and without calls", members, idle)
-        self.objects = engine.derive_many("mirrored Pods on our network", everyone, self._objects)
+        wanted = engine.derive("members of headless Services", members, self._named_pod)
+        self._named = NamedPods(engine, given, wanted)
+        hashed = engine.derive_many("mirrored Pods on our network", everyone, self._objects)
+        self.objects = hashed, self._named.objects
         self.weighted = engine.derive_many("heavy Pods on our network", members, _weighted_workload)
 
     def _objects(self, ctx: Context, _key: tuple[str, str], member: _ServicePod) -> dict[MirrorKey, Mirrored]:
-        """Return a mirrored copy of a peer's Pod for each unit of its weight, and their EndpointSlice."""
-        target, workload = member.target, member.workload
-        peer_ports = {port.service_port: port.target_port for port in workload.services[0].ports}
-        pod = MirrorPod(
-            addresses=tuple(map(ip_text, workload.addresses)),
-            account=workload.service_account,
-            locality=workload.locality or Locality(),
-            labels=self._labels(ctx, workload),
-            ports=shared(tuple((port_name(number), port) for number, port in peer_ports.items())),
-            service=target.name if member.for_ztunnels else "",
-            has_node=True,
-            # Peers do not send the hostname. A StatefulSet sets it to the Pod's name.
-            hostname=pod_name(workload.uid) if target.is_headless else "",
-        )
+        """Return a mirrored copy of a peer's Pod for each unit of its weight, and their EndpointSlice.
+
+        If the Pod is also mirrored under its real name, a second slice gives that to ztunnels, in place of
+        the first copy.
+        """
+        target, workload, pod = member.target, member.workload, self._pod(ctx, member)
+        cluster, address = workload.cluster_id, pod.addresses[0]
         # Envoys would not notice a change of these fields, so it makes another Pod.
         name = mirrored_name(target.name, repr((workload.uid, pod.account, pod.locality, pod.labels)))
         names = [name, *(f"{name}-{copy}" for copy in range(1, member.weight))]
+        peer_ports = _target_ports(workload)
         ports = tuple(
             (port.name, peer_ports[port.number]) for port in target.service.ports if port.number in peer_ports
         )
-        endpoints = tuple(MirrorEndpoint(pod.addresses[0], target.namespace, copy) for copy in names)
-        cluster = workload.cluster_id
+        endpoints = tuple(MirrorEndpoint(address, target.namespace, copy) for copy in names)
         objects: dict[MirrorKey, Mirrored] = {
             (cluster, "pods", target.namespace, copy): pod for copy in names
         }
         objects[cluster, "endpointslices", target.namespace, name] = MirrorSlice(
             target.name, shared(ports) if member.for_envoys else NO_PORT, endpoints, member.for_ztunnels
         )
+        named = ctx.get(self._named.table, key) if (key := _real_name_key(member)) else None
+        if named is not None and named.uid == workload.uid:
+            endpoint = MirrorEndpoint(named.pod.addresses[0], target.namespace, named.key[3], by_uid=True)
+            objects[cluster, "pods", target.namespace, name] = replace(pod, service="")
+            objects[cluster, "endpointslices", target.namespace, f"{name}.named"] = MirrorSlice(
+                target.name, NO_PORT, (endpoint,)
+            )
         return objects
+
+    def _pod(self, ctx: Context, member: _ServicePod) -> MirrorPod:
+        """Return the mirrored Pod for a peer's Pod, with its addresses and the ports of one Service."""
+        target, workload = member.target, member.workload
+        service = target.name if member.for_ztunnels else ""
+        return MirrorPod(
+            addresses=tuple(map(ip_text, workload.addresses)),
+            account=workload.service_account,
+            locality=workload.locality or Locality(),
+            labels=self._labels(ctx, workload),
+            ports=shared(tuple((port_name(number), to) for number, to in _target_ports(workload).items())),
+            service=service,
+            has_node=True,
+            # Peers do not send the hostname. A StatefulSet sets it to the Pod's name.
+            hostname=pod_name(workload.uid) if target.is_headless else "",
+            subdomain=service if target.is_headless else "",
+        )
+
+    def _named_pod(self, ctx: Context, _key: tuple[str, str], member: _ServicePod) -> NamedPod | None:
+        """Return the request for a Pod's real name, if ztunnels get that Pod through a headless Service."""
+        key = _real_name_key(member)
+        return None if key is None else NamedPod(key, member.workload.uid, self._pod(ctx, member))
 
     def _labels(self, ctx: Context, workload: Workload) -> labels.Labels:
         """Return a mirrored Pod's labels: workload name and version for metrics, and a sidecar's `tlsMode`.
@@ -106,6 +132,16 @@ class SameNetworkPods:
             # If one sidecar lacks this label, local sidecars call a headless Service in plain text.
             named[keys.TLS_MODE] = "istio"
         return shared(labels.freeze({label: value for label, value in named.items() if value}))
+
+
+def _target_ports(workload: Workload) -> dict[int, int]:
+    """Return the port of a peer's Pod for each port of the Service."""
+    return {port.service_port: port.target_port for port in workload.services[0].ports}
+
+
+def _real_name_key(member: _ServicePod) -> MirrorKey | None:
+    """Return the key for a mirrored Pod with the real name, if ztunnels get it by a headless Service."""
+    return named_pod_key(member.workload) if member.target.is_headless and member.for_ztunnels else None
 
 
 def _service_pods(

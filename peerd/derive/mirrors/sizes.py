@@ -122,7 +122,8 @@ def _bytes_per_pod(target: MirrorTarget, peer: PeerAssignment) -> int:
     texts = max(map(_text_bytes, peer.pods), default=0)
     if not peer.is_direct:
         texts += 3 * max(map(len, peer.facts.imported.service.identities), default=0)
-    return _pod_bytes_with(target, texts)
+    copies = 2 if target.is_headless else 1  # the second has the Pod's real name (named_pods.py)
+    return copies * _pod_bytes_with(target, texts)
 
 
 def exceeds_mirror(size: int) -> bool:

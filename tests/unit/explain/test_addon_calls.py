@@ -181,3 +181,11 @@ def test_it_says_whether_a_waypoint_takes_the_local_hop():
     rule = put("DestinationRule", kube_object("DestinationRule", "outliers", "shop", spec=spec))
     assert "no local hop, because DestinationRule shop/outliers" in text(rule)
     assert "goes directly" in text(gone("Service", "istio-system", "own-hop"))
+
+
+def test_the_name_of_a_peers_pod_on_our_network_depends_on_the_caller():
+    headless = service("reviews", BY_RULE, ports=[HTTP], clusterIP="None")
+    mesh = mesh_of([headless], [headless], networks={"west": "east"})
+    step = mesh.explain(f"{SERVER['metadata']['name']}.{ORDINARY}").steps[-1]
+    assert "is a Pod in west. Sidecars resolve this name" in step.text
+    assert "has no ready Pod of that name" in mesh.explain(f"other.{ORDINARY}").steps[-1].text

@@ -2,6 +2,8 @@
 
 from itertools import product
 
+from msgspec.structs import replace
+
 from peerd.model.address import Locality, Port, Service, ServicePorts, TunnelProtocol, Workload, parse_ip
 from tests.support.oracles.istiod_model.objects import gateway_address
 
@@ -69,6 +71,14 @@ class RemoteCluster:
     def workloads(self):
         """A Pod is in a Service by its selector, or by its uid in a slice. Others matter only on a Node."""
         yield from self._bare_addresses()
+        joined = {}
+        for workload in self._pods_of_each_service():
+            earlier = joined.get(workload.uid, workload)
+            services = tuple(dict.fromkeys(earlier.services + workload.services))
+            joined[workload.uid] = replace(workload, services=services)
+        yield from joined.values()
+
+    def _pods_of_each_service(self):
         for service, _, endpoint, pod in self.endpoints():
             meta, spec = pod["metadata"], pod["spec"]
             is_selected = (
