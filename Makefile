@@ -99,6 +99,7 @@ test-real: $(STAMP)  ## scenarios in real clusters (tests/real/README.md): JOIN=
 		PEERD_TEST_ETCD_IMAGE=$(ETCD_IMAGE) PEERD_TEST_EMPTY=$(EMPTY) PEERD_TEST_HELMS=$(HELMS) PEERD_TEST_PLACES=$(PLACES) \
 		PEERD_TEST_ISTIOD=$(ISTIOD) PEERD_TEST_NEW_IMAGE=$(NEW_IMAGE) PEERD_TEST_OLD_IMAGE=$(OLD_IMAGE) PEERD_TEST_LAST_IMAGE=$(LAST_IMAGE) \
 		PEERD_TEST_JOIN=$(JOIN) PEERD_TEST_FLAT=$(FLAT) PEERD_TEST_NEXT_ISTIOD="$(NEXT_ISTIOD)" PEERD_TEST_ENTRIES_IMAGE=$(ENTRIES_IMAGE) \
+		PEERD_TEST_STRICT=$(STRICT) PEERD_TEST_HOST_NAMES=$(HOST_NAMES) \
 		$(BIN)/pytest $(SCENARIOS) --verbose --capture=no --tb=short --durations=15 --timeout=1800 -o faulthandler_timeout=0 -k "$(ONLY)"
 
 kind-up:  ## make the three kind clusters east, west and north, with load balancers

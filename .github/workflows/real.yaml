@@ -22,7 +22,11 @@ jobs:
       fail-fast: false
       matrix:
         istio: ["1.31.6", "1.32.2"] # one for each supported version in docs/start/compatibility.md
-        setup: ${{ fromJSON(github.event_name == 'pull_request' && '["smoke"]' || '["gate", "joined", "addon", "empty", "three", "split"]') }}
+        setup: ${{ fromJSON(github.event_name == 'pull_request' && '["smoke"]' || '["gate", "joined", "addon", "empty", "three", "split", "strict", "host-names", "ipv6", "flat", "istio-upgrade"]') }}
+        exclude:
+          - {istio: "1.32.2", setup: istio-upgrade}
+    env:
+      NEXT_ISTIO: "1.32.2"
     steps:
       - uses: actions/checkout@v5
         with:

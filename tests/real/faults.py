@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from tests.real import istio
 from tests.real.clusters import FOR_TESTS, NAMESPACE, SYSTEM, conditions, until
-from tests.real.pods import OUTSIDE_MESH, named, pod_spec, running
+from tests.real.pods import OUTSIDE_MESH, PLATFORM, named, pod_spec, running
 
 VANISH = "--jump DROP"
 REFUSE = "--jump REJECT --reject-with tcp-reset"
@@ -186,7 +186,7 @@ def _made(cluster, name, nodes, seconds):
 def _on_node(cluster, program, node):
     spec = pod_spec(program, securityContext={"privileged": True, "runAsUser": 0})
     spec |= {"hostPID": True, "tolerations": [{"operator": "Exists"}], "nodeName": node}
-    return running(cluster, spec, OUTSIDE_MESH)
+    return running(cluster, spec, namespace=PLATFORM)
 
 
 @contextmanager

@@ -52,6 +52,7 @@ def install(
     names |= {"network": network} if network else {}
     ambient = {"profile": "ambient", "revision": revision, "global": shared, **_cpu("100m")}
     istiod = {"autoscaleEnabled": False, "env": env or {}, "global": {"waypoint": _cpu("200m"), **names}}
+    istiod["gateways"] = {"seccompProfile": {"type": "RuntimeDefault"}}  # for Pod Security `restricted`
     ztunnel = {"revision": revision, **_cpu("200m"), **shared, **names}
     mesh = {"meshConfig": {"defaultConfig": {"proxyMetadata": proxy_env or {}}}}
     for release, chart_name, values in (

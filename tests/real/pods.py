@@ -14,6 +14,15 @@ from tests.real.clusters import NAMESPACE, until
 
 IMAGE = os.environ.get("PEERD_TEST_IMAGE") or "docker.io/nicolaka/netshoot:v0.14"
 OUTSIDE_MESH = {"istio.io/dataplane-mode": "none"}
+PLATFORM = f"{NAMESPACE}-platform"
+"""The namespace of privileged Pods, so that the applications' namespace can forbid them."""
+_RESTRICTED = {
+    "runAsNonRoot": True,
+    "runAsUser": 65532,
+    "allowPrivilegeEscalation": False,
+    "capabilities": {"drop": ["ALL"]},
+    "seccompProfile": {"type": "RuntimeDefault"},
+}
 _numbers = itertools.count(int(time.time()) % 100_000)  # a killed run may have left Pods
 
 
@@ -22,9 +31,10 @@ def named(api_version, kind, name, labels=None, namespace=NAMESPACE):
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
 
 
-def programs():
+def programs(namespace=NAMESPACE):
     files = Path(__file__).with_name("programs").glob("*.py")
-    return named("v1", "ConfigMap", "programs") | {"data": {file.name: file.read_text() for file in files}}
+    data = {file.name: file.read_text() for file in files}
+    return named("v1", "ConfigMap", "programs", namespace=namespace) | {"data": data}
 
 
 def pod_spec(program, *arguments, **container):
@@ -36,6 +46,7 @@ def pod_spec(program, *arguments, **container):
                 "command": ["python3", f"/programs/{program}.py", *arguments],
                 "volumeMounts": [{"name": "programs", "mountPath": "/programs"}],
                 "resources": {"requests": {"cpu": "50m"}},
+                "securityContext": _RESTRICTED,
                 **container,
             }
         ],
@@ -46,13 +57,13 @@ def pod_spec(program, *arguments, **container):
 class Program:
     """A program that waits in its Pod for orders (programs/talk.py)."""
 
-    def __init__(self, cluster, pod):
+    def __init__(self, cluster, pod, namespace):
         self._cluster = cluster
-        self._pod = pod
+        self._pod, self._namespace = pod, namespace
         self.lines = []
         self._other_output = []
         self._clock_offset = math.inf
-        command = cluster.command("attach", pod, "--stdin", "--quiet")
+        command = cluster.command("attach", pod, "--stdin", "--quiet", namespace=namespace)
         self._kubectl = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )
@@ -95,36 +106,36 @@ class Program:
 
     def check(self):
         """Fail unless the program has ended well. A program that reached its deadline has not."""
-        phase = _leaves(self._cluster, self._pod, "Running")
+        phase = _leaves(self._cluster, self._pod, self._namespace, "Running")
         assert phase == "Succeeded", (
-            f"{self._pod} in {self._cluster}: {self._cluster.kubectl('logs', self._pod)}"
+            f"{self._pod} in {self._cluster}: {self._cluster.kubectl('logs', self._pod, namespace=self._namespace)}"
         )
 
 
-def _leaves(cluster, pod, phase):
+def _leaves(cluster, pod, namespace, phase):
     def other_phase():
-        now = cluster.get("pod", pod)["status"]["phase"]
+        now = cluster.get("pod", pod, namespace)["status"]["phase"]
         return now != phase and now
 
     return until(other_phase, f"Pod {pod} in {cluster} is no longer {phase} (its image is {IMAGE})")
 
 
 @contextmanager
-def running(cluster, spec, labels=None):
+def running(cluster, spec, labels=None, namespace=NAMESPACE):
     """Start a Pod with a `pod_spec`, and yield its `Program`."""
     (container,) = spec["containers"]
     name = f"{Path(container['command'][1]).stem.replace('_', '-')}-{next(_numbers)}"
     # With stdinOnce, the program's input closes when kubectl goes away.
     container = container | {"stdin": True, "stdinOnce": True}
     spec = spec | {"containers": [container], "restartPolicy": "Never"}
-    cluster.apply(named("v1", "Pod", name, labels) | {"spec": spec})
+    cluster.apply(named("v1", "Pod", name, labels, namespace) | {"spec": spec})
     try:
-        _leaves(cluster, name, "Pending")
-        program = Program(cluster, name)
+        _leaves(cluster, name, namespace, "Pending")
+        program = Program(cluster, name, namespace)
         try:
             yield program
         finally:
             program.end()
         program.check()
     finally:
-        cluster.kubectl("delete", "pod", name, "--wait=false")
+        cluster.kubectl("delete", "pod", name, "--wait=false", namespace=namespace)

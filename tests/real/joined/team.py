@@ -9,6 +9,7 @@ from tempfile import mkdtemp
 from tests.real import istio, sample
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.empty import helm, releases
+from tests.real.joined import host_names
 from tests.real.joined.streams import CALLER, Stream, contexts, in_all_ways
 from tests.real.operators import NEW_IMAGE, ROLES, Operator
 from tests.real.pods import pod_spec
@@ -23,9 +24,8 @@ NAMED = f"{REMOTE}-named"
 """Like `REMOTE`, but it asks for a global name."""
 WESTS_ROOT = "root-for-tests"
 """A Secret in west with the key of its root, so that a later run can renew its CA."""
-_VALUES = {
-    "peering": {"eastwest": {"sidecars": True, "deployment": {"replicas": 1}}},
-}
+_GATEWAY = {"sidecars": True, "deployment": {"replicas": 1}, "service": host_names.SERVICE_VALUES}
+_VALUES = {"peering": {"eastwest": _GATEWAY}}
 
 
 class Team:
@@ -109,7 +109,8 @@ class Team:
         lines = "".join(commands(*section)).replace("\\\n", "").splitlines()
         (text,) = (line for line in lines if line.startswith("peerd join"))
         text = re.sub(r"--image \S+", f"--image {NEW_IMAGE}", text.replace("east,west", ",".join(ROLES)))
-        self.run(f"{text} --values small.yaml <<< y")
+        with host_names.given(self.clusters):
+            self.run(f"{text} --values small.yaml <<< y")
         at_once(lambda cluster: cluster.settle_on(NEW_IMAGE), self.clusters)
 
     def leave(self):

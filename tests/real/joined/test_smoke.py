@@ -2,11 +2,13 @@
 
 import re
 import time
+from contextlib import ExitStack
 
 import pytest
 
 from tests.real import faults
 from tests.real.clusters import SYSTEM, at_once, until
+from tests.real.joined import host_names, strict
 from tests.real.joined.game_day.judge import documented_costs
 from tests.real.joined.streams import DENIED, Stream, contexts, streaming
 from tests.real.joined.team import REMOTE, SERVERS, generated
@@ -14,6 +16,22 @@ from tests.real.joined.waypoints import applied_in, guarded, waypoints
 from tests.real.operators import NEW_IMAGE, ROLES
 from tests.real.with_istiod import shop
 from tests.real.with_istiod.shop import EVERYWHERE, ordinary
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _rules(with_istio):
+    with strict.rules(with_istio.clusters):
+        yield
+
+
+@pytest.fixture(scope="module")
+def team(team):
+    """The joined team. In strict clusters, it has opened the applications' namespace."""
+    with ExitStack() as stack:
+        for cluster in team.clusters:
+            peers = [other for other in team.clusters if other is not cluster]
+            stack.enter_context(strict.open_applications(cluster, peers))
+        yield team
 
 
 @pytest.fixture(scope="module")
@@ -27,6 +45,9 @@ def test_local_calls_go_on_while_the_clusters_join(apart):
     with streaming(apart.local_calls()) as streams, streams.step("the clusters join"):
         apart.join()
     assert apart.images() == {NEW_IMAGE}
+    if host_names.DOMAIN:
+        (address,) = apart.east.link_to(apart.west)["spec"]["addresses"]
+        assert address["value"].endswith(host_names.DOMAIN)
 
 
 def test_pods_and_ingress_gateways_call_a_peer_and_the_status_is_good(team):

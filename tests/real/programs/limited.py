@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import grpc
+from sockets import Server
 
 BROKEN, PATIENCE = Path("/tmp/broken"), 2
 ANSWER = f"{sys.argv[1]} {socket.gethostname()}".encode()
@@ -54,8 +55,7 @@ methods = {"Where": grpc.unary_unary_rpc_method_handler(answer_grpc)}
 server = grpc.server(ThreadPoolExecutor(500), [grpc.method_handlers_generic_handler("shop", methods)])
 server.add_insecure_port("[::]:9000")
 server.start()
-http.server.ThreadingHTTPServer.request_queue_size = 128
-web = http.server.ThreadingHTTPServer(("", 8080), AnswerHttp)
+web = Server(("", 8080), AnswerHttp)
 threading.Thread(target=web.serve_forever, daemon=True).start()
 
 # Like any server that is rolled out without loss, it goes on for a moment, and then ends its connections.

@@ -6,6 +6,8 @@ import signal
 import sys
 import threading
 
+from sockets import Server
+
 
 class Answer(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"  # callers may keep their connection
@@ -19,10 +21,6 @@ class Answer(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
-
-
-class Server(http.server.ThreadingHTTPServer):
-    request_queue_size = 128  # with the default of 5, a short pause loses connections
 
 
 # Like any server that is rolled out without loss, it answers for a few more seconds after SIGTERM.

@@ -5,6 +5,7 @@ gateway instead, and names the host in the header `to`. A refusal by a policy is
 """
 
 import itertools
+import os
 import socket
 import threading
 import time
@@ -12,13 +13,14 @@ import time
 import talk
 
 PATIENCE = 5
+FAMILY = socket.AF_INET6 if ":" in os.environ["KUBERNETES_SERVICE_HOST"] else socket.AF_INET
 
 
 def call(title, host, path, door):
     began, answer, error, source = time.monotonic(), "", "", ""
     request = f"GET {path} HTTP/1.1\r\nhost: {host}\r\nto: {host}\r\nconnection: close\r\n\r\n"
     try:
-        with socket.socket() as connection, connection.makefile("rb") as response:
+        with socket.socket(FAMILY) as connection, connection.makefile("rb") as response:
             connection.settimeout(PATIENCE)
             connection.connect((f"{door or host}.", 80))  # with the dot, one DNS query is enough
             source = talk.source(connection)

@@ -10,6 +10,8 @@ import sys
 import time
 from collections import Counter
 
+from sockets import Server
+
 seen = Counter()
 
 
@@ -29,5 +31,4 @@ class Answer(http.server.BaseHTTPRequestHandler):
         pass
 
 
-http.server.ThreadingHTTPServer.request_queue_size = 128
-http.server.ThreadingHTTPServer(("", 8080), Answer).serve_forever()
+Server(("", 8080), Answer).serve_forever()
