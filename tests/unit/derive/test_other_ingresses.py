@@ -59,7 +59,7 @@ def reported(mesh):
     return {each.code: each for each in found if each.code in {FAILS, STAYS}}
 
 
-@pytest.mark.provokes(FAILS, STAYS)
+@pytest.mark.provokes("IngressHasNoBackend", "IngressStaysLocal")
 def test_an_ingress_is_a_warning_while_local_pods_answer_and_then_an_error():
     mesh = mesh_of(ours(), ingress(), controller())
     assert list(reported(mesh)) == [FAILS]
