@@ -8,6 +8,7 @@ import subprocess
 import threading
 import time
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 from tests.real.clusters import NAMESPACE, until
@@ -107,9 +108,8 @@ class Program:
     def check(self):
         """Fail unless the program has ended well. A program that reached its deadline has not."""
         phase = _leaves(self._cluster, self._pod, self._namespace, "Running")
-        assert phase == "Succeeded", (
-            f"{self._pod} in {self._cluster}: {self._cluster.kubectl('logs', self._pod, namespace=self._namespace)}"
-        )
+        log = partial(self._cluster.kubectl, "logs", self._pod, namespace=self._namespace)
+        assert phase == "Succeeded", f"{self._pod} in {self._cluster}: {log()}"
 
 
 def _leaves(cluster, pod, namespace, phase):

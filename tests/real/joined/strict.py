@@ -1,8 +1,8 @@
 """The rules of a company's cluster, for `make smoke STRICT=1`.
 
 Each namespace denies all traffic in both directions, applications must pass Pod Security `restricted`, a
-webhook labels each object, and Istio injects sidecars by default. This file opens only what Istio needs in one
-cluster. Whatever peerd needs must come from its charts or its manual.
+webhook labels each object, and Istio injects sidecars by default. This file opens only what Istio needs in
+one cluster. Whatever peerd needs must come from its charts or its manual.
 """
 
 import base64
