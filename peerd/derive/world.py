@@ -71,6 +71,7 @@ from peerd.derive.routing.backends import Backends
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.hop_routes import HopRoutes
 from peerd.derive.routing.istiod_hop_routes import IstiodHopRoutes
+from peerd.derive.routing.left_out_peers import LeftOutPeers
 from peerd.derive.routing.name_status import NameStatus
 from peerd.derive.routing.probe_targets import ProbeTargets
 from peerd.derive.routing.served_names import ServedNames
@@ -111,7 +112,8 @@ class World:
         given = self._derive_workloads(self._derive_names(self._read_cluster(settings)))
         exports = self._export(given)
         tables = self._route(given, exports)
-        obstacles = Obstacles(self.engine, given, exports, tables.routing.ranks.has)
+        left_out = LeftOutPeers(self.engine, given, tables.routing.ranks)
+        obstacles = Obstacles(self.engine, given, exports, left_out.explain)
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics, exports.outside.diagnostics)
         self._report(exports.behind_waypoints.diagnostics)

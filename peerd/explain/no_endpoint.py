@@ -21,7 +21,7 @@ from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.paths import EXPOSE
 from peerd.model.record import Record
-from peerd.model.routing import REFUSALS, Reason
+from peerd.model.routing import REFUSALS, SCOPE_RULE_FIX, Reason
 
 # How much a cause tells, from most to least.
 _CLEAR, _UNSEEN, _UNLABELLED, _VAGUE, _VAGUE_HERE = range(5)
@@ -30,6 +30,7 @@ _FIXES: dict[str, str] = {
     Reason.CLOSED: "the status of the Service there has the fix",
     Reason.NO_GLOBAL_NAMES: f"{CALL_ORDINARY_NAME}, or label it {SCOPE}=global there if the setting"
     " global-names is asked",
+    Reason.NO_SCOPE_RULE: SCOPE_RULE_FIX,
     Reason.NO_GATEWAY: f"{CHECK} there; if it has no gateway, run {EXPOSE}",
 }
 _ONLY_FROM_AFAR = {"OutsideMesh", "Sidecars", "Waypoint"}  # the reasons of problems that spare local callers
@@ -71,6 +72,11 @@ def causes(
             ranked.append((_CLEAR, _no_path(cluster, cause)))
         elif cause := not_shared(*object_of(service), far):
             ranked.append((_UNLABELLED, _no_path(cluster, cause)))
+    ranked += [
+        (_UNSEEN, failure(problem).at(StepKind.CLUSTERS, home.cluster, Fraction()))
+        for problem in home.served.problems_of("/".join(("Service", *object_of(service))))
+        if problem.code == ReachProblem.PeersLeftOut.code
+    ]
     is_ours = any(not each.link for each in home.served.shares) or home.service_object(service) is not None
     if is_ours or not ranked:
         missing = why_missing(service, port, home, from_afar=False)
@@ -160,13 +166,13 @@ def _causes(service: Service, port: int, view: View, *, from_afar: bool) -> Iter
 def _of_selector(what: str, service: Tree, view: View) -> Iterator[MissingEndpoint]:
     namespace, selector = service["metadata"]["namespace"], dig(service, "spec", "selector")
     if not selector:
-        yield _of_problem(what, ReachProblem.NoSelector.of())
+        yield _of_problem(what, ReachProblem.NoSelector.of(""))
     pods = [pod for pod in view.objects.of("Pod", namespace) if dig(pod, "status", "phase") != "Succeeded"]
     for pod in pods:
         if selector.items() <= (dig(pod, "metadata", "labels") or {}).items():
             yield _unready(what, pod, namespace, pod["metadata"]["name"])
     written = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
-    yield _of_problem(what, ReachProblem.SelectorMatchesNothing.of(written))
+    yield _of_problem(what, ReachProblem.SelectorMatchesNothing.of(written, ""))
 
 
 def _of_problem(what: str, problem: Diagnostic) -> MissingEndpoint:

@@ -98,6 +98,7 @@ class Reason(StrEnum):
     LEFT_OUT = "left-out"
     NOT_TAKEN = "not-taken"
     PARTLY_TAKEN = "partly-taken"
+    NO_SCOPE_RULE = "no-scope-rule"
     # These protect policies:
     CLOSED = "closed"
     OTHER_POLICIES = "other-policies"
@@ -139,6 +140,7 @@ _TEXTS = {
     Reason.LEFT_OUT: "has endpoints that istiod cannot use for this name",
     Reason.NOT_TAKEN: "has a mirror that the callers' istiod does not use",
     Reason.PARTLY_TAKEN: "may get no calls from some proxies, because their istiod does not use its mirror",
+    Reason.NO_SCOPE_RULE: "gets no calls, because the callers' mesh configuration has no serviceScopeConfigs",
     Reason.CLOSED: "gets no calls by this name, because they would skip a policy or find no endpoint",
     Reason.OTHER_POLICIES: "has other policies at its waypoint than we have at ours",
     Reason.WHOLE_PRINCIPAL: "has a policy for a whole principal, which would miss our callers",
@@ -148,6 +150,10 @@ _TEXTS = {
     Reason.FEW_READY: "has fewer ready Pods than min-ready",
 }
 WORKLOADS_FIX = "check the Pods and ztunnels of {cluster}, and that its gateway may reach their port 15008"
+SCOPE_RULE_FIX = (
+    "ask the platform team to run `peerd join` again, or to add a rule with the scope GLOBAL for Services"
+    " with the label istio.io/global=true"
+)
 REFUSALS = frozenset({Reason.UNTRUSTED, Reason.RENEWING, Reason.OTHER_CA})
 """The reasons why a cluster would refuse our certificates (trust_domains.py)."""
 FAULT_FIXES = {
@@ -157,6 +163,7 @@ FAULT_FIXES = {
     Reason.NO_GATEWAY: "run an east-west gateway in {cluster} (`peerd multicluster expose`), and link again",
     Reason.STALE: "`peerd check --only control` says which step of a connection fails",
     **dict.fromkeys((Reason.NOT_TAKEN, Reason.PARTLY_TAKEN), "`peerd check --only mirrors,env` says why"),
+    Reason.NO_SCOPE_RULE: SCOPE_RULE_FIX,
     Reason.RECOVERING: "wait a minute",
     **dict.fromkeys((Reason.WAYPOINT_DOWN, Reason.PAST_WAYPOINT), "repair the waypoint of the Service"),
     **dict.fromkeys(sorted(REFUSALS), "`peerd check --only trust` says what the link to {cluster} needs"),
@@ -169,6 +176,7 @@ _BROKEN = REFUSALS | {
     Reason.WORKLOADS_UNREACHABLE,
     Reason.NO_GATEWAY,
     Reason.NOT_TAKEN,
+    Reason.NO_SCOPE_RULE,
     Reason.WAYPOINT_DOWN,
 }
 _IDLE = (Reason.NO_ENDPOINTS, Reason.FARTHER)
@@ -194,6 +202,7 @@ class Route(Record, frozen=True):
     # With 0 and a `share`, its endpoints are in place, but get calls only if no other endpoint can.
     part: float | None = None
     missing_ports: tuple[int, ...] = ()  # it stands by for ztunnels, because it lacks these ports of ours
+    closed_ports: tuple[int, ...] = ()  # or because it has closed these to this cluster
 
     def weight(self, capacity: int) -> int:
         """Return the weight of *capacity* endpoints: at least 1, unless the share is 0."""
@@ -213,8 +222,8 @@ class Route(Record, frozen=True):
     @property
     def text(self) -> str:
         """The end of a sentence that begins with the cluster's name."""
-        if self.missing_ports:
-            return f"stands by for ztunnels, because it {lacks_ports_text(self.missing_ports)}"
+        if ports := unusable_ports_text(self.missing_ports, self.closed_ports):
+            return f"stands by for ztunnels, because it {ports}"
         if not self.part:
             return self.reason.text
         gets = f"gets {self.percent:g} %"
@@ -230,9 +239,13 @@ class Route(Record, frozen=True):
 USUAL = Route()
 
 
-def lacks_ports_text(ports: Sequence[int]) -> str:
-    """Return words such as "lacks port 9090"."""
-    return f"lacks port{'s' if len(ports) > 1 else ''} {some([str(port) for port in ports])}"
+def unusable_ports_text(missing: Sequence[int], closed: Sequence[int]) -> str:
+    """Return words such as "lacks port 9090", or the empty string if there is no such port."""
+    return " and ".join(
+        words.format(f"port{'s' if len(ports) > 1 else ''} {some([str(port) for port in ports])}")
+        for words, ports in (("lacks {}", missing), ("has closed {} to other clusters", closed))
+        if ports
+    )
 
 
 class ClusterRoute(Record, frozen=True):

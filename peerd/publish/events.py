@@ -268,6 +268,7 @@ TRANSITION_REASONS: dict[tuple[str, str], EventReason] = {
     ("peering.peerd.io/Reachable", "Waypoint"): EventReason(WARNING, "WaypointUnusable"),
     ("peering.peerd.io/Reachable", "NoTargetPort"): EventReason(WARNING, "NoTargetPort"),
     ("peering.peerd.io/Reachable", "NotReady"): EventReason(WARNING, "PodsNotReady"),
+    ("peering.peerd.io/Reachable", "PeersLeftOut"): EventReason(WARNING, "NoEndpoints"),
     ("peering.peerd.io/Reachable", "NoEndpoints"): EventReason(WARNING, "NoEndpoints"),
     ("peering.peerd.io/Reachable", "OnlyElsewhere"): EventReason(NORMAL, "OnlyElsewhere"),
     ("peering.peerd.io/Reachable", "Policy"): EventReason(WARNING, "CallersRefused"),

@@ -44,6 +44,7 @@ CLOSED = "Closed"
 SERVICE_TYPES = (FEDERATED, REACHABLE, ROUTED, TAKEOVER, DETAILS, CONFLICT)
 
 _ROUTED_REASONS = (NO_WAY, "NoEndpoints", MOVED, "AsUsual", CLOSED)  # the first that any name has is shown
+_WITHOUT_PODS = {"OnlyElsewhere", "NoEndpoints", ReachProblem.PeersLeftOut.reason}  # reasons of Reachable
 _CLOSING = {Reason.CLOSED, Reason.NO_GLOBAL_NAMES}
 _FAULTS = {Reason.STALE, Reason.UNREACHABLE, Reason.WORKLOADS_UNREACHABLE, Reason.NO_GATEWAY}
 _MARKED = REFUSALS | _CLOSING | _FAULTS
@@ -236,7 +237,9 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     if reason == CLOSED:
         return false(ROUTED, reason, "; ".join([f"{name.host} is closed", *causes]))
     if not called:
-        return false(ROUTED, reason, f"no cluster has a ready endpoint for {name.host}")
+        obstacles = {each for other in names for each in other.obstacles}
+        left_out = sorted(each for each in obstacles if each.code == ReachProblem.PeersLeftOut.code)
+        return false(ROUTED, reason, _text(left_out) or f"no cluster has a ready endpoint for {name.host}")
     return true(ROUTED, reason, "; ".join([f"calls to {name.host} go to {called}", *causes]))
 
 
@@ -275,7 +278,7 @@ def _closed(diagnostics: Iterable[Diagnostic]) -> Condition | None:
 def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Condition:
     obstacles, bridge = next((name.obstacles, name.bridge) for name in names if name.own)
     reasons = [PROBLEMS[each.code].reason for each in obstacles]
-    if routed is not None and routed.reason == NO_WAY and {*reasons} <= {"OnlyElsewhere", "NoEndpoints"}:
+    if routed is not None and routed.reason == NO_WAY and {*reasons} <= _WITHOUT_PODS:
         return false(REACHABLE, NO_WAY, routed.message)  # users read this condition as "calls work"
     if obstacles:
         also = "" if bridge is None else f"; {_bridged(bridge)}"
@@ -296,7 +299,7 @@ def _bridged(bridge: Bridge) -> str:
 
 def _waiting(condition: Condition) -> Condition:
     """The first Pods of a new Service need time to start. That is no failure yet."""
-    if condition.reason not in {"NotReady", "NoEndpoints", "OnlyElsewhere"}:
+    if condition.reason not in {"NotReady", *_WITHOUT_PODS}:
         return condition
     return Condition(condition.type, "Unknown", WAITING, condition.message)
 

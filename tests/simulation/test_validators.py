@@ -194,7 +194,9 @@ def says_synced_too_soon(patch):
 
 @breaks(SHARES)
 def weighs_by_the_number_of_pods(patch):
-    patch.setattr(weights, "spread", lambda total, workloads: [(each, int(total) // 8) for each in workloads])
+    patch.setattr(
+        weights, "split_weight", lambda total, workloads: [(each, int(total) // 8) for each in workloads]
+    )
 
 
 @breaks(LIVENESS)

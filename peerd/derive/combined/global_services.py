@@ -110,6 +110,7 @@ class GlobalServices:
             admissions=admissions,
             pairing=self.pairs.as_caller,
         )
+        self.foreign_accounts = accepted.accounts
         self._named = NamedImports(given.settings, scoped.table)
         narrowed = NarrowImports(
             engine, imports=self._named.among(engine, accepted.table), scoped=scoped.table

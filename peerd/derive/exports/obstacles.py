@@ -18,7 +18,7 @@ from peerd.derive.problems import keyed
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic, Level
 from peerd.model.printable import some
-from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.exports import IF_ELSEWHERE, ReachProblem
 from peerd.model.problems.services import ServiceProblem
 
 _WORST_FIRST = list(vars(ReachProblem))
@@ -37,7 +37,7 @@ def _is_exported(scoped: ScopedService) -> bool:
 class Obstacles:
     """`table` has the obstacles of each service that has any, the worst first, under `<namespace>/<name>`.
 
-    *is_imported* says whether a peer has endpoints for a global name.
+    *explain_peers* replaces the problem of a service without endpoints, if peers have ready Pods for it.
     """
 
     def __init__(
@@ -45,7 +45,7 @@ class Obstacles:
         engine: Engine,
         given: GivenWorkloads,
         summaries: Summaries,
-        is_imported: Callable[[Context, str], bool],
+        explain_peers: Callable[[Context, ScopedService, Diagnostic], Diagnostic | None],
     ) -> None:
         scoped = engine.filter("exported services", (given.global_services.scoped,), _is_exported)
         refusals = Refusals(engine, given, scoped)
@@ -57,7 +57,7 @@ class Obstacles:
         self._refusals = refusals
         self._bridge_refusals = bridge_refusals
         self._sidecar_port = given.info.sidecar_port
-        self._is_imported = is_imported
+        self._explain_peers = explain_peers
         self._mode = given.settings.mode
         self._services = given.inputs.services
         # Only the rules in `_all` read numbers of endpoints, and so run whenever a Pod changes.
@@ -78,7 +78,7 @@ class Obstacles:
         obstacles = [*self._waypoint(ctx, scoped), *lasting, *self._other_networks(ctx, scoped)]
         has_ports = all(each.code != ReachProblem.NoTargetPort.code for each in lasting)
         if has_ports and not self._summaries.count_endpoints(ctx, scoped.info.key):
-            obstacles.append(self._no_endpoint(ctx, scoped.info, scoped.definition.key))
+            obstacles.append(self._no_endpoint(ctx, scoped))
         return tuple(sorted(obstacles, key=lambda each: _WORST_FIRST.index(each.code))) or None
 
     def _of_kinds(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:
@@ -90,20 +90,22 @@ class Obstacles:
 
     # -- endpoints and their ports -----------------------------------------------------------------------
 
-    def _no_endpoint(self, ctx: Context, info: ServiceInfo, name: str) -> Diagnostic:
+    def _no_endpoint(self, ctx: Context, scoped: ScopedService) -> Diagnostic:
+        """Return why a service has no endpoint. Its selector is blamed only if no peer has ready Pods."""
+        info = scoped.info
         place, selector = _at_selector(info), ",".join(f"{key}={value}" for key, value in info.selector)
         if ctx.find(self._endpoints.templates, info.key):
             options = shlex.join(("--namespace", info.object.namespace, "--selector", selector))
             return ReachProblem.NotReady(*place, options)
-        if selector:
-            problem = ReachProblem.SelectorMatchesNothing(*place, selector)
-        elif info.source == SERVICE:
-            problem = ReachProblem.NoSelector(*place)
-        else:
-            problem = ReachProblem.EntryWithoutEndpoints(*place)
-        if self._is_imported(ctx, name) or self._is_imported(ctx, info.key):
-            return ReachProblem.OnlyElsewhere(*place, problem.message, problem.fix)
-        return problem
+
+        def local(elsewhere: str) -> Diagnostic:
+            if selector:
+                return ReachProblem.SelectorMatchesNothing(*place, selector, elsewhere)
+            if info.source == SERVICE:
+                return ReachProblem.NoSelector(*place, elsewhere)
+            return ReachProblem.EntryWithoutEndpoints(*place)
+
+        return self._explain_peers(ctx, scoped, local("")) or local(IF_ELSEWHERE)
 
     def _missing_ports(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
         """Kubernetes, too, leaves out a Pod that lacks a named port. It is a mistake if all Pods lack it."""

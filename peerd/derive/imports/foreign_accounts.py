@@ -39,6 +39,11 @@ class ForeignAccounts:
             return None
         return replace(service, bridge=tuple(uri for uri in service.bridge if self._allows(link, uri, link)))
 
+    def refused(self, ctx: Context, peer: str, service: FederatedService) -> str:
+        """Return the identity because of which *service* is not imported from *peer*, or the empty string."""
+        link = ctx.get(self._links, peer) if self._settings.mode.has_mirrors else None
+        return "" if link is None else self._refused(ctx, link, service)
+
     def _refused(self, ctx: Context, link: Gateway, service: FederatedService) -> str:
         ours = ctx.get(self._gateways, service.waypoint) if service.waypoint else None
         if ours is not None and ours.spec.gateway_class_name != WAYPOINT_CLASS:

@@ -179,7 +179,7 @@ class Imports:
         self._received = given.inputs.imports
         self._own_templates = (TEMPLATE,) if given.settings.service_exports else ()
         self._links = gateways.duplicates
-        self._accounts = ForeignAccounts(engine, given, gateways)
+        self.accounts = ForeignAccounts(engine, given, gateways)
         self._admissions = admissions
         joined = (given.inputs.views, gateways.health, admissions, self._links.displaced)
         by_host = engine.aggregate(
@@ -194,7 +194,7 @@ class Imports:
         self._sources = engine.gradual("sources as imports see them", sources, can_wait, self._cost)
         self.table = engine.derive("imports", given.inputs.imports, self._import)
         self.diagnostics = engine.union(
-            "problems of imports", self._links.diagnostics, self._accounts.diagnostics
+            "problems of imports", self._links.diagnostics, self.accounts.diagnostics
         )
 
     def _source(self, ctx: Context, key: str, gateway: Gateway) -> Source | None:
@@ -304,7 +304,7 @@ class Imports:
         imported = None if source is None else accept(source, service, self._settings.system_namespace)
         if source is None or imported is None:
             return None
-        if (allowed := self._accounts.allowed(ctx, source.origin.peer, service)) is None:
+        if (allowed := self.accounts.allowed(ctx, source.origin.peer, service)) is None:
             return None
         if allowed is not service:
             imported = msgspec.structs.replace(imported, service=allowed)

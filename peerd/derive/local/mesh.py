@@ -62,6 +62,8 @@ class MeshFacts(Record, frozen=True):
     root_is_named: bool = True
     # Objects with another value in `istio.io/rev` are ignored. Empty: none are.
     revision: str = ""
+    # The ConfigMap has no `serviceScopeConfigs`. `config` then has peerd's default rule, and istiod has none.
+    lacks_scope_rules: bool = False
 
 
 class ParsedMesh(Record, frozen=True):
@@ -69,6 +71,7 @@ class ParsedMesh(Record, frozen=True):
 
     config: MeshConfig | None
     diagnostics: tuple[Diagnostic, ...] = ()
+    lacks_scope_rules: bool = False  # as in `MeshFacts`
 
 
 class MeshConfigs:
@@ -91,7 +94,7 @@ class MeshConfigs:
             return before is not None
         parsed = parse_mesh(found)
         if parsed.config is None and before is not None:
-            parsed = ParsedMesh(before[1].config, parsed.diagnostics)
+            parsed = msgspec.structs.replace(before[1], diagnostics=parsed.diagnostics)
         self._found[key.name] = found.metadata.creation_timestamp, parsed
         return True
 
@@ -130,7 +133,9 @@ def parse_mesh(config_map: ConfigMap) -> ParsedMesh:
         except msgspec.ValidationError as problem:
             diagnostics.append(MeshProblem.MeshFieldInvalid(where, f"data.mesh.{name}", str(problem)))
     config = MeshConfig(**values)
-    return ParsedMesh(config, (*diagnostics, *_check_values(where, config)))
+    return ParsedMesh(
+        config, (*diagnostics, *_check_values(where, config)), tree.get("serviceScopeConfigs") is None
+    )
 
 
 def _unreadable(where: str, message: str) -> ParsedMesh:
@@ -212,7 +217,8 @@ class Mesh:
         return f"ConfigMap/{self.settings.system_namespace}/{in_force(self._parsed(ctx))[0]}"
 
     def _facts(self, ctx: Context, _key: str, _record: str) -> MeshFacts:
-        name, config = in_force(self._parsed(ctx))
+        parsed = self._parsed(ctx)
+        name, config = in_force(parsed)
         root_is_named = bool(config.root_namespace)
         if not root_is_named:
             config = msgspec.structs.replace(config, root_namespace=self.settings.system_namespace)
@@ -225,6 +231,7 @@ class Mesh:
             network=self.settings.network if label is None else label,
             root_is_named=root_is_named,
             revision=self.settings.revision and (name.partition("-")[2] or self.settings.revision),
+            lacks_scope_rules=name in parsed and parsed[name].lacks_scope_rules,
         )
 
     def _network_label(self, ctx: Context) -> str | None:

@@ -115,7 +115,7 @@ class MirrorContents:
         if not peer.may_overlap:
             return {}
         bridged = imported.bridge_of_envoys(behind_our_waypoint=target.has_waypoint)
-        ports = sorted(port.number for port in imported.service.ports)
+        ports = sorted(peer.envoy_ports)
         terms = (target, bridged, peer.envoy.is_eligible), *peer.identities, *ports
         pods = ctx.get(self._direct, (peer.link, imported.service.resource_name)) if peer.is_direct else None
         return {_service_key(mirrored): MirrorUse(peer.weight > 0, terms, pods.amount if pods else 0)}

@@ -160,7 +160,7 @@ class PlaceholderPods:
 
         Its gateway would refuse calls to the others.
         """
-        peer_ports = {port.number for port in self._peer.facts.imported.service.ports}
+        peer_ports = self._peer.envoy_ports
         return tuple(
             (port.name, port.number) for port in self._target.service.ports if port.number in peer_ports
         )

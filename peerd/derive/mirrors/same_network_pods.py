@@ -158,7 +158,7 @@ def _service_pods(
             weight,
             peer.envoy.is_eligible,
             bool(peer.status.subset_rule),
-            not peer.ztunnel.missing_ports,
+            peer.ztunnel.has_all_ports,
         )
         for pod, weight in split_weight(peer.weight, pods, exact=True)
         if weight

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from peerd.derive import labels
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.model.kube.meta import LabelSelector
 
@@ -34,6 +35,16 @@ class IstiodScope:
     def global_labels(self, ctx: Context, namespace: str) -> labels.Labels | None:
         """Return labels that make a Service of *namespace* global, or None if there are none."""
         return matching_labels(self._selectors(ctx, namespace))
+
+    def lacks_rules(self, ctx: Context) -> bool:
+        """Return whether istiod is known to have no `serviceScopeConfigs`, and so no global Service.
+
+        peerd then still applies the usual rule, so peers can call us, and the mirrors are ready for the fix.
+        """
+        if not self._mesh.of(ctx).lacks_scope_rules:
+            return False
+        flags = ctx.get(self._inputs.istiod, ONLY)
+        return flags is None or not any(istiod.has_shared_mesh for istiod in flags.istiods)
 
     def _selectors(self, ctx: Context, namespace: str) -> Iterator[LabelSelector]:
         facts = ctx.get(self._inputs.namespaces, namespace)

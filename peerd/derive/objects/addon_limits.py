@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import healthiest
+from peerd.derive.imports.imported_services import Import
 from peerd.derive.imports.network_gateways import remote_network
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -26,7 +27,7 @@ from peerd.model.address import LoadBalancing, Mode
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import istiod_versions
 from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, asks_alone_for_waypoint, dotted
-from peerd.model.keys import DISTRIBUTION, INGRESS_USE_WAYPOINT, TAKEOVER
+from peerd.model.keys import BRIDGE, DISTRIBUTION, INGRESS_USE_WAYPOINT, TAKEOVER, USE_WAYPOINT
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
 from peerd.model.mode import RunMode
@@ -53,6 +54,8 @@ class AddonLimits:
         self._steering = tables.steering.table
         self._scope = IstiodScope(given)
         self._gateways = given.gateways
+        self._mesh = given.mesh
+        self._routing = tables.routing
         self._hops = tables.hop.in_use
         labelled = engine.filter(
             "Services with the label for ingress",
@@ -99,6 +102,12 @@ class AddonLimits:
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         if is_narrow(key):
             return {}
+        if scoped.reach.takeover and self._scope.is_global(ctx, scoped.info) and self._scope.lacks_rules(ctx):
+            return self._lacks_scope_rule(ctx, scoped)
+        return self._of_names(ctx, scoped)
+
+    def _of_names(self, ctx: Context, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """Return what istiod cannot do for the ordinary name and the global name of a service."""
         name = None
         if scoped.definition is not None:
             main = scoped.definition.key if scoped.has_global_names else scoped.info.key
@@ -111,6 +120,8 @@ class AddonLimits:
                 [AddonProblem.IstiodIgnoresPeers(scoped.info.where, "metadata.labels", flags.problem)]
             )
         problems = keyed(self._of_labels(ctx, scoped))
+        if name is not None and self._scope.lacks_rules(ctx) and self._needs_detour(ctx, name):
+            problems |= self._lacks_scope_rule(ctx, scoped)
         if scoped.reach.takeover:
             problems |= keyed(self._of_ordinary_name(ctx, scoped.info))
             if self._scope.is_global(ctx, scoped.info):
@@ -118,6 +129,16 @@ class AddonLimits:
         if name is None or not scoped.has_global_names:
             return problems
         return problems | keyed(self._of_global_name(ctx, scoped, name))
+
+    def _lacks_scope_rule(self, ctx: Context, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """Return the error for a Service whose peers istiod ignores, because its mesh has no scope rule."""
+        config_map = self._mesh.source(ctx).replace("/", " ", 1)
+        return keyed([AddonProblem.IstiodLacksScopeRule(scoped.info.where, "metadata.labels", config_map)])
+
+    def _needs_detour(self, ctx: Context, name: GlobalName) -> bool:
+        """Return whether ztunnels reach a global name's peers by a detour, which is a global Service."""
+        imports = self._names.imports_of(ctx, name.key)
+        return not self._routing.has_waypoint(ctx, name.key) and not all(to.is_direct for to in imports)
 
     def _of_global_name(self, ctx: Context, scoped: ScopedService, name: GlobalName) -> Iterator[Diagnostic]:
         imports = self._names.imports_of(ctx, name.key)
@@ -144,10 +165,8 @@ class AddonLimits:
         distribution = self._preferences.annotated(ctx, info)
         if mode is Mode.UNSPECIFIED and self._is_ignored(ctx, info, distribution):
             yield AddonProblem.DistributionIgnored(info.where, DISTRIBUTION.field, host, distribution)
-        if not info.service.addresses and not all(
-            to.is_direct for to in self._names.imports_of(ctx, info.key)
-        ):
-            yield NameProblem.TakeoverHeadless(info.where, TAKEOVER.field, host, "network")
+        if not info.service.addresses:
+            yield from _of_headless(info, self._names.imports_of(ctx, info.key))
 
     def _is_ignored(self, ctx: Context, info: ServiceInfo, distribution: str) -> bool:
         """Return whether mirrors cannot stand in for a distribution that istiod does not know.
@@ -169,6 +188,24 @@ class AddonLimits:
         if policy is None or not policy.binds_us:
             return ""
         return policy.steering.field if policy.steering.weights or policy.steering.min_ready else ""
+
+
+def _of_headless(info: ServiceInfo, imports: list[Import]) -> Iterator[Diagnostic]:
+    """Yield why a headless Service lacks the Pods of peers. Its callers dial Pods, and never a gateway."""
+    place = info.where, TAKEOVER.field, info.service.hostname
+    if not all(to.origin.flat for to in imports):
+        yield NameProblem.TakeoverHeadless(*place, "network")
+    indirect = [to for to in imports if to.origin.flat and not to.is_direct]
+    if behind := [to for to in indirect if to.service.waypoint]:
+        cause = f"there it uses the waypoint {min(to.service.waypoint for to in behind)}"
+        fix = f"label the Service {USE_WAYPOINT}=none there (its callers pass no waypoint anyway)"
+    elif behind := [to for to in indirect if to.bridged]:
+        cause, fix = "there it uses a bridge", f"remove the annotation {BRIDGE} there"
+    elif behind := indirect:
+        cause, fix = f"there it has the port {HBONE_PORT} of a waypoint", "use another port"
+    else:
+        return
+    yield AddonProblem.HeadlessBehindGateway(*place, some_of(to.origin.cluster for to in behind), cause, fix)
 
 
 def _check_assignment(_ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:

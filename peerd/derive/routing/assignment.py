@@ -71,6 +71,7 @@ class NameFacts(Record, frozen=True):
     traffic_rules: tuple[TrafficObject, ...]  # these, and those of ingress gateways
     selected_localities: tuple[tuple[str, Area], ...]  # regions and zones, each with the rule that selects it
     istiod_has_flags: bool  # istiod runs with the flags for ambient multi-network
+    lacks_scope_rule: bool  # istiod counts no Service as global, so it ignores the mirrored endpoints
     may_spread: bool  # gateways may have many endpoints, so istiod may multiply all weights by their number
     selects_entries: bool  # istiod lets a Service select WorkloadEntries
     preference: Preference
@@ -120,6 +121,14 @@ class ZtunnelAssignment(Record, frozen=True):
 
     # The local ports that the peer lacks. ztunnels would call them there too, so only Envoys get the peer.
     missing_ports: tuple[int, ...] = ()
+    closed_ports: tuple[
+        int, ...
+    ] = ()  # the same for the local ports that the peer has closed to this cluster
+
+    @property
+    def has_all_ports(self) -> bool:
+        """Whether the peer accepts calls on each port of the local Service."""
+        return not (self.missing_ports or self.closed_ports)
 
 
 class EnvoyAssignment(Record, frozen=True):
@@ -187,6 +196,12 @@ class PeerAssignment(Record, frozen=True):
         return self.facts.imported.service.identities + self.hop.retry_identities
 
     @property
+    def envoy_ports(self) -> set[int]:
+        """The ports on which Envoys get the peer's endpoints: those that it has, and has not closed to us."""
+        imported = self.facts.imported
+        return {port.number for port in imported.service.ports}.difference(imported.closed_ports)
+
+    @property
     def min_pods(self) -> int:
         """The fewest Pods to mirror: one for each real Pod, or behind a gateway one for each identity."""
         return len(self.pods) if self.is_direct else len(self.identities)
@@ -194,7 +209,7 @@ class PeerAssignment(Record, frozen=True):
     @property
     def ztunnel_weight(self) -> int:
         """The peer's weight in ztunnels, which also count Pods that are mirrored only for their identity."""
-        if self.ztunnel.missing_ports:
+        if not self.ztunnel.has_all_ports:
             return 0
         return self.weight if self.is_direct or not self.weight else max(self.weight, self.min_pods)
 

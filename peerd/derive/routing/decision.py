@@ -210,7 +210,7 @@ class Routing:
         info = ctx.get(self._hostnames.table, key)
         if info is None or not self._serves(ctx, imported, key):
             return False
-        return self.waypoints is not None and self.waypoints.must_wait(ctx, info, imported)
+        return self.waypoints is not None and bool(self.waypoints.standby_cause(ctx, info, imported))
 
     def choose(
         self, ctx: Context, imported: Import, names: Sequence[ServicePorts], ranks: Ranks | None = None

@@ -93,6 +93,10 @@ class IstiodHopRoutes:
         self, ctx: Context, port: int, own: FederatedService | None, peers: Sequence[tuple[Import, int]]
     ) -> tuple[HopChoice, ...]:
         """A peer whose link does not take the hop gets only retries."""
-        peers = [(to, weight if self._targets.links.host(ctx, to.origin.peer) else 0) for to, weight in peers]
+        peers = [
+            (to, weight if self._targets.links.host(ctx, to.origin.peer) else 0)
+            for to, weight in peers
+            if port not in to.closed_ports
+        ]
         line = [to for to in line_up(own, peers, ctx.same(self._steering)) if port in to.ports]
         return choices(line, Counter({to.origin.cluster: weight for to, weight in peers}))

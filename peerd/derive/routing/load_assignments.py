@@ -14,6 +14,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName
+from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.routing.assignment import (
     MESH_LOCALITY_RULE,
     HopFacts,
@@ -46,6 +47,7 @@ class LoadAssignments:
         workloads: Sequence[Collection[str, Workload]],
     ) -> None:
         self._given, self._tables, self._targets = given, tables, targets
+        self._scope = IstiodScope(given)
         self.envoys = EnvoyCalls(engine, given)
         self._mirror_sync = MirrorSync(engine, given.inputs)
         self._endpoints = engine.index_parts("workloads of peers by name", workloads, _names_of, by_service)
@@ -121,6 +123,7 @@ class LoadAssignments:
             traffic_rules=traffic,
             selected_localities=tuple((rule, to) for rule, to in areas if to.region or to.zone),
             istiod_has_flags=flags is None or flags.safe,
+            lacks_scope_rule=self._scope.lacks_rules(ctx),
             may_spread=override is not None and not override.obstacle,
             selects_entries=flags is None or all(istiod.selects_entries for istiod in flags.istiods),
             preference=tables.preferences.of(ctx, name, own, plan),

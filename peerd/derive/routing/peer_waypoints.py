@@ -46,14 +46,25 @@ class PeerWaypoints:
             engine.derive_many("sessions that are not sticky", names.scoped, self._check_sessions),
         )
 
-    def must_wait(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
-        """Return whether the import may get calls only while our service *info* has no ready Pod."""
-        return (
-            self._waits_for_grant(ctx, info, imported)
-            or self._loses_sessions(ctx, info, imported)
-            or self._would_relay(ctx, info, imported)
-            or bool(imported.closed_ports)
-        )
+    def standby_cause(self, ctx: Context, info: ServiceInfo, imported: Import) -> str:
+        """Return why a peer may get calls only while the local Service *info* has no ready Pod, or "".
+
+        The result is a clause for the Service's status.
+        """
+        if self._would_relay(ctx, info, imported):
+            return (
+                "it restricts who may call it (export-to), and our waypoint would relay other clusters' calls"
+            )
+        if self._loses_sessions(ctx, info, imported):
+            rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, info.service.hostname)
+            return f"{rule} has sticky sessions"
+        if not self._waits_for_grant(ctx, info, imported):
+            return ""
+        if imported.service.protection.restricted:
+            return "it restricts who may call it (export-to), so our waypoint may not pass its waypoint"
+        if self._may_pass(ctx, info, imported):
+            return "an ingress gateway skips our waypoint, and would enter the peer's"
+        return "our waypoint may not pass its waypoint"
 
     def loses_policy(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether calls to the import would skip a policy. Here, *key* may be any of its names."""

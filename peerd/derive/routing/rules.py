@@ -109,7 +109,7 @@ def _find_way(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignment:
         is_mirrored=is_mirrored,
         pods=pods,
         may_overlap=not name.local_endpoints and (bool(pods) or only_waits),
-        ztunnel=ZtunnelAssignment(missing_ports=_missing_ports(name, to)),
+        ztunnel=_unusable_ports(name, to),
         envoy=EnvoyAssignment(
             is_eligible=admits_envoys and not would_end_mtls and (is_usable or not name.is_ordinary),
             sidecar_pods=tuple(pod for pod in endpoints if pod.sidecar) if name.is_ordinary else (),
@@ -120,13 +120,17 @@ def _find_way(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignment:
     )
 
 
-def _missing_ports(name: NameFacts, to: Import) -> tuple[int, ...]:
-    """Return our ports that the peer lacks, if ztunnels choose the endpoint.
+def _unusable_ports(name: NameFacts, to: Import) -> ZtunnelAssignment:
+    """Return the local ports that the peer lacks or has closed to us, if ztunnels choose the endpoint.
 
     istiod gives Envoys the endpoints of each port. For ztunnels, a peer has all ports of the Service.
     """
     theirs = {port.number for port in to.service.ports}
-    return () if name.has_waypoint else tuple(port for port in name.ports if port not in theirs)
+    ports = () if name.has_waypoint else name.ports
+    return ZtunnelAssignment(
+        missing_ports=tuple(port for port in ports if port not in theirs),
+        closed_ports=tuple(port for port in ports if port in to.closed_ports),
+    )
 
 
 def _lacks_sidecars(name: NameFacts, to: Import, pods: Sequence[Workload]) -> bool:
@@ -383,9 +387,19 @@ def _keep_unused_detour_small(name: NameFacts, peers: list[PeerAssignment]) -> l
     return [peer if peer.link in kept else replace(peer, is_mirrored=False) for peer in peers]
 
 
+def _is_out_of_scope(name: NameFacts, peer: PeerAssignment) -> bool:
+    """Return whether callers lack a peer because istiod has no `serviceScopeConfigs`.
+
+    Mirrored endpoints count only for a global Service. The WorkloadEntries of a global name need none.
+    """
+    return name.lacks_scope_rule and (name.is_ordinary or not (name.has_waypoint or peer.is_direct))
+
+
 def _weight_for_callers(name: NameFacts, peer: PeerAssignment) -> int:
     """Our waypoint chooses the endpoint, or else a ztunnel. Without our flags, istiod gives them no peer."""
     if not name.istiod_has_flags or (name.has_waypoint and not peer.envoy.is_eligible):
+        return 0
+    if _is_out_of_scope(name, peer):
         return 0
     if name.has_waypoint:
         return peer.envoy.entry.weight if peer.envoy.entry and not peer.hop.balances else peer.weight
@@ -445,6 +459,8 @@ def _give_reasons(
             route = _with_part(route, parts[peer.cluster])
         elif route.is_called:
             route = _without_calls(name, peer)
+            if _is_out_of_scope(name, peer) and not _stays_here(name):
+                route = Route(Reason.NO_SCOPE_RULE, 0, last=not parts)
         yield ClusterRoute(peer.cluster, peer.link, route)
 
 
@@ -457,8 +473,8 @@ def _without_calls(name: NameFacts, peer: PeerAssignment) -> Route:
     """Say why a peer gets no calls, although the rules of all modes give it some."""
     if name.istiod_has_flags and (peer.has_lower_priority or _stays_here(name)):
         return Route(Reason.FARTHER, peer.route.share)
-    if peer.ztunnel.missing_ports:
-        return Route(Reason.STANDBY, 0, missing_ports=peer.ztunnel.missing_ports)
+    if not (ports := peer.ztunnel).has_all_ports:
+        return Route(Reason.STANDBY, 0, missing_ports=ports.missing_ports, closed_ports=ports.closed_ports)
     if _weight_for_callers(name, peer):
         is_taken = peer.facts.sync_gap is not Reason.NOT_TAKEN  # otherwise the next rule gives the reason
         return Route(Reason.FARTHER, peer.route.share) if is_taken else peer.route

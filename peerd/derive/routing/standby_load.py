@@ -17,7 +17,7 @@ from peerd.derive.routing.traffic_distribution import localities_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import count_healthy
 from peerd.model.problems.addon import AddonProblem
-from peerd.model.routing import lacks_ports_text
+from peerd.model.routing import unusable_ports_text
 
 
 class StandbyLoad:
@@ -60,11 +60,10 @@ class StandbyLoad:
     def _cause(self, ctx: Context, info: ServiceInfo, name: NameFacts, peer: PeerAssignment) -> str:
         """Return why callers leave the peer out while we have a ready Pod, or ""."""
         imported = peer.facts.imported
-        if peer.ztunnel.missing_ports:
-            return f"it {lacks_ports_text(peer.ztunnel.missing_ports)}"
-        if self._waypoints and self._waypoints.must_wait(ctx, info, imported):
-            sticky = next((rule for rule in name.traffic_rules if rule.is_sticky), None)
-            return f"{sticky} has sticky sessions" if sticky else "our waypoint may not pass its waypoint"
+        if self._waypoints and (cause := self._waypoints.standby_cause(ctx, info, imported)):
+            return cause
+        if ports := unusable_ports_text(peer.ztunnel.missing_ports, peer.ztunnel.closed_ports):
+            return f"it {ports}"
         if peer.is_direct and not {pods.locality for pods in name.local_endpoints}.isdisjoint(
             localities_of(imported)
         ):

@@ -1,6 +1,7 @@
 """Why an istiod that keeps all its proxies cannot give a name the endpoints of other clusters."""
 
 from peerd.model.problems.base import Area, Error, Warn
+from peerd.model.routing import SCOPE_RULE_FIX
 
 
 class AddonProblem(Area):
@@ -12,6 +13,17 @@ class AddonProblem(Area):
         "{host} does not reach other clusters: istiod does not count this Service as global",
         "{how_to_share}",
         remedy="label it istio.io/global=true, or as your serviceScopeConfigs require",
+    )
+    IstiodLacksScopeRule = Error[str](
+        "calls do not reach other clusters: {config_map} has no serviceScopeConfigs, so istiod counts no"
+        " Service as global",
+        SCOPE_RULE_FIX,
+    )
+    HeadlessBehindGateway = Error[str, str, str, str](
+        "{host} is headless, so it does not resolve to the Pods in {clusters}: {cause}, which is reached only"
+        " through the gateway",
+        "{fix}, or give the Service a cluster IP",
+        remedy="remove the waypoint or the bridge from the Service there, or give it a cluster IP",
     )
     IstiodIgnoresPeers = Error[str](
         "calls do not reach other clusters, because of istiod's flags: {cause}",

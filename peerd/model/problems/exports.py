@@ -6,6 +6,11 @@ _PIN = (
     "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
     " peering.peerd.io/importers of the system Namespace"
 )
+IF_ELSEWHERE = (
+    "no linked cluster offers a ready endpoint either. If it runs in another cluster, check that this one is"
+    " linked with it, and read the Service's status there; otherwise "
+)
+"""The beginning of the fix for a global Service without endpoints. A cluster cannot see whom it lacks."""
 
 
 class ReachProblem(Area):
@@ -35,13 +40,22 @@ class ReachProblem(Area):
         "give the container's port that name, or write its number as targetPort",
     )
     NotReady = Error[str]("none of its Pods is ready", "see `kubectl describe pods {options}`")
-    SelectorMatchesNothing = Warn[str](
-        "no running Pod matches the selector {selector}", "correct it, or start Pods", "NoEndpoints"
+    PeersLeftOut = Warn[str, str, str](
+        "it has no endpoints here, and the ready Pods in {clusters} get none of its calls: {cause}",
+        "{fix}",
+        remedy="remove that cause. The message has the fix for it",
     )
-    NoSelector = Warn[()](
-        "it has no selector, and no EndpointSlice has a ready endpoint with one of its ports",
-        "add a selector, or such an EndpointSlice",
+    SelectorMatchesNothing = Warn[str, str](
+        "no running Pod matches the selector {selector}",
+        "{if_elsewhere}correct the selector, or start Pods",
         "NoEndpoints",
+        remedy=f"{IF_ELSEWHERE}correct the selector, or start Pods",
+    )
+    NoSelector = Warn[str](
+        "it has no selector, and no EndpointSlice has a ready endpoint with one of its ports",
+        "{if_elsewhere}add a selector, or such an EndpointSlice",
+        "NoEndpoints",
+        remedy=f"{IF_ELSEWHERE}add a selector, or such an EndpointSlice",
     )
     EntryWithoutEndpoints = Warn[()](
         "it has no endpoints", "list endpoints, or add a workloadSelector", "NoEndpoints"

@@ -15,7 +15,7 @@ from peerd.operate.join.site import Site
 from peerd.operate.pages import DIAGNOSTICS, NameRow, read_names
 from peerd.operate.trees import NAMESPACE, Tree, key_of, label
 
-_NOT_IN_ISTIOD = (Reason.LEFT_OUT, Reason.NOT_TAKEN)
+_NOT_IN_ISTIOD = (Reason.LEFT_OUT, Reason.NOT_TAKEN, Reason.NO_SCOPE_RULE)
 _DIFFERENCES = {
     each.code
     for each in (

@@ -7,6 +7,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.routing import Health, Probed, ProbedAddress
 from tests.support.builders.drafts import BY_RULE, DISCOVERED, EAST, NEAR, NORTH, SIDECAR, WEST, Draft, Site
 from tests.support.builders.kube_objects import GLOBAL, HTTP, SYSTEM, kube_object, namespace
+from tests.support.rigs.clusters import AMBIENT_PROFILE
 from tests.support.rigs.drafted import Drafted
 from tests.support.rigs.routing import notes
 
@@ -161,7 +162,10 @@ def drafts(*, later=False):
 def steps(*, has_network_label=True):
     """Yield the name of each step, its drafts, the objects in east's API server, and east's mirrors."""
     clusters = Drafted(PEERS)
-    east, config = clusters.east, kube_object("ConfigMap", "istio", SYSTEM, data={"mesh": yaml.dump(MESH)})
+    east, config = (
+        clusters.east,
+        kube_object("ConfigMap", "istio", SYSTEM, data={"mesh": yaml.dump(AMBIENT_PROFILE | MESH)}),
+    )
 
     def show(shapes):
         shapes[0].others[EAST].append(NORTH.link(_DEAD))

@@ -10,7 +10,7 @@ from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.beside import manifests, objects
 from tests.support.oracles.istiod_model.envoys import remote_endpoints
 from tests.support.rigs.addon import istiods_of, mirrors, of_users
-from tests.support.rigs.clusters import Cluster, config_map, eastwest_gateway, put
+from tests.support.rigs.clusters import AMBIENT_PROFILE, Cluster, config_map, eastwest_gateway, put
 from tests.support.rigs.gateways import ACCOUNT
 
 
@@ -27,7 +27,7 @@ class Derived:
             self._trees[site] = trees = [*batch.trees(site), peer.link(annotations=notes)]
             changes = [
                 istiods_of((1, 31, 0)),
-                config_map(json.dumps(batch.mesh[site])),
+                config_map(json.dumps(AMBIENT_PROFILE | batch.mesh[site])),
                 eastwest_gateway(site.gateway),
             ]
             changes += [put(tree["kind"], tree) for tree in trees]

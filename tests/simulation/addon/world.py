@@ -24,6 +24,7 @@ from tests.simulation.replica import load_ca
 from tests.support.builders.kube_objects import SYSTEM, kube_object
 from tests.support.rigs import clusters as objects
 from tests.support.rigs.addon import HTTP, IN_MESH
+from tests.support.rigs.clusters import AMBIENT_PROFILE
 
 _PROVOKED = {
     "CaDoesNotSign",
@@ -62,7 +63,10 @@ class AddonWorld(BaseWorld):
             {"name": name, "zipkin": {"service": host, "port": 80}} for name, host in CALLED_BY_ENVOYS.items()
         ]
         mesh = kube_object(
-            "ConfigMap", "istio", SYSTEM, data={"mesh": json.dumps({"extensionProviders": providers})}
+            "ConfigMap",
+            "istio",
+            SYSTEM,
+            data={"mesh": json.dumps(AMBIENT_PROFILE | {"extensionProviders": providers})},
         )
         for cluster in self.addons:
             cluster.global_names = global_names

@@ -191,5 +191,13 @@ def eastwest_gateway(address="", *, labels=None):
     )
 
 
+AMBIENT_PROFILE = {
+    "serviceScopeConfigs": [
+        {"scope": "GLOBAL", "servicesSelector": {"matchLabels": {"istio.io/global": "true"}}}
+    ]
+}
+"""The part of the mesh configuration that Helm's ambient profile writes, and that is no default of istiod."""
+
+
 def config_map(text, name="istio", namespace="istio-system"):
     return put("ConfigMap", {"metadata": {"name": name, "namespace": namespace}, "data": {"mesh": text}})

@@ -26,7 +26,7 @@ from tests.support.rigs.addon import (
     twin,
     with_sidecars,
 )
-from tests.support.rigs.clusters import config_map, namespace, node, pod, put, service
+from tests.support.rigs.clusters import AMBIENT_PROFILE, config_map, namespace, node, pod, put, service
 from tests.support.rigs.routing import FAILING, GOOD, HOST, SERVICE, change, notes, pods, reviews, scale
 from tests.unit.derive.builders import GLOBAL
 
@@ -289,7 +289,7 @@ def test_a_peer_in_several_zones_gets_all_that_is_distributed_to_its_region(of_m
     for to, zones, codes in (("west/*", "a", []), ("west/west-b/*", "ab", ["RuleSplitsPeer"])):
         setting = {"localityLbSetting": {"distribute": [{"from": "*", "to": {to: 70, "north/*": 30}}]}}
         rule = attached.attached("DestinationRule", host="reviews", trafficPolicy={"loadBalancer": setting})
-        mesh.east.apply([config_map(str(setting))] if of_mesh else changes(rule))
+        mesh.east.apply([config_map(str(AMBIENT_PROFILE | setting))] if of_mesh else changes(rule))
         listed = (
             member
             for _, part, _, member in mirrors(mesh.east)[1].endpoints()

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.limits import ROUTE_PARENTS
+from peerd.model.address import Workload
 from peerd.model.changes import ObjectChange
 from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.kube.kinds import AUTHORIZATION_POLICY
@@ -26,7 +27,7 @@ from tests.support.builders.attached import (
     waypoint,
 )
 from tests.support.builders.kube_objects import namespace, service
-from tests.support.rigs.addon import for_envoys
+from tests.support.rigs.addon import for_envoys, for_ztunnels
 from tests.support.rigs.clusters import Cluster, config_map, eastwest_gateway, system
 from tests.support.rigs.two_waypoints import (
     BOUND,
@@ -39,6 +40,7 @@ from tests.support.rigs.two_waypoints import (
     learn,
     linked,
     reviews,
+    routes,
     settle,
     write,
 )
@@ -119,9 +121,21 @@ def test_only_the_listed_port_closes():
         [service("reviews", GLOBAL, ports=ports)],
         [service("reviews", GLOBAL | BOUND, ports=ports), policy(TO_WAYPOINT, ports=["9090", "7"])],
     )
-    assert (calls_peer(east), entrances(west)) == (False, {f"{ORDINARY}:80", f"{HOST}:80"})
+    assert entrances(west) == {f"{ORDINARY}:80", f"{HOST}:80"}
+    assert (bool(for_envoys(east, ORDINARY)), for_envoys(east, ORDINARY, 9090)) == (True, {})
+    assert not ztunnels_call_peer(east)
+    assert "for ztunnels, because it has closed port 9090" in routes(east)["west"].text
     write(east, UNREADY)
-    assert calls_peer(east)
+    assert ztunnels_call_peer(east)
+
+
+def ztunnels_call_peer(cluster):
+    workloads = (record for record in for_ztunnels(cluster).values() if isinstance(record, Workload))
+    return any(
+        not workload.addresses and entry.service == f"shop/{ORDINARY}"
+        for workload in workloads
+        for entry in workload.services
+    )
 
 
 @pytest.mark.provokes("RuleRefusesPeers", "PortReadAsTcp")

@@ -21,7 +21,7 @@ from tests.support.builders.attached import (
 from tests.support.builders.audiences import key_of, link
 from tests.support.builders.kube_objects import kube_object, pod, service
 from tests.support.rigs.addon import BY_RULE
-from tests.support.rigs.clusters import gone, put
+from tests.support.rigs.clusters import config_map, gone, put
 from tests.support.rigs.explained import Mesh
 from tests.support.rigs.hop import ISSUER, hop_of_addon
 
@@ -189,3 +189,11 @@ def test_the_name_of_a_peers_pod_on_our_network_depends_on_the_caller():
     step = mesh.explain(f"{SERVER['metadata']['name']}.{ORDINARY}").steps[-1]
     assert "is a Pod in west. Sidecars resolve this name" in step.text
     assert "has no ready Pod of that name" in mesh.explain(f"other.{ORDINARY}").steps[-1].text
+
+
+def test_a_mesh_configuration_without_scope_rules_is_the_verdict():
+    mesh = mesh_of([PLAIN])
+    mesh.clusters["east"].apply([config_map("trustDomain: cluster.local")])
+    assert "has no serviceScopeConfigs" in mesh.explain(ORDINARY).verdict
+    mesh.clusters["east"].apply([put("Pod", OURS)])
+    assert "has no serviceScopeConfigs" in str(mesh.explain(ORDINARY))
