@@ -81,8 +81,16 @@ def install(
         for problem in others:
             say(f"peerd: error: {problem}", error=True)
         fail(last)
+    planned = releases(wanted)
     try:
-        doubts = [fit.check_values(releases(wanted))] if generate and wanted.values else []
+        doubts = [fit.check_image_of(planned)]
+    except NotDoneError as error:
+        _stop(
+            [f"{description.name}: peerd.image: {error}"],
+            f"Nothing was {'printed' if generate else 'changed'}.",
+        )
+    try:
+        doubts += [fit.check_values(planned)] if generate and wanted.values else []
     except NotDoneError as error:
         _stop([f"{description.name}: values.{error}"], "Nothing was printed.")
     for warning in filter(None, (*warnings, *doubts)):

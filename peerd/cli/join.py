@@ -35,12 +35,13 @@ from peerd.operate.join.values import CONTEXTS, NAMES
 from peerd.operate.plan import gitops, shell
 from peerd.operate.plan.files import File
 
-_JOIN = """\b
+_IMAGE = f"registry.example.com/peerd:{__version__}"
+_JOIN = f"""\b
 Examples:
-  peerd join --contexts east,west --image registry.example.com/peerd:0.6.0 --dry-run
-  peerd join --contexts east,west --image registry.example.com/peerd:0.6.0 --set-istiod-flags
+  peerd join --contexts east,west --image {_IMAGE} --set-istiod-flags --global-names asked
+  peerd join --contexts east,west --image {_IMAGE} --no-link-joined
   peerd join --context east --peer west.yaml
-  peerd join --context east --image registry.example.com/peerd:0.6.0 --generate > east.sh
+  peerd join --context east --image {_IMAGE} --generate > east.sh
 """
 _LEAVE = """\b
 Examples:
@@ -111,7 +112,7 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     "--internal-load-balancer/--no-internal-load-balancer",
     "internal",
     default=None,
-    help="Give the gateway a private address on AWS, Google Cloud or Azure"
+    help="Give the gateway a private address, or a public one, on AWS, Google Cloud or Azure"
     " (docs/platform/load-balancers.md).",
 )
 @click.option(
@@ -135,6 +136,23 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
 )
 @click.option(
     "--no-node-ports", default=(), type=Names(), help="The contexts that get a load balancer again."
+)
+@click.option(
+    "--link-joined/--no-link-joined",
+    default=None,
+    help="Link clusters that have both joined before, but not with each other. By default only a run that"
+    " has nothing else to do links them, so an upgrade does not.",
+)
+@click.option(
+    "--downgrade",
+    is_flag=True,
+    help="Let a cluster go back to an older release in a run that also changes something else.",
+)
+@click.option(
+    "--widen-access",
+    is_flag=True,
+    help="Let more clients reach a gateway, as after the removal of source ranges. With --yes, no values"
+    " can do that otherwise.",
 )
 @peer_option
 @replace_option
@@ -177,6 +195,9 @@ async def join(
     global_names: str | None,
     node_ports: tuple[str, ...],
     no_node_ports: tuple[str, ...],
+    link_joined: bool | None,
+    downgrade: bool,
+    widen_access: bool,
     peers: tuple[IO[bytes], ...],
     replace: tuple[str, ...],
     generate: bool,
@@ -223,6 +244,9 @@ async def join(
         keep_secrets=keep_remote_secrets,
         approved=frozenset(map(sha256, roots)),
         replace=replace,
+        link_joined=link_joined,
+        downgrade=downgrade,
+        widen_access=widen_access,
         asks=not (yes or generate),
     )
     clusters = await session.open(contexts)

@@ -4,14 +4,20 @@ import re
 from collections.abc import Mapping
 
 _AWS = "service.beta.kubernetes.io/aws-load-balancer"
+AWS_SCHEME = f"{_AWS}-scheme"
+SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
+"""It counts if the Service has no `loadBalancerSourceRanges`."""
 
 INTERNAL = {
-    f"{_AWS}-scheme": "internal",  # for the AWS Load Balancer Controller and EKS Auto Mode
+    AWS_SCHEME: "internal",  # for the AWS Load Balancer Controller and EKS Auto Mode
     f"{_AWS}-internal": "true",  # for the older controller, which every EKS has
     "networking.gke.io/load-balancer-type": "Internal",
     "service.beta.kubernetes.io/azure-load-balancer-internal": "true",
 }
 """Each cloud ignores the annotations of the others."""
+
+PUBLIC = {AWS_SCHEME: "internet-facing"}
+"""The AWS Load Balancer Controller makes an internal one by default. The other clouds need no annotation."""
 
 ALL_REGIONS = {"networking.gke.io/internal-load-balancer-allow-global-access": "true"}
 
@@ -19,6 +25,19 @@ _FOR_BALANCER = re.compile(
     r"load-?balancer|^(service\.(beta\.)?kubernetes\.io|cloud\.google\.com)/|^(metallb|lbipam)\.",
     re.IGNORECASE,
 )
+_LIMITS_CLIENTS = re.compile(
+    r"(security-groups|prefix-lists|subnets?|azure-allowed-[a-z-]+|azure-deny-all-[a-z-]+|address-pool"
+    r"|aws-load-balancer-type)$"
+)
+
+
+def limits_clients(name: str) -> bool:
+    """Return whether an annotation chooses the firewall, network or controller of a load balancer."""
+    return bool(_LIMITS_CLIENTS.search(name))
+
+
+def is_internet_facing(annotations: Mapping[str, object]) -> bool:
+    return annotations.get(AWS_SCHEME) == PUBLIC[AWS_SCHEME]
 
 
 def is_for_balancer(name: str) -> bool:
@@ -36,4 +55,11 @@ def internal_marks(annotations: Mapping[str, object]) -> set[str]:
 
 
 def asks_for_public(annotations: Mapping[str, object]) -> bool:
-    return any(str(annotations.get(name, value)).lower() != value.lower() for name, value in INTERNAL.items())
+    """Return whether an annotation contradicts INTERNAL. AWS's scheme yields to another cloud's mark."""
+    against = {
+        name for name, value in INTERNAL.items() if str(annotations.get(name, value)).lower() != value.lower()
+    }
+    marks = internal_marks(annotations)
+    if marks and not any(name.startswith(_AWS) for name in marks):
+        against.discard(AWS_SCHEME)
+    return bool(against)

@@ -2,10 +2,11 @@
 
 import re
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from typing import Any
 
 from peerd import __version__
-from peerd.model.istio_faults import dotted, numbers
+from peerd.model.istio_faults import Version, dotted, numbers
 from peerd.operate.errors import NotDoneError
 from peerd.operate.install import versions
 from peerd.operate.plan import tools
@@ -19,16 +20,40 @@ _OLDEST_IMAGE = (0, 5, 0)
 _WITH_ASKED_NAMES = (0, 6, 0)
 
 
+def image_in(values: Mapping[str, Any]) -> str:
+    """Return the image that the values of the releases name, or ""."""
+    image = values.get("peerd", {}).get("image")
+    if not isinstance(image, Mapping) or "repository" not in image:
+        return ""
+    return f"{image['repository']}:{image.get('tag', '')}".rstrip(":")
+
+
+def release_of(image: str) -> Version:
+    """Return the release in an image's tag, or none if the tag is not a version."""
+    tag = _VERSION_TAG.fullmatch(image)
+    return numbers(tag[1]) if tag else ()
+
+
 def check_image(image: str, *, has_asked_names: bool = False) -> str:
     """Return a warning, or "". Raises NotDoneError. A tag that is not a version says nothing."""
-    tag = _VERSION_TAG.fullmatch(image)
-    if not tag or numbers(tag[1]) == numbers(__version__):
+    release = release_of(image)
+    if release in {(), numbers(__version__)}:
         return ""
-    text = f"{image} has the tag of release {tag[1]}, but this command has the chart of {__version__}"
+    text = (
+        f"{image} has the tag of release {dotted(release)}, but this command has the chart of {__version__}"
+    )
     fix = "take both from the same release"
-    if numbers(tag[1]) < (_WITH_ASKED_NAMES if has_asked_names else _OLDEST_IMAGE):
+    if release < (_WITH_ASKED_NAMES if has_asked_names else _OLDEST_IMAGE):
         raise NotDoneError(f"{text}, with which it would not start; {fix}")
     return f"{text}; {fix}"
+
+
+def check_image_of(releases: Iterable[Release]) -> str:
+    """Check the image that these releases name, as `check_image` does."""
+    values = {release.name: release.values for release in releases}
+    settings = values["peerd"].get("settings")
+    is_asked = isinstance(settings, Mapping) and settings.get("global-names") == "asked"
+    return check_image(image_in(values), has_asked_names=is_asked)
 
 
 def check_values(releases: Iterable[Release]) -> str:

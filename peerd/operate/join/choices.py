@@ -60,7 +60,16 @@ def _write_internal(values: Values, value: str) -> Values:
         )
     for name in (*balancers.internal_marks(annotations), *balancers.ALL_REGIONS):
         values = with_value(values, (*SERVICE_ANNOTATIONS, name), None)
-    return values
+    return with_value(values, SERVICE_ANNOTATIONS, map_at(values, SERVICE_ANNOTATIONS) | balancers.PUBLIC)
+
+
+def is_internet_facing(values: Values) -> bool:
+    return balancers.is_internet_facing(map_at(values, SERVICE_ANNOTATIONS))
+
+
+def without_public_scheme(values: Values) -> Values:
+    path = (*SERVICE_ANNOTATIONS, balancers.AWS_SCHEME)
+    return with_value(values, path, None) if is_internet_facing(values) else values
 
 
 def service_type(values: Values) -> str:

@@ -42,6 +42,9 @@ def choose(plan: Plan, installed: Mapping[Site, Live]) -> None:
                 former,
             }:
                 journal.choices.pop(choice.name, None)
+        # The values have this choice now. Release 0.6.0 wrote no scheme for it; only the flag may add one.
+        if journal.installed and journal.choices.get(INTERNAL.name) == OFF:
+            del journal.choices[INTERNAL.name]
         journal.choices |= asked(site)
     joined = {site: live for site, live in installed.items() if not site.is_new}
     for site in installed:
@@ -63,6 +66,10 @@ def _inherit(plan: Plan, site: Site, choice: Choice, joined: Mapping[Site, Live]
     value = theirs.pop() if is_common else choice.in_doubt
     # The flag has the annotations of all clouds, which the inherited --values may lack.
     is_by_flag = value != choice.default and any(choice.name in other.journal.choices for other in joined)
+    if choice is INTERNAL and value == OFF:
+        is_by_flag = all(choices.is_internet_facing(live.values) for live in joined.values())
+        if not is_by_flag:  # on AWS, the others may be internal by default
+            return
     if is_common and value == choice.of(site.journal.values) and not is_by_flag:
         return
     site.journal.choices[choice.name] = value

@@ -7,17 +7,16 @@ from ipaddress import ip_address
 from peerd.kube.resources import SERVICE
 from peerd.model import balancers
 from peerd.operate.install.releases import Values
-from peerd.operate.join import choices, linking, values
+from peerd.operate.join import access, choices, linking, values
 from peerd.operate.join.choices import INTERNAL, NODE_PORTS, ON
 from peerd.operate.join.live import Live, read_objects
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.plan.steps import Action, Later, Wait, Write, patch
-from peerd.operate.trees import key_of
+from peerd.operate.trees import Tree, key_of
 from peerd.publish.gateway_conditions import service_addresses
 
 _PAGE = "docs/platform/load-balancers.md"
 _INTERNAL, _ORDINARY = "an internal load balancer", "an ordinary load balancer"
-_SPEC = (*values.GATEWAY, "service", "spec")
 
 
 def _kind(state: Values) -> str:
@@ -27,29 +26,27 @@ def _kind(state: Values) -> str:
     return "node ports" if service_type == "nodeport" else "a cluster IP"
 
 
-def _has_gateway(state: Values) -> bool:
-    return values.value_at(state, (*values.GATEWAY, "create")) is True
-
-
-def _source_ranges(state: Values) -> str:
-    return str(values.map_at(state, _SPEC).get("loadBalancerSourceRanges") or "")
-
-
 def _may_be_public(state: Values) -> bool:
-    is_restricted = _source_ranges(state) and "/0" not in _source_ranges(state)
-    return _has_gateway(state) and _kind(state) == _ORDINARY and not is_restricted
+    is_public = _kind(state) == _ORDINARY or (_kind(state) == _INTERNAL and choices.is_internet_facing(state))
+    return access.has_gateway(state) and is_public and not access.source_ranges(state)
 
 
 def warn(plan: Plan, site: Site, before: Values, after: Values) -> None:
-    if _may_be_public(after) and not _may_be_public(before):
-        plan.notes.append(
-            f"{site}: the gateway's load balancer may be OPEN TO THE INTERNET; if your networks are"
-            f" connected, add --internal-load-balancer ({_PAGE})"
+    gets_scheme = choices.is_internet_facing(after) and not choices.is_internet_facing(before)
+    if _may_be_public(after) and (gets_scheme or not _may_be_public(before)):
+        advice = (
+            "source ranges narrow that"
+            if choices.is_internet_facing(after)
+            else "if your networks are connected, add --internal-load-balancer. The AWS Load Balancer"
+            " Controller makes an internal one, unless you add --no-internal-load-balancer"
         )
-    if _kind(before) != _kind(after) == _INTERNAL and not _source_ranges(after):
         plan.notes.append(
-            f"{site}: peers need a route to the internal load balancer. On AWS, other VPCs and IPv6 need more"
-            f" settings ({_PAGE})"
+            f"{site}: the gateway's load balancer may be OPEN TO THE INTERNET; {advice} ({_PAGE})"
+        )
+    if _kind(before) != _kind(after) == _INTERNAL and not access.source_ranges(after):
+        plan.notes.append(
+            f"{site}: peers need a route to the internal load balancer. It admits every network that has one,"
+            f" unless you set source ranges ({_PAGE})"
         )
     if NODE_PORTS.of(before) != NODE_PORTS.of(after) == ON:
         plan.notes.append(
@@ -61,9 +58,9 @@ def warn(plan: Plan, site: Site, before: Values, after: Values) -> None:
 def check(plan: Plan, site: Site, live: Values, after: Values) -> None:
     """Refuse values that would not restrict the gateway as they promise."""
     if site.journal.choices.get(NODE_PORTS.name) == ON:
-        for key, value in values.map_at(after, _SPEC).items():
+        for key, value in values.map_at(after, access.SPEC).items():
             if "loadbalancer" in f"{key}{value}".lower():
-                path = ".".join((*_SPEC, key))
+                path = ".".join((*access.SPEC, key))
                 plan.refuse(site, f"--node-ports: {path} needs a load balancer; remove it from --values")
     place = (*values.GATEWAY, "annotations")
     ignored = values.map_at(after, place).keys() - values.map_at(after, values.SERVICE_ANNOTATIONS).keys()
@@ -80,12 +77,27 @@ def check(plan: Plan, site: Site, live: Values, after: Values) -> None:
 
 def note_move(site: Site, live: Live, after: Values) -> None:
     """Note in the journal that the gateway gets another address, if it does."""
-    kinds = {_kind(live.running), _kind(after)}
-    if live.service and len(kinds) > 1 and _has_gateway(after):
-        site.journal.moves = True
-        # AWS's older controller would keep a load balancer public whose annotations change.
-        if kinds == {_INTERNAL, _ORDINARY}:
-            site.journal.old_service = live.service["metadata"]["uid"]
+    if live.service and _kind(live.running) != _kind(after) and access.has_gateway(after):
+        _note_move(site, live.service, after)
+
+
+def note_new_scheme(site: Site, live: Live, after: Values) -> None:
+    """Note a move if AWS, which gives host names, may replace a load balancer that is internal by default."""
+    gets_scheme = choices.is_internet_facing(after) and not choices.is_internet_facing(live.running)
+    if (
+        live.service
+        and gets_scheme
+        and any(kind == "Hostname" for kind, _ in service_addresses(live.service))
+    ):
+        _note_move(site, live.service, after)
+
+
+def _note_move(site: Site, service: Tree, after: Values) -> None:
+    site.journal.moves = True
+    # On AWS, the older controller would keep a load balancer public whose annotations change. The newer one
+    # claims only a Service that is created with that type.
+    if _kind(after) in {_INTERNAL, _ORDINARY}:
+        site.journal.old_service = service["metadata"]["uid"]
 
 
 async def plan_move(plan: Plan, site: Site, live: Live, after: Values, sites: Sequence[Site]) -> None:

@@ -5,6 +5,7 @@ Steps without actions change Istio's objects, which have their own source.
 """
 
 from collections.abc import Sequence
+from itertools import permutations
 
 from msgspec.structs import replace
 
@@ -14,7 +15,7 @@ from peerd.kube.resources import GATEWAY, OPERATOR_CA, ROOTS_KEY
 from peerd.model.keys import ISSUER
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError
-from peerd.operate.join import card_peers, istiod, linking, mirrors, reach, releases, restarts, roots
+from peerd.operate.join import card_peers, istiod, linking, mirrors, pairs, reach, releases, restarts, roots
 from peerd.operate.join.checks import check_and_name
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.operate.link import plan_pin
@@ -28,7 +29,13 @@ async def plan_files(sites: Sequence[Site], files: Sequence[CardPeer], charts: s
     if plan.problems:
         return plan
     everybody: list[Other] = [*sites, *files]
-    peers = {site: [other for other in everybody if other is not site] for site in sites}
+    links = await pairs.read_links(sites)
+    unlinked = pairs.unlinked_in_files(plan, sites, links)
+    peers = {
+        site: [other for other in everybody if other is not site and (site, other) not in unlinked]
+        for site in sites
+    }
+    pairs.note_absent_peers(plan, set(permutations(sites, 2)) - unlinked, sites, links)
     for site in sites:
         if taken := sorted(mirrors.in_use(site, [other.name for other in peers[site]])):
             plan.refuse(
@@ -40,7 +47,7 @@ async def plan_files(sites: Sequence[Site], files: Sequence[CardPeer], charts: s
         await reach.check(plan, site, await releases.plan_releases(plan, site, charts))
     unready = {step.context for step in plan.steps if not step.actions}
     for site in sites:
-        linked = {link.cluster for link in await linking.read_links(site)}
+        linked = links[site]
         if missing := sorted(linked - {site.name, *(other.name for other in peers[site])}):
             plan.notes.append(f"{site}: this file LACKS its links to {', '.join(missing)}; name all peers")
         for other in peers[site]:

@@ -1,6 +1,7 @@
 """The plan of `join`. It has only the steps that are still missing."""
 
 from collections.abc import Sequence
+from copy import deepcopy
 from itertools import permutations
 
 from peerd.derive.names.scope import sharing_label
@@ -8,12 +9,16 @@ from peerd.kube.resources import SECRET
 from peerd.model.mode import RunMode
 from peerd.operate.clusters import access_options, peerd_command
 from peerd.operate.join import (
+    access,
     card_peers,
+    choices,
     choosing,
     entrance,
+    images,
     istiod,
     linking,
     mirrors,
+    pairs,
     reach,
     releases,
     remote_secrets,
@@ -34,20 +39,37 @@ _FEW_ROOTS = 3
 
 
 async def plan_join(sites: Sequence[Site], files: Sequence[CardPeer] = ()) -> Plan:
+    """Return the plan for these clusters. If it would be empty, plan the links that they never had."""
+    links = await pairs.read_links(sites)
+    unlinked, may_link = pairs.never_linked(sites, links), pairs.may_be_for_links(sites)
+    journals = deepcopy([site.journal for site in sites])
+    plan = await _plan(sites, files, links, unlinked)
+    if plan.steps or plan.problems or not (unlinked and may_link):
+        return plan
+    for site, journal in zip(sites, journals, strict=True):
+        site.journal = journal
+    return await _plan(sites, files, links, set())
+
+
+async def _plan(
+    sites: Sequence[Site], files: Sequence[CardPeer], links: pairs.Links, unlinked: set[pairs.Pair]
+) -> Plan:
     """First let the clusters trust each other, then link them, and only then remove remote secrets."""
-    plan = Plan()
+    plan, joining = Plan(), set(filter(images.is_joining, sites))
     check_and_name(plan, sites, files)
     values.inherit(plan, sites)
     if plan.problems:
         return Plan(problems=plan.problems)
-    await _plan_istiods(plan, sites, [*sites, *files])
+    pairs.keep_unlinked(plan, sites, unlinked)
+    wanted = [(site, other) for other, site in permutations(sites, 2) if (site, other) not in unlinked]
+    await _plan_istiods(plan, sites, files, unlinked)
     for site in sites:
         await mirrors.plan_second_ids(plan, site, site.journal.peers)
-    await _plan_peerds(plan, sites)  # before the proxies restart, so that a wrong image costs no connection
+    # Before the proxies restart, so that a wrong image costs no connection.
+    await _plan_peerds(plan, sites, joining)
     restarts.plan_proxies(plan, sites, adds_trust=True)
-    linked = {
-        (site, other) for other, site in permutations(sites, 2) if await linking.plan_link(plan, site, other)
-    }
+    linked = {pair for pair in wanted if await linking.plan_link(plan, *pair)}
+    pairs.note_absent_peers(plan, linked, sites, links)
     by_file = {
         (site, file) for file in files for site in sites if await card_peers.plan_link(plan, site, file)
     }
@@ -65,10 +87,12 @@ async def plan_join(sites: Sequence[Site], files: Sequence[CardPeer] = ()) -> Pl
     return plan
 
 
-async def _plan_peerds(plan: Plan, sites: Sequence[Site]) -> None:
+async def _plan_peerds(plan: Plan, sites: Sequence[Site], joining: set[Site]) -> None:
+    has_other_work = bool(plan.steps or joining) or _adds_links(sites)
+    new = [site for site in sites if site.is_new]
     installed = {site: await read_live(site) for site in sites}
     choosing.choose(plan, installed)
-    releases.choose_images(installed)
+    images.choose(plan, installed, joining)
     planned = {site: await releases.plan_install(plan, site, live) for site, live in installed.items()}
     if any(site.peerd and not site.has_foreign_peerd and not site.journal.installed for site in sites):
         closures = await upgrade_closures([site.cluster for site in sites if site.peerd])
@@ -76,39 +100,53 @@ async def _plan_peerds(plan: Plan, sites: Sequence[Site]) -> None:
     for site, after in planned.items():
         await reach.check(plan, site, after)
         if after:
+            images.check_downgrade(plan, site, installed[site], after, has_other_work=has_other_work)
             await entrance.plan_move(plan, site, installed[site], after, sites)
+        if after and site in new:
+            access.check_new(plan, site, after, installed)
+
+
+def _adds_links(sites: Sequence[Site]) -> bool:
+    return any(not peer.linked for site in sites for peer in site.journal.peers.values())
 
 
 async def _next_steps(plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer]) -> list[str]:
+    """Return the last lines of a run. They show the README's commands first."""
     first = sites[0]
-    access = access_options(first.options.kubeconfig, first.cluster)
+    options = access_options(first.options.kubeconfig, first.cluster)
     if waiting := [(site, file) for site in sites for file in files if not card_peers.trusts(file, site)]:
         return [card_peers.exchange(*pair) for pair in waiting]
     if len(sites) == 1 and not files and not await linking.read_links(first):
-        alone = (
-            f"{first} has no link yet. Run this command with all contexts, or with `--peer FILE` and another"
-            f" team's card. That team needs the output of `{card_peers.card_command(first)}`"
-        )
-        return [alone]
+        flags: tuple[str, ...] = "--image", first.journal.image or "IMAGE", "--set-istiod-flags"
+        if names := first.journal.choices.get(choices.GLOBAL_NAMES.name):
+            flags += "--global-names", names
+        again = peerd_command("join", (str(first), "OTHER"), *flags, *options)
+        card = card_peers.card_command(first)
+        return [
+            f"{first} has no link yet. To add a cluster, run `{again}`",
+            f"if another team runs that cluster, send it the output of `{card}`, and pass its card to --peer",
+        ]
     if not plan.steps:
         return []
-    status = f"`{peerd_command('status', map(str, sites), *access)}` says whether the mesh is well"
-    adds_links = any(not peer.linked for site in sites for peer in site.journal.peers.values())
-    if not adds_links or any([await global_services(site) for site in sites]):
+    status = f"`{peerd_command('status', map(str, sites), *options)}` says whether the mesh is well"
+    if not _adds_links(sites) or any([await global_services(site) for site in sites]):
         return [status]
-    label = sharing_label(RunMode.ADDON)
-    return [f"label a Service {label} in each cluster, and call it by its ordinary name", status]
+    label = f"{first.tools.kubectl} --namespace NAMESPACE label service NAME {sharing_label(RunMode.ADDON)}"
+    return [f"label a Service in each cluster, as with `{label}`, and call it by its ordinary name", status]
 
 
-async def _plan_istiods(plan: Plan, sites: Sequence[Site], everybody: Sequence[Other]) -> None:
+async def _plan_istiods(
+    plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer], unlinked: set[pairs.Pair]
+) -> None:
     """Begin the journals, and give each istiod its roots, network and flags."""
     for site in sites:
         if not site.journal_version:
             title = f"Create Secret {NAME}, which notes each change. Peers will call this cluster {site.name}"
             empty = Write(site.cluster, "apply", SECRET, secret_of(site.istio.namespace, NAME, {}))
             plan.add(site, title, NO_EFFECT, Later(site.store, like=[empty]))
+    everybody: list[Other] = [*sites, *files]
     for site in sites:
-        others = [other for other in everybody if other is not site]
+        others = [other for other in everybody if other is not site and (site, other) not in unlinked]
         await restarts.note_stale(plan, site, others)
         roots.plan_trust(plan, site, others)
         istiod.plan_network(plan, site)

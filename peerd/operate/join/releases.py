@@ -1,7 +1,7 @@
 """Installs and removes peerd's own two releases, as `peerd install` does."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
 from hashlib import sha256
 
@@ -15,29 +15,15 @@ from peerd.operate.install import fit, readiness, script
 from peerd.operate.install.install_file import GATEWAY_API, InstallFile, InvalidInstallFileError
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import Values, releases, with_defaults
-from peerd.operate.join import choices, choosing, entrance, values
+from peerd.operate.join import access, choices, choosing, entrance, images, values
 from peerd.operate.join.live import Live, read_objects
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import NAMES
 from peerd.operate.plan import tools
 from peerd.operate.plan.steps import Action, Later, Release, Shell, Upgrade, Write
-from peerd.operate.trees import label
 from peerd.operate.uninstall import StillRunningError, Uninstall
 
 _NO_IMAGE = f"--image: is missing; name peerd's image, such as registry.example.com/peerd:{__version__}"
-
-
-def choose_images(installed: Mapping[Site, Live]) -> None:
-    """Put the image into each journal. A new cluster gets that of the others."""
-    ours = [site for site in installed if not site.has_foreign_peerd]
-    for site in ours:
-        # After a finished run, another image is somebody's decision, such as `helm rollback`.
-        running = site.journal.installed and _image(installed[site].values)
-        site.journal.image = site.options.image or running or site.journal.image
-    images = {site.journal.image for site in ours} - {""}
-    if len(images) == 1 and not any(map(_other_chart_version, ours)):
-        for site in ours:
-            (site.journal.image,) = images
 
 
 async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
@@ -48,6 +34,8 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
         choosing.check_foreign(plan, site, live)
         return None
     own, kept = _choose_values(site, live.values)
+    if choices.INTERNAL.read(own) == choices.ON:  # the file undoes an earlier --no-internal-load-balancer
+        kept = choices.without_public_scheme(kept)
     wanted = _install_file(site, own)
     if not (planned := _releases(plan, site, wanted, kept)):
         return None
@@ -55,19 +43,21 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
     entrance.check(plan, site, live.values, after)
     changing = choosing.to_change(plan, site, live, after)
     changes = [*changing.values(), *values.changes(live.values, after)]
-    other = _other_chart_version(site)
+    other = images.other_chart_version(site)
     # A tag such as `latest` may hold the new release, so naming it again asks for the upgrade.
-    keeps_image = journal.image == _image(live.values) and (
+    keeps_image = journal.image == fit.image_in(live.values) and (
         not options.image or options.image.endswith(f":{other}")
     )
     if site.peerd and journal.installed and not changes and (keeps_image or not other):
         journal.applied = None
         return after
     if other and keeps_image:
+        is_newer = images.has_newer_chart(site)
+        fix = f"use the command of peerd {other}" if is_newer else f"name the image of peerd {__version__}"
         plan.refuse(
             site,
             f"--image: {journal.image} came with chart {other}, and may not start with this command's chart;"
-            f" name the image of peerd {__version__}",
+            f" {fix}",
         )
         return None
     await _preflight(plan, site, wanted, planned)
@@ -75,8 +65,12 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
     _check(
         plan, site, choices.apply({each.name: each.of(live.running) for each in changing}, live.values), after
     )
+    # An interrupted move was accepted already, so its choices count like flags.
+    flags = journal.choices if journal.moves else choosing.asked(site)
     if changing.keys() & {choices.INTERNAL, choices.NODE_PORTS}:
         entrance.note_move(site, live, after)
+    entrance.note_new_scheme(site, live, after)
+    access.check(plan, site, live, after, flags)
     node_ports = f"run the command again with `{choices.NODE_PORTS.flag(choices.ON, str(site))}`"
     actions: tuple[Action, ...] = (
         Later(partial(_prepare_helm, site, live.values)),
@@ -88,11 +82,13 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
     )
     title = f"peerd and its east-west gateway (releases {' and '.join(NAMES)}, image {journal.image})"
     if site.peerd:
-        lines = [f"Upgrade {title}", *changes]
+        lines = [f"{'Downgrade' if images.is_downgrade(site, live) else 'Upgrade'} {title}", *changes]
         effect = "if the gateway's Pods change, open connections through it end"
     else:
-        flags = (each.flag(each.of(after), str(site)) for each in choices.ALL if each.name in journal.choices)
-        lines = [f"Install {title}", *(f"with {flag}" for flag in flags), *values.changes({}, wanted.values)]
+        chosen = (
+            each.flag(each.of(after), str(site)) for each in choices.ALL if each.name in journal.choices
+        )
+        lines = [f"Install {title}", *(f"with {flag}" for flag in chosen), *values.changes({}, wanted.values)]
         effect = "waypoints of global Services may drain their open connections"
     plan.add(site, "\n".join(lines), effect, *actions)
     return after
@@ -114,6 +110,8 @@ async def plan_releases(plan: Plan, site: Site, charts: str) -> Values | None:
     await asyncio.to_thread(_report, plan, site, "--values", partial(fit.check_values, planned))
     for _, now, then in choosing.differences(site, live, after):
         plan.notes.append(f"{site}: runs with {now}, but THIS FILE HAS {then}")
+    if live.service and (wider := access.describe(site, live, after, site.journal.choices)):
+        plan.notes.append(f"{site}: with this file, {wider}")
     plan.add(
         site,
         "peerd and its east-west gateway",
@@ -166,17 +164,6 @@ def _report(plan: Plan, site: Site, option: str, check: Callable[[], str]) -> No
 
 def _found(site: Site) -> Values:
     return {"peerd": {"clusterDomain": site.istio.domain, "settings": {"ca-cluster-id": site.istio.cluster}}}
-
-
-def _image(live: Values) -> str:
-    image = live.get("peerd", {}).get("image") or {}
-    return f"{image['repository']}:{image.get('tag', '')}".rstrip(":") if "repository" in image else ""
-
-
-def _other_chart_version(site: Site) -> str:
-    """Return the version of the installed chart, or empty if it is this release's or unknown."""
-    version = label(site.peerd, "helm.sh/chart").removeprefix("peerd-") if site.peerd else ""
-    return "" if version == __version__ else version
 
 
 def _choose_values(site: Site, live: Values) -> tuple[Values, Values]:

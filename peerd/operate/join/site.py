@@ -49,6 +49,10 @@ class Options(Record, frozen=True):
     """The keys of --approve-root."""
     replace: tuple[str, ...] = ()
     """The clusters that may take over the links to their names."""
+    link_joined: bool | None = None
+    """Whether to link clusters that have both joined before. None: only if nothing else is to do."""
+    downgrade: bool = False
+    widen_access: bool = False
     asks: bool = False
     """Whether a person will read the plan and confirm it."""
 
