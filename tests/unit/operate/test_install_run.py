@@ -125,3 +125,20 @@ def test_a_cluster_gets_the_newest_gateway_api_that_it_accepts(install, kubernet
     _, told = install("--wait", "0", KUBERNETES=kubernetes, FAIL="kubectl get crd*")
     (applied,) = [line for line in told.splitlines() if "apply" in line and "gateway-api" in line]
     assert f"/{release}/" in applied
+
+
+@pytest.mark.parametrize("flags", [(), ("--generate",)])
+@pytest.mark.parametrize(
+    ("tag", "fields", "code"),
+    [
+        ("0.4.0", "", 1),
+        ("0.5.0", "values: {peerd: {settings: {global-names: asked}}}", 1),
+        ("0.5.0", "", 0),
+        ("99.0.0", "", 0),
+    ],
+)
+def test_an_image_of_another_release_is_named_and_a_too_old_one_refused(install, flags, tag, fields, code):
+    ca = f"peerd: {{image: 'peerd:{tag}', certificates: certs}}\n"
+    result, told = install("--wait=0", *flags, ca=ca, fields=fields)
+    assert (result.exit_code, "from the same release" in result.stderr) == (code, True)
+    assert not (code and (told or result.stdout))
