@@ -16,11 +16,11 @@ def _choices(cluster):
     (gateway,) = cluster.gateways()
     service = cluster.get("service", gateway["metadata"]["name"], SYSTEM)
     ports = gateway["spec"]["template"]["spec"]["containers"][0]["ports"]
-    is_internal = balancers.INTERNAL.items() <= service["metadata"].get("annotations", {}).items()
-    kind = service["spec"]["type"]
-    return {"internal" if kind == "LoadBalancer" and is_internal else kind} | {
-        port["name"] for port in ports if port["name"] == "hop"
-    }
+    kind, annotations = service["spec"]["type"], service["metadata"].get("annotations", {})
+    for scheme, marks in (("internal", balancers.INTERNAL), ("public", balancers.PUBLIC)):
+        if kind == "LoadBalancer" and marks.items() <= annotations.items():
+            kind = scheme
+    return {kind} | {port["name"] for port in ports if port["name"] == "hop"}
 
 
 @pytest.mark.timeout(1800)
@@ -30,7 +30,7 @@ def test_choices_are_made_kept_and_undone(apart):
     for flags, expected in (
         (f"{first} --local-hop --internal-load-balancer", [private] * 3),
         ("--node-ports west", [private, {"NodePort", "hop"}, private]),
-        ("--no-node-ports west --no-local-hop --no-internal-load-balancer", [{"LoadBalancer"}] * 3),
+        ("--no-node-ports west --no-local-hop --no-internal-load-balancer", [{"public"}] * 3),
     ):
         apart.run(f"{JOIN} {flags} <<< y")
         at_once(lambda cluster: cluster.settle_on(NEW_IMAGE), apart.clusters)

@@ -54,7 +54,7 @@ def test_from_the_last_release_and_back(apart, tmp_path):
         streaming(plans) as streams,
     ):
         with streams.step("the upgrade"):
-            apart.run(f"{JOIN} --image {NEW_IMAGE} <<< y")
+            apart.run(f"{JOIN} --image {NEW_IMAGE} --no-link-joined <<< y")
             at_once(lambda cluster: cluster.settle_on(NEW_IMAGE), apart.clusters)
             expect_new_service(apart)
         for clusters in ([west], [east, north]):
