@@ -71,10 +71,12 @@ def derivation_settings(config: ServeConfig) -> Settings:
 
 def gateway_namespaces(config: ServeConfig) -> GatewayNamespaces:
     settings = derivation_settings(config)
+    run = (config.system_namespace, *config.gateway_namespaces) if config.gateway_image else ()
     return GatewayNamespaces(
-        run=(config.system_namespace, *config.gateway_namespaces) if config.gateway_image else (),
+        run=run,
         east_west=trusted_namespaces(EAST_WEST_CLASS, settings),
         remote=trusted_namespaces(REMOTE_CLASS, settings),
+        with_role=tuple(name for name in config.trusted_gateway_namespaces if run and name not in run),
     )
 
 

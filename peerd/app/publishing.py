@@ -227,6 +227,7 @@ class Publishing:
             system_namespace=config.system_namespace,
             peerd_account=config.peer_service_account,
             namespaces=config.gateway_namespaces,
+            trusted_namespaces=config.trusted_gateway_namespaces,
             any_parameter=config.gateway_parameters == "any",
         )
         roots = self._other_roots.current

@@ -28,7 +28,8 @@ from peerd.operate.plan.files import for_kubectl
     type=Text(forms.NAMESPACE, optional=True),
     show_default="the namespace of the existing gateway; else istio-eastwest, if peerd runs gateways there;"
     " else peerd's namespace",
-    help="The namespace of the gateway. A missing namespace is created.",
+    help="The namespace of the gateway. A missing namespace is created, and so is peerd's Role in it. A"
+    " second gateway gets the parameters of the first.",
 )
 @click.option(
     "--service-type",

@@ -68,7 +68,7 @@ approve_root_option = partial(
     type=Text(forms.NAMESPACE, optional=True),
     show_default="the namespace of the existing link; else the namespace of the peer's gateway, if this"
     " cluster allows links there",
-    help="The namespace of the links.",
+    help="The namespace of the links. A link in another namespace moves there.",
 )
 @click.option("--pin", is_flag=True, help="Accept only the peer's current CA, and that CA's successors.")
 @click.option(
@@ -138,6 +138,8 @@ async def link(
     links = await plan_links(clusters, wanted, session.attempt)
     if output:
         for planned in links:
+            for other in planned.replaced:
+                say(f'Note: in cluster "{planned.side.name}", then delete Gateway {other}', error=True)
             if planned.summary:
                 say(f"Note: Gateway {planned} has {'; '.join(planned.summary)}", error=True)
         for file in files(links, values=output == "values"):

@@ -19,7 +19,7 @@ from peerd.gateway.issuers import with_issuer
 from peerd.gateway.manifests import RESOURCES, Installation, ParameterError, service_of_hop, workloads
 from peerd.gateway.parameters import read
 from peerd.identity.trusted_domains import Entry
-from peerd.kube.base import ApiError, ApiUnreachableError
+from peerd.kube.base import FORBIDDEN, ApiError, ApiUnreachableError
 from peerd.kube.client import KubeClient
 from peerd.kube.lease import Permit
 from peerd.kube.objects import Ref, live_object
@@ -135,18 +135,25 @@ class GatewayController:
         return _LOOK
 
     async def _bring(self) -> None:
-        for namespace in self._namespaces:
+        # Most clusters have no Role in a trusted namespace, so only a Gateway there causes requests.
+        used = {key.namespace for key in (*self._gateways, *self._gone)}
+        optional = used.intersection(self._installation.trusted_namespaces).difference(self._namespaces)
+        served = [*self._namespaces, *sorted(optional)]
+        for namespace in tuple(served):
             try:
                 await self._bring_in(namespace)
-            except ApiError as error:
-                self._trouble(namespace, error)  # go on, because a Role may be missing in this namespace only
+            except ApiError as error:  # go on, because a Role may be missing in this namespace only
+                if namespace in optional and error.status == FORBIDDEN:
+                    served.remove(namespace)
+                else:
+                    self._trouble(namespace, error)
             except ApiUnreachableError as error:
                 self._trouble(namespace, error)
                 return
             else:
                 self._troubles.pop(namespace, None)
         for key in sorted(self._gateways.keys() | self._gone, key=str):
-            if key.namespace not in self._namespaces:
+            if key.namespace in used.difference(served):
                 self._bring_elsewhere(key)
 
     async def _bring_in(self, namespace: str) -> None:
@@ -190,9 +197,15 @@ class GatewayController:
         if key in self._gone:
             self._gone.discard(key)
             self._facts.pop(key, None)
+            self._wanted.pop(key, None)
             return
         where = ", ".join(self._namespaces)
         problem = f"peerd runs gateways in {where} only; move it, or see --gateway-namespaces"
+        if key.namespace in self._installation.trusted_namespaces:
+            problem = (
+                f"peerd has no Role to run gateways in {key.namespace}; run `peerd multicluster expose"
+                f" --namespace {key.namespace}`, which adds one"
+            )
         self._tell(key, GatewayFacts(problem=problem))
 
     def _trouble(self, namespace: str, error: ApiError | ApiUnreachableError) -> None:

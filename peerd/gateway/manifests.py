@@ -68,7 +68,8 @@ class Installation(Record, frozen=True):
 
     `image` contains the command `peerd gateway`. `envoy_image` contains an unmodified Envoy. `host` is
     peerd's own Service. `ca` is the `host:port` of the CA. Gateways run in `system_namespace` and
-    `namespaces`. With `any_parameter`, a gateway's parameters may set every field.
+    `namespaces`, and in those of `trusted_namespaces` that have a Role for it. With `any_parameter`, a
+    gateway's parameters may set every field.
     """
 
     image: str
@@ -81,6 +82,7 @@ class Installation(Record, frozen=True):
     peerd_account: str = "peerd"
     namespaces: tuple[str, ...] = ()
     any_parameter: bool = False
+    trusted_namespaces: tuple[str, ...] = ()
 
 
 class ParameterError(ValueError):

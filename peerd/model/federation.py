@@ -226,12 +226,14 @@ class GatewayNamespaces(Record, frozen=True, rename="camel"):
     """The namespaces that matter for gateways.
 
     peerd runs east-west gateways in the namespaces of `run`. It accepts Gateways of class istio-eastwest in
-    `east_west`, and Gateways of class istio-remote in `remote`.
+    `east_west`, and Gateways of class istio-remote in `remote`. In the namespaces of `with_role`, it runs
+    gateways once a Role allows that.
     """
 
     run: tuple[str, ...] = ()
     east_west: tuple[str, ...] = ()
     remote: tuple[str, ...] = ()
+    with_role: tuple[str, ...] = ()
 
 
 class ListedDomain(Record, frozen=True):

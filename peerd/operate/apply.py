@@ -5,7 +5,7 @@ Objects that a deployment tool owns are skipped.
 
 from collections.abc import Callable, Mapping, Sequence
 
-from peerd.kube.resources import GATEWAY, Resource
+from peerd.kube.resources import CONFIG_MAP, GATEWAY, ROLE, ROLE_BINDING, Resource
 from peerd.model.keys import PREFERRED_SERVICE_TYPE
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
@@ -14,6 +14,7 @@ from peerd.operate.plan.steps import MANAGER, Step, Write
 from peerd.operate.trees import NAMESPACE, Tree, key_of
 
 _AND = " and "
+_BEFORE_GATEWAY = {each.kind: each for each in (NAMESPACE, ROLE, ROLE_BINDING, CONFIG_MAP)}
 
 
 class Owner(Record, frozen=True):
@@ -95,10 +96,10 @@ async def apply(cluster: Cluster, resource: Resource, manifest: Tree, *, dry_run
 
 
 def gateway_writes(cluster: Cluster, manifests: Sequence[Tree]) -> list[Write]:
-    """Return the writes that apply a Gateway, after its Namespace if *manifests* has one."""
-    return [
-        Write(cluster, "apply", GATEWAY if tree is manifests[-1] else NAMESPACE, tree) for tree in manifests
-    ]
+    """Return the writes that apply a Gateway, which ends *manifests*, after the objects that it needs."""
+    *needed, gateway = manifests
+    writes = [Write(cluster, "apply", _BEFORE_GATEWAY[tree["kind"]], tree) for tree in needed]
+    return [*writes, Write(cluster, "apply", GATEWAY, gateway)]
 
 
 async def plan_gateway(
@@ -109,17 +110,18 @@ async def plan_gateway(
     *name* is the id of the cluster. Raises NotDoneError if the Gateway needs changes but a deployment tool
     owns it.
     """
-    *namespaces, gateway = gateway_writes(cluster, manifests)
+    *needed, gateway = gateway_writes(cluster, manifests)
     outcome = await apply(cluster, GATEWAY, gateway.tree, dry_run=True)
     if outcome.owner is not None and outcome.changes:
         raise NotDoneError(
             f'Gateway {key_of(gateway.tree)} of cluster "{name}" belongs to {outcome.owner}; change it there,'
             f" for example in the values of the chart `peering`: {', '.join(outcome.changes)}"
         )
-    steps = [
-        Step(f'Namespace {key_of(write.tree)} created in cluster "{name}"', [write], cluster.context)
-        for write in namespaces
-    ]
+    steps = []
+    for write in needed:
+        verb = "created in" if write.resource == NAMESPACE else "applied to"
+        text = f'{write.resource.kind} {key_of(write.tree)} {verb} cluster "{name}"'
+        steps.append(Step(text, [write], cluster.context))
     return [*steps, Step(title(outcome), [] if outcome.owner else [gateway], cluster.context)]
 
 

@@ -2,35 +2,43 @@
 
 from contextlib import suppress
 
+import msgspec
+
+from peerd.derive.gateways.gateway_config import exposed_port
+from peerd.derive.imports.entrances import hbone_port, status_addresses
+from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.kube.base import ApiError
 from peerd.kube.resources import GATEWAY
 from peerd.model import keys
 from peerd.model.identity import parse_spiffe_id
-from peerd.model.kube.gateway import entrance_classes
+from peerd.model.kube.gateway import Gateway, entrance_classes
 from peerd.operate import manifests
 from peerd.operate.card import Address, Card, CertificatesCard, ControlPlane, GatewayCard
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
-from peerd.operate.overview import Overview
-from peerd.operate.trees import NAMESPACE
+from peerd.operate.overview import Entrance, GatewayPart, Overview
+from peerd.operate.trees import NAMESPACE, Tree, key_of
 
 _MOST_ADDRESSES = 8
 """A NodePort gateway may have many addresses. A card needs only a few: the peer announces the rest."""
 
 
-async def describe(cluster: Cluster, overview: Overview) -> Card:
-    """Return the card of a cluster; raises NotDoneError if other clusters cannot reach it."""
+async def describe(cluster: Cluster, overview: Overview, namespace: str = "") -> Card:
+    """Return the card of a cluster; raises NotDoneError if other clusters cannot reach it.
+
+    The card names the cluster's gateway in *namespace* if there is one, and otherwise the announced one.
+    """
     if overview.ca_address and not overview.certificates.chain:
         raise NotDoneError(
             f'cluster "{overview.cluster}": peerd has no certificate from the CA at {overview.ca_address};'
             " `peerd check --precheck` says why"
         )
-    entrance = overview.gateway
-    # The namespace is empty if there is no gateway.
-    gateways = await cluster.client.list(GATEWAY, entrance.namespace) if entrance.namespace else []
-    own = (tree for tree in gateways if tree["spec"]["gatewayClassName"] in entrance_classes(overview.mode))
-    gateway = next(own, None)
-    fix = f"run `peerd multicluster expose {cluster.option}`"
+    entrance, option = overview.gateway, cluster.option
+    if namespace != entrance.namespace and (gateway := await _gateway_in(cluster, overview, namespace)):
+        entrance, option = _unannounced(overview, gateway), f"{option} --namespace {namespace}"
+    else:
+        gateway = await _gateway_in(cluster, overview, entrance.namespace)
+    fix = f"run `peerd multicluster expose {option}`"
     if gateway is None:
         raise NotDoneError(f'cluster "{overview.cluster}" has no east-west gateway; {fix}')
     metadata = gateway["metadata"]
@@ -72,3 +80,26 @@ async def describe(cluster: Cluster, overview: Overview) -> Card:
             root=overview.certificates.root,
         ),
     )
+
+
+async def _gateway_in(cluster: Cluster, overview: Overview, namespace: str) -> Tree | None:
+    """Return the cluster's own gateway in *namespace*. One in a tenant's namespace does not count."""
+    if not namespace or namespace not in {overview.gateway.namespace, *overview.gateway_namespaces.east_west}:
+        return None
+    trees, classes = await cluster.client.list(GATEWAY, namespace), entrance_classes(overview.mode)
+    return next((tree for tree in trees if tree["spec"]["gatewayClassName"] in classes), None)
+
+
+def _unannounced(overview: Overview, tree: Tree) -> GatewayPart:
+    """Return the addresses of a gateway that peerd does not announce, because another one is older."""
+    if manifests.service_type(tree) == "nodeport":
+        raise NotDoneError(
+            f'cluster "{overview.cluster}": peers learn only the node ports of its gateway in'
+            f" {overview.gateway.namespace}, not those of Gateway {key_of(tree)}; delete one of the two"
+        )
+    gateway = msgspec.convert(tree, Gateway)
+    addresses = tuple(
+        Entrance(each.type, each.value, each.port, exposed_port(gateway) or 0)
+        for each in status_addresses(gateway, hbone_port(gateway))
+    )
+    return GatewayPart(gateway.metadata.namespace, gateway_service_account(gateway), addresses)

@@ -9,7 +9,7 @@ from peerd.model import keys
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube import kinds
 from peerd.model.kube.gateway import EAST_WEST_CLASS
-from peerd.operate import manifests
+from peerd.operate import gateway_needs, manifests
 from peerd.operate.apply import Applied, plan_gateway
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
@@ -25,7 +25,8 @@ DEFAULT_NAMESPACE = "istio-eastwest"
 async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Overview, list[Tree]]:
     """Return the cluster's overview and the manifests to apply.
 
-    The manifests are the Namespace, if it does not exist yet, and the Gateway. Empty arguments get defaults.
+    The manifests end with the Gateway. Before it come the Namespace if that is missing, peerd's Role there,
+    and the parameters of the cluster's gateway in another namespace. Empty arguments get defaults.
 
     Raises:
         NotDoneError: something is missing in the cluster.
@@ -43,7 +44,9 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
             f"context {cluster.context}: there is no GatewayClass {EAST_WEST_CLASS}; upgrade the chart peerd"
             " with gatewayClasses.create=true"
         )
-    present = find_present(await cluster.client.list(GATEWAY), overview, namespace)
+    gateways = await cluster.client.list(GATEWAY)
+    present = find_present(gateways, overview, namespace)
+    model = present or find_present(gateways, overview, "")
     place = present["metadata"] if present else {"name": EAST_WEST_CLASS, "namespace": namespace}
     name, namespace = place["name"], choose_namespace(overview, place["namespace"], cluster.context)
     region, zone = common_place(await cluster.client.list(NODE, empty_on={FORBIDDEN}))  # they are optional
@@ -54,12 +57,20 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
         network=overview.network,
         region=region,
         zone=zone,
-        service_type=service_type or (manifests.service_type(present) if present else "") or "loadbalancer",
+        service_type=service_type or (manifests.service_type(model) if model else "") or "loadbalancer",
     )
     if present is not None:
         manifests.correct(gateway, present, {TRUST_DOMAIN.name: overview.trust_domain})
     exists = present is not None or await cluster.client.get(NAMESPACE, "", namespace) is not None
-    return overview, [gateway] if exists else [manifests.namespace(namespace), gateway]
+    needed: list[Tree] = [] if exists else [manifests.namespace(namespace)]
+    if namespace in overview.gateway_namespaces.with_role:
+        needed += gateway_needs.rights(overview, namespace)
+    if model is not None:
+        # Also from the gateway itself: an apply removes what an earlier one wrote and this one lacks.
+        gateway_needs.take_settings(gateway, model)
+        if present is None:
+            needed += await gateway_needs.copied_parameters(cluster, model, namespace)
+    return overview, [*needed, gateway]
 
 
 def find_present(gateways: Iterable[Tree], overview: Overview, namespace: str) -> Tree | None:
@@ -82,6 +93,7 @@ def choose_namespace(overview: Overview, wanted: str, context: str) -> str:
     known = overview.gateway_namespaces.run or overview.gateway_namespaces.east_west
     if not wanted:
         return DEFAULT_NAMESPACE if DEFAULT_NAMESPACE in known else overview.system_namespace
+    known += overview.gateway_namespaces.with_role
     if wanted in known:
         return wanted
     raise NotDoneError(

@@ -35,8 +35,9 @@ def files(links: Sequence[PlannedLink], *, values: bool) -> list[File]:
 
 def _values(side: Side, links: Sequence[PlannedLink]) -> File:
     """Return the Helm values. They include existing links, because Helm replaces all of `remote.items`."""
-    trees = {str(link): link.tree for link in side.links} | {str(link): link.gateway for link in links}
-    namespace = links[0].gateway["metadata"]["namespace"]
+    namespace, planned = links[0].gateway["metadata"]["namespace"], {link.card.cluster for link in links}
+    kept = (link for link in side.links if link.namespace == namespace or link.cluster not in planned)
+    trees = {str(link): link.tree for link in kept} | {str(link): link.gateway for link in links}
     owners = [owner_of(link.tree) for link in side.links]
     release = next((owner.name for owner in owners if owner and owner.name), "peering")
     command = [

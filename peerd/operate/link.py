@@ -4,21 +4,22 @@ from collections.abc import Callable, Sequence
 from itertools import product
 
 from peerd.kube.resources import GATEWAY
+from peerd.model import keys
 from peerd.model.audience import KnownCluster
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import ISSUER
 from peerd.model.older_versions import renewal_takes_hours
 from peerd.model.record import Record
 from peerd.operate import card_links, manifests
-from peerd.operate.apply import plan_gateway
+from peerd.operate.apply import owner_of, plan_gateway
 from peerd.operate.card import Card
 from peerd.operate.clusters import Cluster
 from peerd.operate.describe import describe
 from peerd.operate.errors import Attempt, NotDoneError
 from peerd.operate.expose import DEFAULT_NAMESPACE
-from peerd.operate.links import Side, problem_of, read_sides
+from peerd.operate.links import Link, Side, problem_of, read_sides
 from peerd.operate.pins import plan_new_pin
-from peerd.operate.plan.steps import Step, Wait
+from peerd.operate.plan.steps import Pause, Step, Wait, delete
 from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of
 from peerd.operate.trust import (
     Addition,
@@ -31,6 +32,13 @@ from peerd.operate.trust import (
     plan_trust,
 )
 from peerd.publish.link_manifests import link_name
+
+_OWNERS_CHOICES = (
+    *(keys.IMPORT_NAMESPACES, keys.SEGMENT_DOMAINS, keys.ALLOW_TAKEOVER, keys.ALLOW_STEERING),
+    *(keys.EXPIRE_AFTER, keys.DRAINING_WEIGHT, keys.LOCAL_HOP),
+)
+_OVERLAP_SECONDS = 5.0
+"""The time for a new link to import the peer's services, before the link that it replaces is deleted."""
 
 
 class Wanted(Record, frozen=True):
@@ -54,7 +62,8 @@ class PlannedLink(Record, frozen=True):
 
     `manifests` ends with the Gateway. If the Namespace does not exist yet, its manifest comes first.
     `additions` are the trust domains that either cluster must list first. `summary` says what the link
-    trusts, if that comes from a file.
+    trusts, if that comes from a file. `replaced` are the links to that cluster in other namespaces. They must
+    go, because a peer ends our older session when we open another.
     """
 
     side: Side
@@ -62,6 +71,7 @@ class PlannedLink(Record, frozen=True):
     manifests: tuple[Tree, ...]
     additions: tuple[Addition, ...] = ()
     summary: tuple[str, ...] = ()
+    replaced: tuple[Link, ...] = ()
 
     @property
     def gateway(self) -> Tree:
@@ -79,7 +89,7 @@ async def plan_links(clusters: Sequence[Cluster], wanted: Wanted, attempt: Attem
     own: dict[str, Card] = {}
     for target in dict.fromkeys(target for _, target in wanted.pairs if target in sides):
         with attempt():
-            own[target] = await describe(sides[target].cluster, sides[target].overview)
+            own[target] = await describe(sides[target].cluster, sides[target].overview, wanted.namespace)
     known = [of_overview(side.overview) for side in sides.values()]
     check_consent(wanted.consent, [*known, *map(of_card, wanted.cards)])
     requested: list[tuple[str, Card, Side | None]] = [
@@ -105,8 +115,7 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
         additions += plan_trust(far_side, of_overview(side.overview), wanted.consent)
     for addition in additions:
         await check_policies(addition)
-    links = side.links_to(card.cluster)
-    present = next((link for link in links if wanted.namespace in {"", link.namespace}), None)
+    card, present = await _gateway_and_link(side, card, wanted.namespace, far_side)
     if present is not None and present.automatic:
         raise NotDoneError(
             f'cluster "{side.name}" links to "{card.cluster}" automatically (Gateway {present}); to link it'
@@ -130,9 +139,44 @@ async def plan(side: Side, card: Card, wanted: Wanted, far_side: Side | None = N
     for each in side.links:  # a link that has never worked may not know its cluster
         if each.key == key_of(gateway):
             manifests.correct(gateway, each.tree, manifests.link_annotations(card))
+    others = [each for each in side.links_to(card.cluster) if each.namespace != namespace]
+    if former := present or next(iter(others), None):
+        gateway["metadata"]["annotations"] |= _choices_of(former)
+    is_moved = present is None or wanted.namespace
+    replaced = tuple(each for each in others if is_moved and not each.automatic and not owner_of(each.tree))
     exists = present is not None or await side.cluster.client.get(NAMESPACE, "", namespace) is not None
     trees = (gateway,) if exists else (manifests.namespace(namespace), gateway)
-    return PlannedLink(side, card, trees, additions, tuple(summary))
+    return PlannedLink(side, card, trees, additions, tuple(summary), replaced)
+
+
+def _choices_of(link: Link) -> dict[str, str]:
+    """Return the annotations by which the owner has adjusted a link. A link that moves must keep them."""
+    written = link.tree["metadata"].get("annotations") or {}
+    return {
+        key.name: written[key.name] for key in _OWNERS_CHOICES if key.name in written and not link.automatic
+    }
+
+
+async def _gateway_and_link(
+    side: Side, card: Card, namespace: str, far_side: Side | None
+) -> tuple[Card, Link | None]:
+    """Return the card with the gateway to which the link must lead, and the link if it exists.
+
+    A link stays with the peer's gateway in its own namespace. Without one there, istiod would expect a wrong
+    identity, so its proxies need a new link.
+    """
+    links = [link for link in side.links_to(card.cluster) if namespace in {"", link.namespace}]
+    if same := next((link for link in links if link.namespace == card.gateway.namespace), None):
+        return card, same
+    if not links:
+        return card, None
+    present = links[0]
+    if far_side is not None:
+        nearest = await describe(far_side.cluster, far_side.overview, present.namespace)
+        if nearest.gateway.namespace == present.namespace:
+            return nearest, present
+    is_kept = side.overview.mode.serves_ztunnels or present.automatic
+    return card, present if is_kept else None
 
 
 def check(side: Side, card: Card) -> None:
@@ -153,9 +197,16 @@ def choose_namespace(side: Side, card: Card, wanted: str) -> str:
             f" {namespace} to gateways.trustedNamespaces in the values of the chart peerd"
         )
     if namespace != card.gateway.namespace and not side.overview.mode.serves_ztunnels:
+        theirs = card.gateway.namespace
+        fix = f"add {theirs} to gateways.trustedNamespaces of the chart peerd"
+        if theirs in trusted:
+            fix = (
+                f"leave out --namespace, or first run `peerd multicluster expose --namespace {namespace}` in"
+                f' "{card.cluster}"'
+            )
         raise NotDoneError(
             f'cluster "{side.name}": istiod expects the gateway of "{card.cluster}" in the namespace of the'
-            f" link; add {card.gateway.namespace} to gateways.trustedNamespaces of the chart peerd"
+            f" link, but it is in {theirs}; {fix}"
         )
     return namespace
 
@@ -170,15 +221,24 @@ async def steps(link: PlannedLink) -> list[Step]:
     twins = [
         f"Gateway {other} leads there, too; delete one of the two"
         for other in side.links_to(card.cluster)
-        if str(other) != str(link)
+        if str(other) != str(link) and other not in link.replaced
     ]
     trust = [step for addition in link.additions for step in await plan_addition(addition)]
-    return trust + await plan_gateway(
+    writes = await plan_gateway(
         side.cluster,
         side.name,
         link.manifests,
         lambda outcome: "\n  ".join((applied, str(outcome), *link.summary, *twins)),
     )
+    deletions = [
+        Step(
+            f'Gateway {other} deleted in cluster "{side.name}", because {link} replaces it',
+            [Pause(_OVERLAP_SECONDS), delete(side.cluster, GATEWAY, other.namespace, other.name)],
+            side.cluster.context,
+        )
+        for other in link.replaced
+    ]
+    return trust + writes + deletions
 
 
 async def plan_pin(link: PlannedLink) -> list[Step]:

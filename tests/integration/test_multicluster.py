@@ -8,7 +8,7 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from peerd.model.keys import IMPORTERS
+from peerd.model.keys import IMPORT_NAMESPACES, IMPORTERS
 from tests.support.apiserver import kubeconfig
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.balancer import Balancer
@@ -86,6 +86,43 @@ async def test_two_separate_clusters_become_a_pair(pair, tmp_path):
     kubeconfig.write(config, {EAST: east.api.access(), WEST: west.api.access(), "away": away})
     lines = await run("link", f"{both},away", code=3)
     assert lines[:4] == [applied("east", "west"), "  unchanged", applied("west", "east"), "  unchanged"]
+
+
+async def test_a_second_gateway_in_istio_eastwest_runs_with_the_parameters_of_the_first(pair, tmp_path):
+    """The first one's load balancer is private, and its link has a restriction that must move along."""
+    east, west = pair
+    config = write_kubeconfig(tmp_path / "config", {each.name: each.api for each in pair})
+
+    async def run(*words):
+        return (await peerd("multicluster", *words, config=config)).stdout
+
+    await run("expose", "--contexts=east,west")
+    await run("link", "--from=east", "--to=west")
+    private = {"service": "spec: {loadBalancerSourceRanges: [10.0.0.0/8]}"}
+    west.api.admin.create(kube_object("ConfigMap", "private", "istio-system", data=private))
+    reference = {"parametersRef": {"group": "", "kind": "ConfigMap", "name": "private"}}
+    kind = {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway"}
+    west.api.admin.patch(kind | gateways(west)[0], {"spec": {"infrastructure": reference}})
+    (link,) = [tree for tree in gateways(east) if tree["spec"]["gatewayClassName"] == "istio-remote"]
+    east.api.admin.patch(kind | link, {"metadata": {"annotations": {IMPORT_NAMESPACES.name: "shop"}}})
+
+    expose = "expose", "--context=west", "--namespace=istio-eastwest"
+    printed = [tree["kind"] for tree in yaml.safe_load_all(await run(*expose, "--generate"))]
+    assert printed == ["Role", "RoleBinding", "ConfigMap", "Gateway"]
+    for _ in range(2):  # the second run must not take the parameters away
+        await run(*expose)
+        assert [tree["spec"]["infrastructure"] for tree in gateways(west)] == [reference, reference]
+    service = west.api.admin.get(kube_object("Service", "istio-eastwest", "istio-eastwest"))
+    assert service["spec"]["loadBalancerSourceRanges"] == ["10.0.0.0/8"]
+
+    link_command = "link", "--from=east", "--to=west", "--wait=0"  # the stand-in has only the first identity
+    said = await run(*link_command, "--namespace=istio-eastwest")
+    assert "Gateway istio-system/istio-remote-peer-west deleted" in said
+    assert "unchanged" in await run(*link_command)
+    (link,) = [tree for tree in gateways(east) if tree["spec"]["gatewayClassName"] == "istio-remote"]
+    assert link["metadata"]["namespace"] == "istio-eastwest"
+    assert link["metadata"]["annotations"]["gateway.istio.io/service-account"] == "istio-eastwest"
+    assert link["metadata"]["annotations"][IMPORT_NAMESPACES.name] == "shop"
 
 
 async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):

@@ -23,6 +23,7 @@ from peerd.model.federation import SUSPECTS_CAPABILITY, DataPlaneAddress, PeerIn
 from peerd.model.keys import DRAINING_WEIGHT, SERVICE_TYPE
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway, entrance_classes
+from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.links import LinkProblem
 
 
@@ -114,9 +115,22 @@ class OwnPeerInfo:
                 )
         return ()
 
+    def _announced(self, ctx: Context) -> list[Gateway]:
+        """Return the gateways in the namespace of the oldest one that has an address.
+
+        Peers learn one identity for all addresses, so a new gateway in another namespace must change neither.
+        """
+        gateways = ctx.find(self.gateways, ONLY)
+        oldest = min(
+            gateways,
+            key=lambda each: (not self._addresses(ctx, each), oldest_first(each.metadata.creation_timestamp)),
+            default=None,
+        )
+        return [each for each in gateways if oldest and each.metadata.namespace == oldest.metadata.namespace]
+
     def _info(self, ctx: Context, _key: str, _mesh: object) -> PeerInfo:
         mesh, segment = self._mesh.of(ctx), self._segments.of(ctx)
-        gateways = ctx.find(self.gateways, ONLY)
+        gateways = self._announced(ctx)
         first = gateways[0] if gateways else None
         return PeerInfo(
             cluster=self._settings.cluster_id,

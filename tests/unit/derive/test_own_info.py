@@ -61,6 +61,27 @@ def test_addresses_are_those_of_the_load_balancer_with_the_hbone_port():
     assert world(notes="gateway.istio.io/service-account: ew").info.gateway_service_account == "ew"
 
 
+@pytest.mark.parametrize(
+    ("status", "namespace", "addresses"),
+    [
+        ("{addresses: [{type: IPAddress, value: 192.0.2.9}]}", "istio-system", ["192.0.2.9"]),
+        ("{}", "istio-eastwest", ["192.0.2.1", "ew.example.org"]),
+    ],
+)
+def test_only_the_namespace_of_the_oldest_gateway_with_an_address_is_announced(status, namespace, addresses):
+    """Peers get one identity for all addresses."""
+    older = f"""---
+    apiVersion: gateway.networking.k8s.io/v1
+    kind: Gateway
+    metadata: {{namespace: istio-system, name: eastwest, creationTimestamp: "2000-01-01T00:00:00Z"}}
+    spec: {{gatewayClassName: istio-eastwest, listeners: [{{name: mesh, port: 15008, protocol: HBONE}}]}}
+    status: {status}
+    """
+    newer = (WORLD % ("", "")).replace("labels: {},", 'creationTimestamp: "2001-01-01T00:00:00Z",')
+    info = derive(f"{newer}    {older}", settings=Settings(cluster_id="east")).info
+    assert (info.gateway_namespace, [each.value for each in info.addresses]) == (namespace, addresses)
+
+
 def test_addresses_are_those_of_the_nodes_if_the_gateway_says_so():
     assert world(notes=NODE_PORT).info.addresses == (
         DataPlaneAddress("IPAddress", "172.18.0.1", 31008),

@@ -26,7 +26,7 @@ MORE = (
     Definition("policy", "v1", "poddisruptionbudgets", "PodDisruptionBudget"),
     Definition("autoscaling", "v2", "horizontalpodautoscalers", "HorizontalPodAutoscaler"),
 )
-HOME = msgspec.structs.replace(INSTALLATION, namespaces=("edge", "other"))
+HOME = msgspec.structs.replace(INSTALLATION, namespaces=("edge", "other"), trusted_namespaces=("trusted",))
 
 
 class NoRole(Faults):
@@ -154,6 +154,22 @@ async def test_a_gateway_in_another_namespace_has_a_problem_in_its_status():
         rig.gateway("shop", there=False)
         await asyncio.sleep(10)
         assert rig.controller.facts(key) is None
+
+
+@virtual
+async def test_a_gateway_in_a_trusted_namespace_runs_once_peerd_has_a_role_there():
+    rig = Rig()
+    rig.faults.without = {"trusted"}
+    async with rig.running():
+        rig.gateway("trusted")
+        await asyncio.sleep(10)
+        assert "peerd multicluster expose --namespace trusted" in rig.problem("trusted")
+        rig.faults.without = set()
+        await asyncio.sleep(10)
+        assert (rig.problem("trusted"), rig.runs()) == ("", {"trusted"})
+        rig.gateway("trusted", there=False)
+        await asyncio.sleep(10)
+        assert rig.runs() == set()
 
 
 @virtual

@@ -38,6 +38,13 @@ def test_link_goes_into_the_namespace_of_the_peers_gateway_if_it_counts_there():
         choose_namespace(side(mode=RunMode.BESIDE), card(gateway=gateway(namespace="edge")), "")
 
 
+def test_next_to_an_istiod_a_link_in_another_namespace_than_the_gateway_gets_advice_that_helps():
+    with pytest.raises(
+        NotDoneError, match=r"in istio-system; leave out --namespace, or .* expose --namespace"
+    ):
+        choose_namespace(side(mode=RunMode.ADDON), card(), "istio-eastwest")
+
+
 def annotations(where="istio-system", *, pin=False, here=None, **changed):
     gateway = remote_gateway("to-west", where, card(**changed), here or overview(), pin=pin)
     return gateway["metadata"]["annotations"]
