@@ -311,6 +311,7 @@ def overview(snapshot: Snapshot) -> dict[str, Any]:
         "ztunnelAccounts": snapshot.ztunnel_accounts,
         "identity": snapshot.identity,
         "followsRenewals": True,
+        "knowsTakeoverRules": True,
         "caAddress": snapshot.ca_address,
         "certificates": {
             "chain": [_certificate(each) for each in snapshot.certificates.chain],

@@ -86,6 +86,7 @@ class Overview(Basics, frozen=True, kw_only=True):
     global_names: bool = True
     only_asked_names: bool = False
     follows_renewals: bool = False
+    knows_takeover_rules: bool = False
     closing_rules: int = 0
     ca_address: str = ""  # of the CA that signs; empty if peerd does
     token_audience: str = "istio-ca"  # noqa: S105 (not a secret)

@@ -18,9 +18,10 @@ from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
 from peerd.derive.names.alias_templates import TemplateValues, make_aliases
 from peerd.derive.names.clusterset import TEMPLATE
 from peerd.derive.names.global_names import Definition, is_distribution
-from peerd.derive.names.scope import LOCAL_ONLY, Reach, read_reach
+from peerd.derive.names.scope import LOCAL_ONLY, Reach, is_global_by_rule, read_reach
 from peerd.derive.names.segments import Segments
 from peerd.derive.names.sharing_advice import how_to_share, idle_namespace_labels, idle_service_labels
+from peerd.derive.names.takeover_rules import sharing_rules
 from peerd.derive.problems import keyed, name_of
 from peerd.model.address import NamespacedHostname, ip_text
 from peerd.model.diagnostic import Diagnostic
@@ -37,7 +38,7 @@ from peerd.model.keys import (
 from peerd.model.kube.core import Service
 from peerd.model.kube.istio import ServiceEntry
 from peerd.model.kube.meta import ObjectMeta
-from peerd.model.mesh import API_SERVER
+from peerd.model.mesh import API_SERVER, ScopeRule
 from peerd.model.problems.exports import ExportProblem
 from peerd.model.problems.names import NameProblem
 from peerd.model.record import Record
@@ -61,6 +62,7 @@ class ScopedService(Record, frozen=True):
     steering: Steering | None = None  # to export
     export_to: ExportList | None = None  # the object's own, or else its Namespace's
     has_global_names: bool = True  # if not, `definition` only marks its endpoints as exported
+    is_selected: bool = False  # by a rule that shares, such as that for `istio.io/global`
 
 
 class ScopedServices:
@@ -101,15 +103,18 @@ class ScopedServices:
         )
         self.table = engine.union("scoped", scoped, scoped_entries)
 
+    def _rules(self, ctx: Context) -> tuple[ScopeRule, ...]:
+        return sharing_rules(self._mesh.of(ctx).config.service_scope_configs)
+
     def _check_namespace(self, ctx: Context, _key: str, namespace: NamespaceFacts) -> dict[str, Diagnostic]:
-        return keyed(idle_namespace_labels(namespace, self._mesh.of(ctx).config.service_scope_configs))
+        return keyed(idle_namespace_labels(namespace, self._rules(ctx)))
 
     def _check_external_name(self, ctx: Context, _key: str, service: Service) -> dict[str, Diagnostic]:
         if service.spec.type != "ExternalName":
             return {}
         meta = service.metadata
         namespace = ctx.get(self._namespaces, meta.namespace)
-        reach = read_reach(meta, namespace, self._mesh.of(ctx).config.service_scope_configs)
+        reach = read_reach(meta, namespace, self._rules(ctx))
         if reach.scope is None and not reach.takeover:
             return {}
         return keyed([NameProblem.ExternalNameNotGlobal(name_of("Service", service), "spec.type")])
@@ -120,7 +125,7 @@ class ScopedServices:
             return None
         meta, where = service.metadata, name_of("Service", service)
         namespace = ctx.get(self._namespaces, meta.namespace)
-        rules = self._mesh.of(ctx).config.service_scope_configs
+        rules = self._rules(ctx)
         exported = ctx.same(self._exports) is not None
         reach = read_reach(meta, namespace, rules, has_export=exported)
         if str(info.object) == API_SERVER:
@@ -188,6 +193,7 @@ class ScopedServices:
             steering=read_steering(meta, namespace),
             export_to=export_to or self._list_of_export(ctx) or self._inherited_list(where, namespace),
             has_global_names=self._gets_names(reach),
+            is_selected=is_global_by_rule(meta.labels, namespace.labels if namespace else {}, rules),
         )
 
     def _gets_names(self, reach: Reach) -> bool:

@@ -56,6 +56,11 @@ class Preferences:
         namespace = ctx.get(self._namespaces, own.object.namespace)
         return DISTRIBUTION.read(self._names.protections.metadata_of(ctx, own), namespace)
 
+    def _default(self, ctx: Context, own: ServiceInfo) -> str:
+        """Return PreferNetwork for a takeover by solo.io labels alone, as in the other modes (D26)."""
+        scoped = ctx.get(self._names.scoped, str(own.object))
+        return "PreferNetwork" if scoped and scoped.reach.takeover and not scoped.is_selected else ""
+
     def of(
         self, ctx: Context, name: GlobalName, own: ServiceInfo | None, plan: SteeringPlan | None
     ) -> Preference:
@@ -66,7 +71,7 @@ class Preferences:
             levels = 3 if scopes and not (plan and plan.weighted) else int(not (own and waypoints_of(own)))
             scopes = scopes if Scope.REGION in scopes else ()
         elif (known := own.service.load_balancing or LoadBalancing()).mode is Mode.UNSPECIFIED:
-            levels, scopes = 0, _scopes(self.annotated(ctx, own))
+            levels, scopes = 0, _scopes(self.annotated(ctx, own) or self._default(ctx, own))
         elif known.mode is Mode.FAILOVER:
             levels, scopes = 3, known.routing_preference
         else:

@@ -5,6 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from peerd.operate.join.takeovers import with_rules
+from tests.support.rigs.addon import PROFILE
 from tests.support.rigs.addon_scenarios import AddonScenario
 
 HERE = Path(__file__).parent
@@ -58,3 +60,14 @@ def test_a_call_ends_as_in_standalone_or_a_problem_says_why_not(name):
                 )
                 needed |= parts
     assert needed == explained.keys(), "a listed difference is gone"
+
+
+@pytest.mark.parametrize(
+    "name", [name for name in EXPLAINED if "NotGlobalToIstiod" in EXPLAINED[name].values()]
+)
+def test_with_the_rules_that_join_adds_a_takeover_ends_as_in_standalone(name):
+    scenario = AddonScenario(HERE / f"{name}.yaml", with_rules(PROFILE))
+    for step in scenario.play():
+        for question, expected in (step.get("ask") or {}).items():
+            if LOCAL in question and " on " not in question:
+                assert _destinations(scenario.ask(question)[0]) == _destinations(expected), step["step"]

@@ -137,3 +137,10 @@ def with_sidecars(**options):
     mesh, old = mesh_of(ours(), **options), [sidecar(f"old-{n}", "reviews", f"10.7.0.{n}") for n in (1, 2, 3)]
     change(mesh, "west", *gateway_with_hop(), *pods("west", ready=False), *old)
     return mesh
+
+
+PROFILE = """serviceScopeConfigs:
+- scope: GLOBAL
+  servicesSelector: {matchLabels: {istio.io/global: "true"}}
+"""
+"""The scope rule of Istio's ambient profile."""

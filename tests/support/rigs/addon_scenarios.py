@@ -7,17 +7,19 @@ from peerd.model.changes import IstiodChange, ObjectChange
 from peerd.model.mode import RunMode
 from tests.support.oracles.beside import SAFE, Seen, sent_by_istiod
 from tests.support.rigs.addon import FLAGS, IN_MESH, mirrors
-from tests.support.rigs.clusters import gone, node
+from tests.support.rigs.clusters import config_map, gone, node
 from tests.support.rigs.scenarios import QUESTION, Scenario
 
 
 class AddonScenario(Scenario):
-    """Every Namespace is in the mesh, as the Pods of scenarios are."""
+    """Every Namespace is in the mesh, as the Pods of scenarios are. *mesh* is istiod's configuration."""
 
-    def __init__(self, path):
+    def __init__(self, path, mesh=""):
         super().__init__(path, mode=RunMode.ADDON)
-        for cluster in self.clusters.values():
+        for name, cluster in self.clusters.items():
             cluster.apply([IstiodChange(SAFE)])
+            if mesh:
+                self._apply(name, [config_map(mesh)])
 
     def ask(self, question):
         """Return the answer, and the codes of the problems in the caller's cluster. The caller has a Node."""

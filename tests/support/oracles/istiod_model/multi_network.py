@@ -1,4 +1,4 @@
-"""What AMBIENT_ENABLE_MULTI_NETWORK does to the workloads of other networks, with the default scope rule."""
+"""What AMBIENT_ENABLE_MULTI_NETWORK does to the workloads of other networks."""
 
 from collections import Counter
 
@@ -14,7 +14,7 @@ def merged_by_network(records, held, networks, domain, remotes):
     shared = {
         f"{meta.namespace}/{meta.name}.{meta.namespace}.svc.{domain}"
         for meta in (service.metadata for service in held.all(Service))
-        if meta.labels.get("istio.io/global") == "true"
+        if held.is_global(meta)
     }
     for cluster in remotes:
         new = {service.resource_name: service for service in cluster.services()}

@@ -2,12 +2,13 @@
 
 from typing import TypeVar
 
+import msgspec
 import yaml
 
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, NetworkAddress, parse_ip
 from peerd.model.kube.core import ConfigMap, Namespace, Node
 from peerd.model.kube.gateway import Gateway
-from peerd.model.kube.meta import KubeObject
+from peerd.model.kube.meta import KubeObject, LabelSelector
 
 T = TypeVar("T", bound=KubeObject)
 
@@ -25,6 +26,24 @@ class Held:
         self.trust_domain = self.mesh.get("trustDomain", "cluster.local")
         own = self.namespaces.get(system)
         self.network = "" if own is None else own.metadata.labels.get("topology.istio.io/network", "")
+
+    def is_global(self, service):
+        """Judge a Service's metadata by `serviceScopeConfigs`, by default that of the ambient profile."""
+        if "serviceScopeConfigs" not in self.mesh:
+            return service.labels.get("istio.io/global") == "true"
+        namespace = self.namespaces.get(service.namespace)
+        labels = {
+            "servicesSelector": service.labels,
+            "namespaceSelector": namespace.metadata.labels if namespace else {},
+        }
+        return any(
+            all(
+                msgspec.convert(rule.get(name, {}), LabelSelector).matches(own)
+                for name, own in labels.items()
+            )
+            for rule in self.mesh["serviceScopeConfigs"]
+            if rule.get("scope") == "GLOBAL"
+        )
 
     def all(self, kind):
         return [obj for obj in self._objects if isinstance(obj, kind)]
