@@ -325,7 +325,7 @@ class World:
         self, given: GivenWorkloads, tables: RoutingTables, offers: _Offers, obstacles: Obstacles
     ) -> ServedNames:
         mode, differences = given.settings.mode, self._compare_policies(given, tables, offers)
-        unusual = unusual_routes(self.engine, self.global_services, tables.routing, tables.overruled)
+        unusual = unusual_routes(self.engine, self.global_services, tables.routing, tables.override_routes)
         routes = self.engine.index("unusual routes by name", unusual, lambda key, _route: (key[0],))
         if mode.writes_objects:
             generation = self._generation(given, tables)

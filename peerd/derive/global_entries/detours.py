@@ -79,7 +79,7 @@ class GlobalDetours:
 
     def _has_no_local_endpoints(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
         """Return whether this cluster has no ready endpoint for the ServiceEntry's hostname."""
-        return self._routing.own(ctx, entry.service, entry.name_key) is Reason.NO_ENDPOINTS
+        return self._routing.local_state(ctx, entry.service, entry.name_key) is Reason.NO_ENDPOINTS
 
     def _detour_gateway(
         self, ctx: Context, _key: str, entry: GeneratedServiceEntry

@@ -19,7 +19,7 @@ from peerd.derive.routing.remote_endpoints import (
     remote_ports,
     remote_uid,
     split,
-    weighed_places,
+    weighted_localities,
 )
 from peerd.model.address import NetworkAddress, Port, ServicePorts, Workload, ip_text
 from peerd.model.diagnostic import Diagnostic
@@ -103,7 +103,7 @@ class RemoteSidecars:
         )
         route, services = self._routing.choose(ctx, imported, names, self._ranks)
         workloads: dict[str, Workload] = {}
-        for capacity, weight, before in weighed_places(imported.service.sidecars, route):
+        for capacity, weight, before in weighted_localities(imported.service.sidecars, route):
             addresses = self._gateway_ips(ctx, imported.origin.peer, capacity.network)
             if not services or not addresses:
                 continue

@@ -46,7 +46,7 @@ class WaypointLoops:
         if definition is None or not info.service.has_waypoint or ctx.same(self._of_peers) is None:
             return None
         name = ctx.get(self._names.names, definition.key)
-        if name is None or self._routing.own(ctx, key, definition.key) is Reason.NO_ENDPOINTS:
+        if name is None or self._routing.local_state(ctx, key, definition.key) is Reason.NO_ENDPOINTS:
             return None
         hosts = (definition.host, *scoped.aliases)
         for host in hosts:

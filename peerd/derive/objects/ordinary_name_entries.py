@@ -96,7 +96,7 @@ class OrdinaryNameEntries:
 
 def idle_names(engine: Engine, given: GivenNames, routing: Routing) -> Collection[str, bool]:
     def is_idle(ctx: Context, key: str, name: GlobalName) -> bool | None:
-        return routing.own(ctx, f"{name.namespace}/{name.name}", key) is Reason.NO_ENDPOINTS or None
+        return routing.local_state(ctx, f"{name.namespace}/{name.name}", key) is Reason.NO_ENDPOINTS or None
 
     return engine.derive("names without Pods of ours", given.global_services.names, is_idle)
 

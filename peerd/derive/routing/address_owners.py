@@ -24,15 +24,16 @@ from peerd.model.kube.meta import oldest_first
 from peerd.model.record import Record
 
 
-class Proof(IntEnum):
-    """Why a peer says that it has an address. The strongest comes first."""
+class AddressProof(IntEnum):
+    """The evidence that a peer has an IP address. The strongest comes first."""
 
     IN_USE = auto()  # by a ready Pod or a gateway
     UNREADY_POD = auto()  # it may be dead, and its address given away
     WRITTEN = auto()  # in a WorkloadEntry or ServiceEntry
 
     @classmethod
-    def of(cls, exported: Workload) -> "Proof":
+    def of(cls, exported: Workload) -> "AddressProof":
+        """Return the evidence of a peer's endpoint: a ready Pod, an unready Pod, or a written entry."""
         if not exported.uid.startswith(f"{exported.cluster_id}//Pod/"):
             return cls.WRITTEN
         return cls.IN_USE if exported.status is WorkloadStatus.HEALTHY else cls.UNREADY_POD
@@ -44,14 +45,14 @@ class Claimant(Record, frozen=True, order=True):
     The claimant that sorts first owns the address.
     """
 
-    proof: Proof
+    proof: AddressProof
     created: str
     gateway: str
     cluster: str = ""
 
 
-class Candidate(Record, frozen=True):
-    """A peer's endpoint, before its address is checked."""
+class ClaimedEndpoint(Record, frozen=True):
+    """A peer's endpoint with the link that sent it, before its address is checked."""
 
     workload: Workload
     claimant: Claimant
@@ -64,7 +65,7 @@ class AddressOwners:
     """Decides whether an address belongs to this cluster or to a peer, and to which peer."""
 
     def __init__(
-        self, engine: Engine, given: GivenWorkloads, candidates: Collection[tuple[str, str], Candidate]
+        self, engine: Engine, given: GivenWorkloads, candidates: Collection[tuple[str, str], ClaimedEndpoint]
     ) -> None:
         self._entries = given.ownership.first, given.entries.first
         self._mesh = given.mesh
@@ -85,18 +86,24 @@ class AddressOwners:
             "claimants of addresses", claims, lambda _c, _k, claimants: tuple(nsmallest(2, claimants))
         )
 
-    def endpoint(self, ctx: Context, candidate: Candidate) -> Workload | None:
-        """Return a peer's endpoint as clients get it. ztunnel never finds mode HOST_NETWORK by address."""
+    def endpoint(self, ctx: Context, candidate: ClaimedEndpoint) -> Workload | None:
+        """Return a peer's endpoint as clients get it, or None if its address belongs to someone else.
+
+        If the address may be shared, the endpoint gets the mode HOST_NETWORK: ztunnel then never finds it by
+        address.
+        """
         workload, claimant = candidate.workload, candidate.claimant
         for ip in workload.addresses:
             address = NetworkAddress(workload.network, ip)
             first = self.claimants(ctx, address)[0]
             is_first = first.gateway == claimant.gateway
-            may_share = claimant.proof is Proof.WRITTEN and (self._can_hide or first.proof is Proof.WRITTEN)
+            may_share = claimant.proof is AddressProof.WRITTEN and (
+                self._can_hide or first.proof is AddressProof.WRITTEN
+            )
             if self.is_ours(ctx, address, claimant) or not (is_first or may_share):
                 return None
             # Networks may overlap, so a Pod can have the IP address of another network's gateway.
-            hides_gateway = claimant.proof is Proof.WRITTEN and ctx.find(self._gateways, ip)
+            hides_gateway = claimant.proof is AddressProof.WRITTEN and ctx.find(self._gateways, ip)
             if not is_first or hides_gateway or self._is_in_entry(ctx, address, claimant):
                 workload = replace(workload, network_mode=NetworkMode.HOST_NETWORK)
         return workload
@@ -112,7 +119,9 @@ class AddressOwners:
             return False
         # Our unready Pod stays as it is. For calls to the address itself, ztunnel prefers it.
         pods = ctx.find(self._own.pods, address.address)
-        has_pod = any(pod.healthy or pod.host_network or claimant.proof is not Proof.IN_USE for pod in pods)
+        has_pod = any(
+            pod.healthy or pod.host_network or claimant.proof is not AddressProof.IN_USE for pod in pods
+        )
         return has_pod or bool(ctx.find(self._own.nodes, address.address))
 
     def _is_in_entry(self, ctx: Context, address: NetworkAddress, claimant: Claimant) -> bool:
@@ -120,14 +129,17 @@ class AddressOwners:
         if address.network != self._mesh.of(ctx).network:
             return False
         entries = (ctx.get(first, address) for first in self._entries)
-        is_written = claimant.proof is Proof.WRITTEN
+        is_written = claimant.proof is AddressProof.WRITTEN
         is_before = any(
             entry is not None and (is_written or entry[0] < claimant.created) for entry in entries
         )
         return is_before or ctx.get(self._allocated, address.address) is not None
 
     def is_closed_to(self, ctx: Context, address: NetworkAddress, gateway: NetworkGateway) -> bool:
-        """Return whether something of ours has the address. ztunnel must find a gateway by its address."""
+        """Return whether a peer's gateway may not have an address, because something in this cluster has it.
+
+        ztunnel must be able to find a gateway by its address.
+        """
         claimant = claimant_of(gateway)
         has_pod = address.network == self._mesh.of(ctx).network and ctx.find(self._own.pods, address.address)
         return (
@@ -147,8 +159,9 @@ def _configured(_key: tuple[str, str, int], gateway: NetworkGateway) -> tuple[by
     return (destination.address,)
 
 
-def _claims(_key: object, source: Candidate | NetworkGateway) -> Iterable[tuple[_Claim, int]]:
-    if isinstance(source, Candidate):
+def _claims(_key: object, source: ClaimedEndpoint | NetworkGateway) -> Iterable[tuple[_Claim, int]]:
+    """Yield each address that a peer's endpoint or gateway claims, with the claiming link and the count 1."""
+    if isinstance(source, ClaimedEndpoint):
         for address in dict.fromkeys(source.workload.addresses):
             yield (NetworkAddress(source.workload.network, address), source.claimant), 1
     elif source.address_from_peer and isinstance(source.address.destination, NetworkAddress):
@@ -156,8 +169,10 @@ def _claims(_key: object, source: Candidate | NetworkGateway) -> Iterable[tuple[
 
 
 def claimant_of(gateway: NetworkGateway) -> Claimant:
-    return Claimant(Proof.IN_USE, oldest_first(gateway.created), str(gateway.gateway), gateway.cluster)
+    """Return the claim of the link that announces a gateway, as for an address that is in use."""
+    return Claimant(AddressProof.IN_USE, oldest_first(gateway.created), str(gateway.gateway), gateway.cluster)
 
 
 def _claimant(_ctx: Context, key: _Claim, total: Total) -> Claimant | None:
+    """Return the link of a claim while at least one endpoint or gateway makes it; otherwise None."""
     return key[1] if total.records else None

@@ -1,11 +1,11 @@
-"""The rules of all modes on where the calls of a name go: each peer's share, and the reason (decision D60).
+"""Decides in all modes whether a peer gets the calls of a hostname, how many, and why (decision D60).
 
-Each cluster that has ready endpoints for a name gets a rank (ranks.py). Only the clusters of the best rank
-get new connections, so a name never loses its last path. Our own endpoints always have the best rank. In one
-rank, draining may reduce a cluster's share. Among the endpoints that remain, ztunnel prefers the nearest.
+Each cluster that has ready endpoints gets a health rank (ranks.py). Only the clusters of the best rank get
+new connections, so a hostname never loses its last path. Local endpoints always have the best rank. In one
+rank, draining may reduce a cluster's share. Steering annotations then decide among the clusters that remain
+(steering_plan.py), and ztunnel prefers the nearest of their endpoints.
 
-Steering annotations of the service then decide among the clusters that remain (steering_plan.py).
-A name may have thousands of peers, so each is judged alone, against sums. Mode addon goes on in rules.py.
+A hostname may have thousands of peers, so each is judged alone, against sums. Mode addon goes on in rules.py.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -30,7 +30,7 @@ from peerd.derive.routing.ranks import (
     stand_in_key,
     without_stand_in,
 )
-from peerd.derive.routing.steering_plan import Candidate, SteeringPlan, plan
+from peerd.derive.routing.steering_plan import SteeringCandidate, SteeringPlan, plan_steering
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Mode, Scope, ServicePorts
 from peerd.model.diagnostic import Diagnostic
@@ -57,10 +57,10 @@ _REASON_OF_HEALTH = {
 
 
 class Routing:
-    """Decides the routes of imports. *istiod_has_ours* is as in `Calls`.
+    """Decides the route of each import: a peer's share of the calls of a hostname, and the reason.
 
-    `plans` says what the annotations make of each name that they steer. `steered` has the keys of the
-    imports in these plans.
+    A *key* is a hostname's `<namespace>/<host>`. *istiod_has_ours* is as in `RoutingTables`. `plans` has the
+    result of the annotations for each steered hostname, and `steered` the keys of the imports in these plans.
     """
 
     def __init__(
@@ -86,7 +86,7 @@ class Routing:
             "peers that must see the caller", (given.global_services.guarded_imports,), _needs_caller
         )
         self.waypoints = PeerWaypoints(engine, given, exports, steering) if self._is_addon else None
-        self._own = engine.memo("our own part in names", self._find_own)
+        self._own = engine.memo("our own part in names", self._compute_local_state)
         self.plans = engine.derive_many("plans of steering names", steering, self._plans)
         self.steered = engine.derive_many("imports that plans name", self.plans, _imports_of)
         self.diagnostics = (
@@ -94,12 +94,15 @@ class Routing:
             *(self.waypoints.diagnostics if self.waypoints else ()),
         )
 
-    def own(self, ctx: Context, service: str, key: str) -> Reason:
-        """Return our own state: SERVING, NO_ENDPOINTS or WAYPOINT_DOWN. *service* is `<namespace>/<name>`."""
+    def local_state(self, ctx: Context, service: str, key: str) -> Reason:
+        """Return whether this cluster can serve a hostname: SERVING, NO_ENDPOINTS or WAYPOINT_DOWN.
+
+        *service* is the `<namespace>/<name>` behind the hostname *key*.
+        """
         return ctx.ask(self._own, (service, key))
 
     def has_waypoint(self, ctx: Context, key: str) -> bool:
-        """Return whether a waypoint of this cluster makes the calls of a name."""
+        """Return whether the calls of a hostname go through a waypoint of this cluster."""
         names = self._global_services
         service = ctx.get(names.local_wire, key) or ctx.get(names.wire, key)
         return service is not None and service.has_waypoint
@@ -110,7 +113,11 @@ class Routing:
         They do while ours is down. They also do while ours could only pass each request on to them, if
         routes would then run twice, or policies would not see the caller.
         """
-        own, info, names = self.own(ctx, service, key), self._local(ctx, service, key), self._global_services
+        own, info, names = (
+            self.local_state(ctx, service, key),
+            self._local_service(ctx, service, key),
+            self._global_services,
+        )
         if own is not Reason.NO_ENDPOINTS or not self._has_envoys or info is None:
             return own is Reason.WAYPOINT_DOWN
         if not info.service.has_waypoint or not self.ranks.has(ctx, stand_in_key(key), range(FAILING)):
@@ -125,9 +132,12 @@ class Routing:
         names_callers = (protection and protection.names_callers) or ctx.get(self._need_callers, service)
         return bool(backends or names_callers) and not any(each.leaves_ready_pods for each in objects)
 
-    def of_waypoint(self, ctx: Context, service: str, key: str) -> dict[str, Route]:
-        """Return the routes of our waypoint's own Service, by peer. Mode addon has no other stand-in."""
-        info = self._local(ctx, service, key)
+    def waypoint_routes(self, ctx: Context, service: str, key: str) -> dict[str, Route]:
+        """Return each peer's route for the Service of a hostname's local waypoint, by link.
+
+        In mode addon, only these peers can take the calls while the local waypoint is down.
+        """
+        info = self._local_service(ctx, service, key)
         if info is None or self.waypoints is None:
             return {}
         return {
@@ -142,126 +152,138 @@ class Routing:
         return any(not self._exports.count_endpoints(ctx, each.key) for each in services)
 
     def route(self, ctx: Context, imported: Import, key: str) -> Route:
-        """Return the route of an import for the name *key*."""
+        """Return a peer's share of the calls of the hostname *key* and the reason, with steering applied."""
         steered = ctx.get(self.plans, key)
         if steered is not None and imported.origin.peer in steered.routes:
             return steered.routes[imported.origin.peer].route
-        return self.unsteered(ctx, imported, key)
+        return self.unsteered_route(ctx, imported, key)
 
-    def unsteered(self, ctx: Context, imported: Import, key: str, ranks: Ranks | None = None) -> Route:
-        """Return the route without annotations. *ranks* are for other callers than ztunnels."""
+    def unsteered_route(self, ctx: Context, imported: Import, key: str, ranks: Ranks | None = None) -> Route:
+        """Return a peer's share of the calls of a hostname and the reason, as if there were no steering.
+
+        *ranks* are for other callers than ztunnels.
+        """
         ranks = ranks or self.ranks
-        route = self._by_rank(ctx, imported, key, ranks)
+        route = self._route_by_health(ctx, imported, key, ranks)
         if ranks.ready(imported):
             return route
-        if ranks is self.ranks and imported.is_direct and self._ready(ctx, imported):
+        if ranks is self.ranks and imported.is_direct and self._ready_endpoints(ctx, imported):
             return route  # sidecars with HBONE, which are no capacity because other networks cannot call them
         # The share stays, because a Service may let ztunnel use Pods that are not ready.
         return Route(Reason.NO_ENDPOINTS, route.share, route.scale)
 
-    def _by_rank(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> Route:
+    def _route_by_health(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> Route:
+        """Return a peer's route by closed names, trust, policies, health and draining, in this order."""
         if imported.is_closed(key):
             return Route(imported.service.why_closed(key.partition("/")[2]), 0)
         rank, share = rank_of(imported), imported.origin.share
         refusal = ranks.refusal(imported)
         if rank is None or refusal:
-            is_last = not self._serves(ctx, imported, key) and not ranks.has(ctx, key)
+            is_last = not self._serves_locally(ctx, imported, key) and not ranks.has(ctx, key)
             return Route(refusal or Reason.NO_GATEWAY, 0, last=is_last)
         if imported.refusal_of_envoys and self.has_waypoint(ctx, key):
             refusal = imported.refusal_of_envoys
         elif self.waypoints and self.waypoints.loses_policy(ctx, imported, key):
             refusal = Reason.OTHER_POLICIES
         if refusal:
-            return Route(refusal, 0, last=not self._serves(ctx, imported, key))
-        is_needed = rank == RECOVERING and self._is_needed(ctx, imported, key, ranks)
+            return Route(refusal, 0, last=not self._serves_locally(ctx, imported, key))
+        is_needed = rank == RECOVERING and self._is_needed_while_recovering(ctx, imported, key, ranks)
         rank = BEST if is_needed else rank
-        if self._is_addon and rank == BEST and self._must_wait(ctx, imported, key):
+        if self._is_addon and rank == BEST and self._must_stand_by(ctx, imported, key):
             return Route(Reason.STANDBY, 0)
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
         if rank != DRAINED and not is_needed:
             reason = _fault_of(imported) or reason
         if rank != BEST and self._has_better(ctx, imported, key, rank, ranks):
             return Route(reason, 0)
-        share, scale = self._drained(ctx, imported, (key, rank), ranks)
+        share, scale = self._share_after_draining(ctx, imported, (key, rank), ranks)
         route = Route(reason, share, scale, last=rank != BEST)
         return USUAL if route == USUAL else route
 
-    def _is_needed(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> bool:
-        """Return whether a recovering import gets calls beside healthy clusters that are too small for them.
+    def _is_needed_while_recovering(self, ctx: Context, imported: Import, key: str, ranks: Ranks) -> bool:
+        """Return whether a recovering peer gets calls at once, as the healthy clusters have too few Pods.
 
         If it waited, they could fail under its load, and would have to wait in turn.
         """
         if not self._has_better(ctx, imported, key, RECOVERING, ranks):
             return False
         healthy, recovering = (ranks.count(ctx, key, rank) for rank in (BEST, RECOVERING))
-        info = self._local(ctx, imported.service.resource_name, key)
-        if info is not None and self._serves(ctx, imported, key):
+        info = self._local_service(ctx, imported.service.resource_name, key)
+        if info is not None and self._serves_locally(ctx, imported, key):
             healthy += self._exports.count_endpoints(ctx, info.key)
         policy = ctx.get(self._steering, without_stand_in(key))
         return healthy < max(
             _HEALTHY_FOR_EACH_WAITING * recovering, policy.steering.min_ready if policy else 0
         )
 
-    def _must_wait(self, ctx: Context, imported: Import, key: str) -> bool:
-        """Return whether an import must stay out of our Service, because istiod would mix it with our Pods.
+    def _must_stand_by(self, ctx: Context, imported: Import, key: str) -> bool:
+        """Return whether a peer must get no calls by an ordinary name while the local Pods serve it.
 
-        Two waypoints could pass a request back and forth.
+        istiod would mix it with the local Pods, and two waypoints could pass a request back and forth.
         """
         info = ctx.get(self._hostnames.table, key)
-        if info is None or not self._serves(ctx, imported, key):
+        if info is None or not self._serves_locally(ctx, imported, key):
             return False
         return self.waypoints is not None and bool(self.waypoints.standby_cause(ctx, info, imported))
 
     def choose(
         self, ctx: Context, imported: Import, names: Sequence[ServicePorts], ranks: Ranks | None = None
     ) -> tuple[Route, list[ServicePorts]]:
-        """Return those of *names* whose calls go to the import, and the route that weighs its endpoints.
+        """Return those of *names* whose calls go to a peer, and the route that sets its endpoints' weight.
 
-        A Workload has one weight for all its names, so the first name decides. Without a name, the weight has
-        no effect. A collection that asks for ztunnels must have the keys of imports, and join `steered`. So
-        all other imports need no dependency on `plans`.
+        A Workload has one weight for all its hostnames, so the first one decides. A collection that asks for
+        ztunnels must have the keys of imports, and join `steered`. So all other imports need no dependency on
+        `plans`.
         """
         find = (
-            self.route if ranks is None and ctx.same(self.steered) else partial(self.unsteered, ranks=ranks)
+            self.route
+            if ranks is None and ctx.same(self.steered)
+            else partial(self.unsteered_route, ranks=ranks)
         )
         routes = [(find(ctx, imported, name.service), name) for name in names]
         used = [(route, name) for route, name in routes if route.share]
         return used[0][0] if used else USUAL, [name for _, name in used]
 
     def _has_better(self, ctx: Context, imported: Import, key: str, rank: int, ranks: Ranks) -> bool:
+        """Return whether this cluster, or a peer of a better health rank than *rank*, serves the hostname."""
         if key == imported.key and not ctx.get(self._global_services.shared, key):
             return False  # one dependency in place of eight, for each name of a failing peer
-        if self._serves(ctx, imported, key):
+        if self._serves_locally(ctx, imported, key):
             return True
         # If no peer answers, our probes may be blocked. Do not move calls to peers that are not probed yet.
         if rank == FAILING and ctx.get(self._answering, ONLY) is None:
             return False
         return ranks.has(ctx, key, range(rank))
 
-    def _serves(self, ctx: Context, imported: Import, key: str) -> bool:
-        return self.own(ctx, imported.service.resource_name, key) is Reason.SERVING
+    def _serves_locally(self, ctx: Context, imported: Import, key: str) -> bool:
+        """Return whether the local Pods can take the calls of the hostname *key* of an imported service."""
+        return self.local_state(ctx, imported.service.resource_name, key) is Reason.SERVING
 
-    def _drained(
+    def _share_after_draining(
         self, ctx: Context, imported: Import, place: tuple[str, int], ranks: Ranks
     ) -> tuple[int, int]:
-        """Return the share and the scale of an import that gets calls."""
+        """Return the share of its usual weight that a peer keeps under draining, and a scale for weights.
+
+        *place* is the hostname's key and the peer's rank. The factor keeps small weights whole.
+        """
         share = imported.origin.share or WHOLE
         reduced = ctx.get(ranks.reduced, place)
         if reduced is None:
             return share, 1
-        info = self._local(ctx, imported.service.resource_name, place[0])
+        info = self._local_service(ctx, imported.service.resource_name, place[0])
         local = 0 if info is None else self._exports.count_endpoints(ctx, info.key)
         if share < WHOLE:
             total, taken = ctx.get(ranks.capacity, place), ctx.get(ranks.taken, place)
             untouched = local + (0 if total is None else total.amount - reduced.amount)
-            share = _of_all_requests(share, untouched, 0 if taken is None else taken.amount)
+            share = _weight_for_drained_share(share, untouched, 0 if taken is None else taken.amount)
         return share, 1 if local else FINER
 
     def _plans(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, SteeringPlan]:
+        """Return the steering plan of a hostname and of its stand-in, by key; nothing if no plan applies."""
         name = ctx.get(self._global_services.names, key)
         if name is None or not name.peers or self._global_services.is_closed(ctx, key):
             return {}
-        own, info = self.own(ctx, policy.service, key), self._local(ctx, policy.service, key)
+        own, info = self.local_state(ctx, policy.service, key), self._local_service(ctx, policy.service, key)
         if info is not None and _stays_on_node(info):
             return {}
         keys = (key, stand_in_key(key)) if self.skips_waypoint(ctx, policy.service, key) else (key,)
@@ -277,13 +299,13 @@ class Routing:
                 return {}
             ports = frozenset(port.service_port for port in info.service.ports)
             ready = self._exports.count_endpoints(ctx, info.key)
-            candidates.insert(0, Candidate(self._cluster, "", ready, ports))
+            candidates.insert(0, SteeringCandidate(self._cluster, "", ready, ports))
         if not candidates:
             return {}
-        return dict.fromkeys(keys, plan(policy.service, policy.author, steering, candidates))
+        return dict.fromkeys(keys, plan_steering(policy.service, policy.author, steering, candidates))
 
-    def _candidates(self, ctx: Context, name: GlobalName, key: str) -> Iterator[Candidate]:
-        """Yield the peers that would get calls without annotations. *key* is the name's or its stand-in's."""
+    def _candidates(self, ctx: Context, name: GlobalName, key: str) -> Iterator[SteeringCandidate]:
+        """Yield the peers that would get calls without steering. *key* names the hostname or its stand-in."""
         names = self._global_services
         balancing = global_load_balancing(names.distribution(ctx, name))
         prefers_network = balancing is not None and Scope.NETWORK in balancing.routing_preference
@@ -292,10 +314,10 @@ class Routing:
         for imported in names.imports_of(ctx, name.key):
             if imported.is_closed(name.key) or (key != name.key and not imported.replaces_waypoint):
                 continue
-            usual = self.unsteered(ctx, imported, key)
-            ready = self._ready(ctx, imported)
+            usual = self.unsteered_route(ctx, imported, key)
+            ready = self._ready_endpoints(ctx, imported)
             if usual.is_called and ready:
-                yield Candidate(
+                yield SteeringCandidate(
                     cluster=imported.origin.cluster,
                     peer=imported.origin.peer,
                     ready=ready,
@@ -306,8 +328,8 @@ class Routing:
                     usual=usual,
                 )
 
-    def _ready(self, ctx: Context, imported: Import) -> int:
-        """On our own network, only the endpoints that have arrived can take calls."""
+    def _ready_endpoints(self, ctx: Context, imported: Import) -> int:
+        """Return a peer's number of ready endpoints. On our network, only those that have arrived count."""
         if not imported.is_direct:
             return count_healthy(imported.service.capacity)
         key = imported.origin.peer, imported.service.resource_name
@@ -315,7 +337,8 @@ class Routing:
         return 0 if arrived is None else arrived.amount
 
     def _check(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
-        info, steering = self._local(ctx, policy.service, key), policy.steering
+        """Return a problem if steering has no effect, because the Service is node-local or has a waypoint."""
+        info, steering = self._local_service(ctx, policy.service, key), policy.steering
         if info is None or not policy.binds_us:
             return {}
         where = f"{info.source}/{policy.service}"
@@ -325,8 +348,9 @@ class Routing:
             return keyed([SteeringProblem.SteeringBehindWaypoint(where, steering.field)])
         return {}
 
-    def _find_own(self, ctx: Context, place: tuple[str, str]) -> Reason:
-        info = self._local(ctx, *place)
+    def _compute_local_state(self, ctx: Context, place: tuple[str, str]) -> Reason:
+        """Compute the result of `local_state` for a pair of service and hostname."""
+        info = self._local_service(ctx, *place)
         if info is None:
             return Reason.NO_ENDPOINTS
         if self._exports.is_waypoint_down(ctx, info):
@@ -335,8 +359,8 @@ class Routing:
             return Reason.NO_ENDPOINTS
         return Reason.SERVING if self._exports.count_endpoints(ctx, info.key) else Reason.NO_ENDPOINTS
 
-    def _local(self, ctx: Context, service: str, key: str) -> ServiceInfo | None:
-        """Return our own service behind the name *key*, which may be global, an alias or an ordinary name."""
+    def _local_service(self, ctx: Context, service: str, key: str) -> ServiceInfo | None:
+        """Return the local service behind a global name, an alias or an ordinary name, or None."""
         local = ctx.get(self._hostnames.table, key)
         if local is not None:
             return local if local.source == SERVICE else None
@@ -347,6 +371,7 @@ class Routing:
 
 
 def _fault_of(imported: Import) -> Reason | None:
+    """Return the reason that describes a peer's bad health, such as UNREACHABLE; None if it is healthy."""
     origin = imported.origin
     if not imported.is_direct and origin.gateway_health < origin.service_health == Health.FAILING:
         return Reason.WORKLOADS_UNREACHABLE
@@ -354,20 +379,23 @@ def _fault_of(imported: Import) -> Reason | None:
 
 
 def _needs_caller(key: tuple[str, str], imported: Import) -> list[tuple[str, int]]:
+    """Return the service with the count 1 if the peer's policies would fail behind a local waypoint."""
     return [] if imported.pairing.behind_ours else [(key[1], 1)]
 
 
 def _imports_of(_ctx: Context, _key: str, steered: SteeringPlan) -> dict[tuple[str, str], bool]:
+    """Return the key of each import that a steering plan has a route for."""
     return {(peer, steered.service): True for peer in steered.routes if peer}
 
 
 def _stays_on_node(info: ServiceInfo) -> bool:
+    """Return whether a Service keeps calls on the caller's node (`internalTrafficPolicy: Local`)."""
     balancing = info.service.load_balancing
     return balancing is not None and balancing.mode is Mode.STRICT
 
 
-def _of_all_requests(share: int, untouched: int, taken: int) -> int:
-    """Return the endpoint weight that gives a cluster *share* of its usual requests.
+def _weight_for_drained_share(share: int, untouched: int, taken: int) -> int:
+    """Return the endpoint weight that gives a partly drained cluster *share* of its usual requests.
 
     *untouched* is the number of endpoints in clusters that are not drained. *taken* is the capacity that
     draining takes away, where one endpoint counts as WHOLE. That traffic goes to the untouched endpoints, so

@@ -1,4 +1,4 @@
-"""What draining does to our exports, and the warning for names that are drained everywhere (decision D47)."""
+"""Applies this cluster's draining to its exports, and warns of hostnames drained everywhere (D47)."""
 
 from collections.abc import Iterable
 
@@ -21,7 +21,7 @@ from peerd.model.routing import Reason
 
 
 class DrainedExports:
-    """`offers` are the exports as peers receive them. Only draining makes them differ from *exports*."""
+    """Keeps the exports as peers receive them in `offers`. Only draining makes them differ from *exports*."""
 
     def __init__(self, engine: Engine, given: GivenWorkloads, exports: Summaries, routing: Routing) -> None:
         self._global_services = given.global_services
@@ -33,9 +33,9 @@ class DrainedExports:
         self.diagnostics = engine.derive_many("names that are drained everywhere", drained, self._check)
 
     def _offer(self, ctx: Context, key: str, service: FederatedService) -> FederatedService | None:
-        """Set the share that an export offers to peers that do not support draining.
+        """Return an export with the percentage of its endpoints that older peers may use during our drain.
 
-        If no other cluster serves the name, these peers keep sending their traffic to this cluster.
+        These peers do not know draining. If no other cluster serves the hostname, they keep all endpoints.
         """
         if is_narrow(key):
             return None  # peers build it from the whole service
@@ -49,10 +49,11 @@ class DrainedExports:
         return service if share == 100 else msgspec.structs.replace(service, offered=share)
 
     def _a_peer_serves(self, ctx: Context, namespace: str, *hosts: str) -> bool:
+        """Return whether a peer that answers and is not fully drained serves one of the *hosts*."""
         return any(self._routing.ranks.has(ctx, f"{namespace}/{host}", range(DRAINED)) for host in hosts)
 
     def _check(self, ctx: Context, place: tuple[str, str], total: Total) -> dict[str, Diagnostic]:
-        """Warn if draining has no effect because all clusters that serve one of our Services are drained."""
+        """Return a warning if all clusters that serve a local Service are drained, which has no effect."""
         service, key = place
         namespace, _, rest = service.partition("/")
         host = self._global_services.local_host(rest, namespace)
@@ -60,7 +61,7 @@ class DrainedExports:
         if not total.amount or self._a_peer_serves(ctx, namespace, name, host):
             return {}
         if (
-            self._routing.own(ctx, service, f"{namespace}/{name}") is Reason.SERVING
+            self._routing.local_state(ctx, service, f"{namespace}/{name}") is Reason.SERVING
             and ctx.get(self._own_draining, ONLY) != 100
         ):
             return {}
@@ -71,5 +72,6 @@ class DrainedExports:
 
 
 def _drained(_key: tuple[str, str], imported: Import) -> Iterable[tuple[tuple[str, str], int]]:
+    """Yield the service, the hostname and the number of ready endpoints of a fully drained import."""
     if not imported.origin.share:
         yield (imported.service.resource_name, imported.key), count_healthy(imported.service.capacity)

@@ -1,4 +1,4 @@
-"""Endpoints of peers on our own network (decision D31).
+"""Builds the endpoints of peers on our own network, which is called a flat network (decision D31).
 
 Each endpoint becomes one Workload, which clients reach at the endpoint's own address.
 
@@ -19,7 +19,7 @@ from peerd.derive.imports.narrow_imports import narrow_keys
 from peerd.derive.imports.network_gateways import gateway_workload
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.problems import keyed
-from peerd.derive.routing.address_owners import AddressOwners, Candidate, Claimant, Proof
+from peerd.derive.routing.address_owners import AddressOwners, AddressProof, Claimant, ClaimedEndpoint
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.remote_endpoints import fill_locality
 from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Workload, ip_text
@@ -45,10 +45,11 @@ class _FlatService(Record, frozen=True):
 
 
 class FlatEndpoints:
-    """Workloads under their uid, `autogenflat.<cluster>.<namespace>.<name>.<12 hex>`.
+    """Keeps the Workloads of peers on our network in `wire`, by uid.
 
-    `gateways` are the Workloads of gateways into other networks. They are derived here because peers can send
-    gateway addresses too, and these need the same check of ownership.
+    A uid is `autogenflat.<cluster>.<namespace>.<name>.<12 hex>`. `gateways` are the Workloads of gateways
+    into other networks. They are derived here because peers can send gateway addresses too, and these need
+    the same check of ownership.
     """
 
     def __init__(self, engine: Engine, given: GivenWorkloads, routing: Routing) -> None:
@@ -70,7 +71,7 @@ class FlatEndpoints:
         )
         # The key is the Gateway's key and the uid that the endpoint has in the exporting cluster.
         candidates = engine.derive(
-            "endpoints on our network", given.inputs.imported_workloads, self._candidate
+            "endpoints on our network", given.inputs.imported_workloads, self._claimed_endpoint
         )
         self._owners = AddressOwners(engine, given, candidates)
         self.gateways = engine.union(
@@ -91,6 +92,7 @@ class FlatEndpoints:
         )
 
     def _service(self, ctx: Context, key: tuple[str, str], imported: Import) -> _FlatService | None:
+        """Return what the endpoints of a same-network import need: their hostnames and their route."""
         origin = imported.origin
         created = ctx.get(self._created, origin.peer)
         if created is None:
@@ -104,25 +106,32 @@ class FlatEndpoints:
             key=imported.key,
             namespace=imported.service.namespace,
             trust_domain=origin.trust_domain,
-            claimant=shared(Claimant(Proof.IN_USE, created, origin.peer, origin.cluster)),
+            claimant=shared(Claimant(AddressProof.IN_USE, created, origin.peer, origin.cluster)),
             names=tuple(names),
             route=shared(route),
             locality=origin.locality,
             narrow=narrow_keys(imported) or None,
         )
 
-    def _candidate(self, ctx: Context, key: tuple[str, str], workload: Workload) -> Candidate | None:
+    def _claimed_endpoint(
+        self, ctx: Context, key: tuple[str, str], workload: Workload
+    ) -> ClaimedEndpoint | None:
+        """Turn a peer's endpoint into a Workload with local hostnames and a weight, and claim its address.
+
+        The result is None if it serves no service that this cluster imports from that peer.
+        """
         served = [
             (service, entry)
             for entry in workload.services
-            if (service := self._find(ctx, key[0], entry)) is not None and _is_allowed(workload, service)
+            if (service := self._imported_service(ctx, key[0], entry)) is not None
+            and _is_allowed(workload, service)
         ]
         if not served:
             return None
         served += [
             (narrow, entry)
             for service, entry in served
-            for narrow in self._narrow(ctx, service, workload.name)
+            for narrow in self._narrow_services(ctx, service, workload.name)
         ]
         # An endpoint that gets no calls stays, but serves no Service (see `remote_workloads`).
         used = [(each, entry) for each, entry in served if each.names and _is_used(workload, each.route)]
@@ -130,7 +139,7 @@ class FlatEndpoints:
         first = (used or served)[0][0]
         count = first.route.weight(workload.weight)
         capacity = None if workload.capacity is None and count == 1 else count
-        claimant = shared(msgspec.structs.replace(first.claimant, proof=Proof.of(workload)))
+        claimant = shared(msgspec.structs.replace(first.claimant, proof=AddressProof.of(workload)))
         uid = _uid(first.claimant.cluster, workload)
         locality = fill_locality(workload.locality or Locality(), first.locality)
         workload = msgspec.structs.replace(
@@ -145,24 +154,27 @@ class FlatEndpoints:
             locality=None if locality == Locality() else shared(locality),
             capacity=capacity,
         )
-        return Candidate(workload, claimant)
+        return ClaimedEndpoint(workload, claimant)
 
-    def _find(self, ctx: Context, peer: str, entry: ServicePorts) -> _FlatService | None:
+    def _imported_service(self, ctx: Context, peer: str, entry: ServicePorts) -> _FlatService | None:
+        """Return the import from *peer* that an endpoint's *entry* names, or None if there is none."""
         service = ctx.get(self._services, import_key(peer, entry.service))
         return service if service is not None and service.key == entry.service else None
 
-    def _narrow(self, ctx: Context, whole: _FlatService, pod: str) -> list[_FlatService]:
-        """Return the names of the cluster and of the Pod, if an endpoint of *whole* has them."""
+    def _narrow_services(self, ctx: Context, whole: _FlatService, pod: str) -> list[_FlatService]:
+        """Return the per-cluster and per-Pod names of the service *whole* that *pod* serves too."""
         keys = whole.narrow or {}
         found = (ctx.get(self._services, keys[name]) for name in ("", pod) if name in keys)
         return [service for service in found if service is not None]
 
-    def _workload(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> Workload | None:
+    def _workload(self, ctx: Context, _key: tuple[str, str], own: ClaimedEndpoint) -> Workload | None:
+        """Return a peer's endpoint as clients get it, or None if its address belongs to someone else."""
         return self._owners.endpoint(ctx, own)
 
     def _gateway(
         self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
     ) -> dict[str, Workload]:
+        """Return the Workload of a peer's gateway by uid, or nothing if someone else owns its address."""
         workload = gateway_workload(gateway)
         return {workload.uid: workload} if self._owns_gateway(ctx, gateway, workload) else {}
 
@@ -181,6 +193,7 @@ class FlatEndpoints:
         return workloads
 
     def _owns_gateway(self, ctx: Context, gateway: NetworkGateway, workload: Workload) -> bool:
+        """Return whether a gateway may use its addresses: the link lists them, or its claim is the best."""
         addresses = (NetworkAddress(workload.network, ip) for ip in workload.addresses)
         return not gateway.address_from_peer or all(
             not self._owners.is_closed_to(ctx, address, gateway)
@@ -191,6 +204,7 @@ class FlatEndpoints:
     def _check_gateway(
         self, ctx: Context, _key: tuple[str, str, int], gateway: NetworkGateway
     ) -> dict[str, Diagnostic]:
+        """Return a problem for a link whose peer announces a gateway address that belongs to someone else."""
         workload = gateway_workload(gateway)
         if self._owns_gateway(ctx, gateway, workload):
             return {}
@@ -198,8 +212,13 @@ class FlatEndpoints:
         where = f"Gateway/{gateway.gateway}"
         return keyed([LinkProblem.GatewayAddressTaken(where, "spec.addresses", addresses)], addresses)
 
-    def _check_addresses(self, ctx: Context, _key: tuple[str, str], own: Candidate) -> dict[str, Diagnostic]:
-        """Report one address conflict per pair of clusters, because thousands of addresses may conflict."""
+    def _check_addresses(
+        self, ctx: Context, _key: tuple[str, str], own: ClaimedEndpoint
+    ) -> dict[str, Diagnostic]:
+        """Return the problems of a peer's endpoint whose address this cluster or another peer has too.
+
+        There is one for each pair of clusters, because thousands of addresses may conflict.
+        """
         problems: dict[str, Diagnostic] = {}
         where, field = f"Gateway/{own.claimant.gateway}", "spec.addresses"
         for ip in own.workload.addresses:
@@ -209,7 +228,7 @@ class FlatEndpoints:
                 problems.update(keyed([LinkProblem.PodAddressesOverlap(where, field, *theirs)]))
             claimants = self._owners.claimants(ctx, address)
             other = next((each for each in claimants if each.gateway != own.claimant.gateway), None)
-            if other is not None and other.proof is own.claimant.proof is not Proof.WRITTEN:
+            if other is not None and other.proof is own.claimant.proof is not AddressProof.WRITTEN:
                 others = other.cluster, claimants[0].cluster
                 problem = LinkProblem.PeerAddressesOverlap(where, field, *theirs, *others)
                 problems |= keyed([problem], other.gateway)
@@ -217,7 +236,7 @@ class FlatEndpoints:
 
 
 def _is_allowed(workload: Workload, service: _FlatService) -> bool:
-    """Return whether a peer may send this endpoint for its service (decision D23)."""
+    """Return whether an endpoint has the cluster, trust domain and namespace of its service (D23)."""
     return (
         workload.cluster_id == service.claimant.cluster
         and (workload.trust_domain or "cluster.local") == service.trust_domain
@@ -244,5 +263,6 @@ def _is_used(workload: Workload, route: Route) -> bool:
 
 
 def _uid(cluster: str, workload: Workload) -> str:
+    """Return the local uid of a peer's endpoint, which no endpoint of another cluster can have."""
     digest = hashlib.sha256(workload.uid.encode()).hexdigest()[:12]
     return f"autogenflat.{cluster}.{workload.namespace}.{workload.name}.{digest}"

@@ -1,4 +1,4 @@
-"""The order in which the hop tries the clusters of a name."""
+"""Computes the order in which the hop, the local east-west gateway, tries the clusters of a hostname."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -17,8 +17,8 @@ ALL = 1_000_000
 _OTHERS = 2  # how many equally healthy clusters a connection tries after its first
 
 
-class InLine(Record, frozen=True, order=True):
-    """A cluster that can take a name's connections. The first in sort order is the next in line."""
+class HopCandidate(Record, frozen=True, order=True):
+    """A cluster that the hop can send a hostname's connections to. The best one sorts first."""
 
     rank: int
     waits: bool  # it gets no calls while all is well
@@ -28,30 +28,39 @@ class InLine(Record, frozen=True, order=True):
     cluster: str = ""
 
 
-def line_up(
+def hop_candidates(
     own: FederatedService | None, peers: Iterable[tuple[Import, int]], policy: SteeringPolicy | None
-) -> list[InLine]:
-    """*own* is our export, if a retry may come back to us. Each peer comes with 0 if it gets no calls."""
+) -> list[HopCandidate]:
+    """Return the clusters that the hop may try, sorted by health, use and the annotation `failover`.
+
+    *own* is the local export, if a retry may come back to this cluster. Each peer comes with its weight,
+    which is 0 if it gets no calls.
+    """
     order = () if policy is None else policy.steering.failover
-    line = [InLine(BEST, waits=True, position=-1, target=OWN_CLUSTER, ports=_ports(own))] if own else []
+    candidates = (
+        [HopCandidate(BEST, waits=True, position=-1, target=OWN_CLUSTER, ports=_ports(own))] if own else []
+    )
     for to, weight in peers:
         link, cluster, rank = to.origin.peer, to.origin.cluster, rank_of(to)
         position = order.index(cluster) if cluster in order else len(order)
         if rank is not None:
-            line.append(InLine(rank, not weight, position, link, _ports(to.service), cluster))
-    return sorted(line)
+            candidates.append(HopCandidate(rank, not weight, position, link, _ports(to.service), cluster))
+    return sorted(candidates)
 
 
-def choices(line: Sequence[InLine], sums: Counter[str]) -> tuple[HopChoice, ...]:
-    """Share the first attempts by the weights in *sums*, which has them by cluster.
+def weighted_choices(candidates: Sequence[HopCandidate], sums: Counter[str]) -> tuple[HopChoice, ...]:
+    """Return the hop's weighted choices for a connection: each is a first cluster, followed by its retries.
 
-    A name without weights has a route too, because a caller may get a change before the hop does.
+    *sums* has the weight of each cluster. A hostname without weights has a route too, because a caller may
+    get a change before the hop does.
     """
-    total = sum(sums[to.cluster] for to in line)
+    total = sum(sums[to.cluster] for to in candidates)
     if total > ALL:
         sums = Counter({cluster: weight * ALL // total for cluster, weight in sums.items()})
-    weights = {to: sums[to.cluster] for to in line if sums[to.cluster]} or dict.fromkeys(line[:1], 1)
-    chosen, rest = list(weights), [to for to in line if to not in weights]
+    weights = {to: sums[to.cluster] for to in candidates if sums[to.cluster]} or dict.fromkeys(
+        candidates[:1], 1
+    )
+    chosen, rest = list(weights), [to for to in candidates if to not in weights]
     divisor = gcd(*weights.values())  # so that more names have equal routes
     return tuple(
         HopChoice(weights[first] // divisor, _attempts(first, [*chosen[at + 1 :], *chosen[:at], *rest]))
@@ -59,10 +68,11 @@ def choices(line: Sequence[InLine], sums: Counter[str]) -> tuple[HopChoice, ...]
     )
 
 
-def _attempts(first: InLine, others: Sequence[InLine]) -> tuple[str, ...]:
-    """Other clusters come before a second try of the *first*, because each silent attempt takes seconds.
+def _attempts(first: HopCandidate, others: Sequence[HopCandidate]) -> tuple[str, ...]:
+    """Return the clusters that one connection tries, in order, beginning with *first*.
 
-    A cluster that is drained or not stable yet comes last. One that does not answer probes is left out.
+    Other clusters come before a second try of *first*, because each silent attempt takes seconds. A cluster
+    that is drained or not stable yet comes last. One that does not answer probes is left out.
     """
     equal = [to for to in others if to.rank <= first.rank]
     worse = [to for to in others if first.rank < to.rank < FAILING]
@@ -70,4 +80,5 @@ def _attempts(first: InLine, others: Sequence[InLine]) -> tuple[str, ...]:
 
 
 def _ports(service: FederatedService) -> frozenset[int]:
+    """Return the port numbers of a service."""
     return frozenset(port.number for port in service.ports)

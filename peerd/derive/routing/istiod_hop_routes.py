@@ -1,7 +1,7 @@
-"""The routes of the local hop for the proxies of an istiod (`--mode=addon`).
+"""Computes the routes of the hop, the local east-west gateway, for istiod's proxies (`--mode=addon`).
 
-The hop chooses the cluster again, with the shares that the mirrors would have without it. ztunnels and Envoys
-have their own routes, because the hop must send neither to a cluster that it could not call directly.
+The hop chooses the cluster again, with the weights that the mirrors would have without it. ztunnels and
+Envoys have their own routes, because the hop must send neither to a cluster that it could not call directly.
 """
 
 from collections import Counter
@@ -12,7 +12,7 @@ from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.routing.assignment import LoadAssignment, NameFacts
-from peerd.derive.routing.hop_attempts import choices, line_up
+from peerd.derive.routing.hop_attempts import hop_candidates, weighted_choices
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import weight_of
 from peerd.model.federation import FederatedService, count_healthy
@@ -21,7 +21,7 @@ from peerd.model.routing import Reason, Route
 
 
 class IstiodHopRoutes:
-    """`table` has the routes by `<host>:<port>`."""
+    """Keeps the hop's routes in `table`, by `<host>:<port>`."""
 
     def __init__(
         self,
@@ -41,13 +41,14 @@ class IstiodHopRoutes:
         self.table = engine.derive_many("routes of the hop", tables.hop.names, self._routes, joined=joined)
 
     def _routes(self, ctx: Context, key: str, name: GlobalName) -> dict[str, HopRoute]:
+        """Return the hop's route for each port of a hostname, with choices for ztunnels and for Envoys."""
         assignment = ctx.same(self._assignments)
         if assignment is None or self._names.is_closed(ctx, key):
             return {}
         has_waypoint = assignment.name.has_waypoint
         peers = [to for to in assignment.peers if to.has_room and ctx.get(self._targets.known, to.link)]
         imports = [peer.facts.imported for peer in peers]
-        own = self._own(ctx, assignment.name)
+        own = self._local_export(ctx, assignment.name)
         usable = [peer for peer in peers if peer.facts.can_use_hop]
         if not usable and not own:  # our Pods have just returned, and some callers do not know that yet
             usable = [peer for peer in peers if peer.route.reason is Reason.STANDBY]
@@ -62,8 +63,8 @@ class IstiodHopRoutes:
             routes[f"{name.host}:{port}"] = HopRoute(usual, of_envoys=None if other == usual else other)
         return routes
 
-    def _own(self, ctx: Context, name: NameFacts) -> FederatedService | None:
-        """Return our export, if a retry can come back through our gateway, straight to our own Pods."""
+    def _local_export(self, ctx: Context, name: NameFacts) -> FederatedService | None:
+        """Return the local export, if a retry can come back through our gateway, straight to its Pods."""
         export = ctx.get(self._exports, name.service) if name.serves_locally else None
         is_straight = not name.has_waypoint or ctx.get(self._past.returns, name.service)
         has_way = is_straight and ctx.get(self._targets.known, OWN_CLUSTER)
@@ -72,9 +73,12 @@ class IstiodHopRoutes:
     def _stand_ins(
         self, ctx: Context, name: GlobalName, imports: Sequence[Import]
     ) -> Iterator[tuple[Import, int]]:
-        """Yield the peers that may replace our waypoint. ztunnels ask for a name behind it only for that."""
+        """Yield the peers whose waypoint may replace the local one for a hostname, each with its weight.
+
+        ztunnels ask the hop for a hostname behind a waypoint only when they call a peer's waypoint.
+        """
         service = f"{name.namespace}/{name.name}"
-        routes = self._routing.of_waypoint(ctx, service, name.key)
+        routes = self._routing.waypoint_routes(ctx, service, name.key)
         call_back = ctx.get(self._past.last_callers, service) or ()
         for to in imports:
             reaches_pods = count_healthy(to.service.capacity) or to.origin.peer in call_back
@@ -92,11 +96,14 @@ class IstiodHopRoutes:
     def _choices(
         self, ctx: Context, port: int, own: FederatedService | None, peers: Sequence[tuple[Import, int]]
     ) -> tuple[HopChoice, ...]:
-        """A peer whose link does not take the hop gets only retries."""
+        """Return the hop's weighted choices among the clusters that serve *port*.
+
+        A peer whose link does not use the hop gets only retries.
+        """
         peers = [
             (to, weight if self._targets.links.host(ctx, to.origin.peer) else 0)
             for to, weight in peers
             if port not in to.closed_ports
         ]
-        line = [to for to in line_up(own, peers, ctx.same(self._steering)) if port in to.ports]
-        return choices(line, Counter({to.origin.cluster: weight for to, weight in peers}))
+        candidates = [to for to in hop_candidates(own, peers, ctx.same(self._steering)) if port in to.ports]
+        return weighted_choices(candidates, Counter({to.origin.cluster: weight for to, weight in peers}))

@@ -1,4 +1,7 @@
-"""Collects the facts of each name, and keeps what `assign_load` answers (`--mode=addon`). No rule is here."""
+"""Collects the facts of each hostname, and keeps the result of `assign_load` for it (`--mode=addon`).
+
+No rule of routing is here; they are in rules.py.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -36,7 +39,10 @@ from peerd.model.routing import USUAL, WHOLE, Health, Reason
 
 
 class LoadAssignments:
-    """`table` has the names that a peer serves, by resource name. *workloads* are the endpoints of peers."""
+    """Keeps a LoadAssignment in `table` for each hostname that a peer serves, by `<namespace>/<host>`.
+
+    *workloads* are the endpoints of peers, and *targets* the Services under which the mirrors list them.
+    """
 
     def __init__(
         self,
@@ -50,15 +56,24 @@ class LoadAssignments:
         self._scope = IstiodScope(given)
         self.envoys = EnvoyCalls(engine, given)
         self._mirror_sync = MirrorSync(engine, given.inputs)
-        self._endpoints = engine.index_parts("workloads of peers by name", workloads, _names_of, by_service)
+        self._endpoints = engine.index_parts(
+            "workloads of peers by name", workloads, _hostnames_if_ready, by_service
+        )
         names = given.global_services
         unusual = routes_of_imports(engine, names, tables.routing, names.imports)
         self._routes = engine.index("routes of imports by name", unusual, lambda key, _route: key[:1])
-        joined = tables.routing.plans, tables.hop.names, tables.overruled, targets, given.hostnames.table
-        facts = engine.derive("facts of names", names.names, self._of_name, joined=joined)
+        joined = (
+            tables.routing.plans,
+            tables.hop.names,
+            tables.override_routes,
+            targets,
+            given.hostnames.table,
+        )
+        facts = engine.derive("facts of names", names.names, self._name_facts, joined=joined)
         self.table = engine.derive("deliveries", facts, self._assign, joined=(self._routes,))
 
     def _assign(self, ctx: Context, key: str, name: NameFacts) -> LoadAssignment:
+        """Collect what each peer offers for a hostname, and return the endpoints and weights that result."""
         names, tables = self._given.global_services, self._tables
         routes = {to.peer: to.route for to in ctx.same(self._routes) or ()}
         if not name.needs_peer_assignments:
@@ -72,33 +87,35 @@ class LoadAssignments:
             origin, gap = to.origin, None
             route = if_healthy = routes.get(origin.peer, USUAL)
             if name.has_entries and origin.gateway_health is not Health.GOOD:
-                if_healthy = tables.routing.route(ctx, _healed(to, origin.share), key)
+                if_healthy = tables.routing.route(ctx, _as_if_healthy(to, origin.share), key)
             if name.is_ordinary or not to.is_direct:
                 gap = self._mirror_sync.gap(ctx, origin.cluster, by_waypoint=by_waypoint)
             can_use_hop = uses_hop = False
             if name.hop and ctx.get(tables.hop.known, origin.peer):
                 can_use_hop = (
-                    is_usable(to) and tables.routing.unsteered(ctx, _healed(to, WHOLE), key).share > 0
+                    is_usable(to)
+                    and tables.routing.unsteered_route(ctx, _as_if_healthy(to, WHOLE), key).share > 0
                 )
                 uses_hop = ctx.get(tables.hop.in_use, origin.peer) is not None
             pods = tuple(endpoints[origin.cluster])
             peers.append(PeerServiceFacts(to, route, if_healthy, pods, gap, can_use_hop, uses_hop))
         return assign_load(name, peers)
 
-    def _of_name(self, ctx: Context, key: str, name: GlobalName) -> NameFacts | None:
-        if not name.peers and ctx.same(self._tables.overruled) is None:
+    def _name_facts(self, ctx: Context, key: str, name: GlobalName) -> NameFacts | None:
+        """Return the local facts that routing needs for a hostname; None if only this cluster serves it."""
+        if not name.peers and ctx.same(self._tables.override_routes) is None:
             return None
         given, tables, names = self._given, self._tables, self._given.global_services
         service, info = f"{name.namespace}/{name.name}", ctx.same(given.hostnames.table)
         own = info if info and info.source == SERVICE else None
-        serves = tables.routing.own(ctx, service, key) is Reason.SERVING
+        serves = tables.routing.local_state(ctx, service, key) is Reason.SERVING
         plan, flags = ctx.same(tables.routing.plans), ctx.get(given.inputs.istiod, ONLY)
         config = given.mesh.of(ctx).config
         attached = tuple(names.traffic.of(ctx, own, name.host)) if own else ()
         traffic = tuple(dict.fromkeys(attached + names.traffic.of_ingresses(ctx, name.host))) if own else ()
-        areas = [(str(rule), to) for rule in traffic for to in rule.areas]
+        localities = [(str(rule), to) for rule in traffic for to in rule.areas]
         of_mesh = distributed_to(config.locality_lb_setting) if own else ()
-        areas += [(MESH_LOCALITY_RULE, to) for to in of_mesh]
+        localities += [(MESH_LOCALITY_RULE, to) for to in of_mesh]
         passes_through = own and (not own.service.addresses or any(rule.passes_through for rule in attached))
         kinds = ctx.find(given.kinds.kinds, key) if passes_through else ()
         scoped = ctx.get(names.scoped, service) if own and serves else None
@@ -121,19 +138,22 @@ class LoadAssignments:
             needs_sidecars={kind.takes_mtls for kind in kinds} == {True},
             attached_rules=attached,
             traffic_rules=traffic,
-            selected_localities=tuple((rule, to) for rule, to in areas if to.region or to.zone),
+            selected_localities=tuple((rule, to) for rule, to in localities if to.region or to.zone),
             istiod_has_flags=flags is None or flags.safe,
             lacks_scope_rule=self._scope.lacks_rules(ctx),
             may_spread=override is not None and not override.obstacle,
             selects_entries=flags is None or all(istiod.selects_entries for istiod in flags.istiods),
             preference=tables.preferences.of(ctx, name, own, plan),
             plan=plan,
-            hop=self._of_hop(ctx, name) if ctx.same(tables.hop.names) else None,
-            override_routes=ctx.same(tables.overruled) or (),
+            hop=self._hop_facts(ctx, name) if ctx.same(tables.hop.names) else None,
+            override_routes=ctx.same(tables.override_routes) or (),
         )
 
     def _envoys_can_call(self, ctx: Context, name: GlobalName) -> bool:
-        """A sidecar needs no route, but it reaches a peer's ambient Pods only over a bridge."""
+        """Return whether a waypoint, an ingress gateway or a sidecar may call a global name.
+
+        A sidecar needs no route, but it reaches a peer's ambient Pods only over a bridge.
+        """
         names = self._given.global_services
         return (
             self._tables.routing.has_waypoint(ctx, name.key)
@@ -142,7 +162,8 @@ class LoadAssignments:
             or any(to.bridged is Way.FROM_SIDECARS for to in names.imports_of(ctx, name.key))
         )
 
-    def _of_hop(self, ctx: Context, name: GlobalName) -> HopFacts:
+    def _hop_facts(self, ctx: Context, name: GlobalName) -> HopFacts:
+        """Return what decides whether the calls of a hostname can go through the hop."""
         names = self._given.global_services
         imports = () if ctx.same(self._given.hostnames.table) else names.imports_of(ctx, name.key)
         hosts = name.host, *sorted({alias for to in imports for alias in to.aliases})
@@ -152,11 +173,12 @@ class LoadAssignments:
         return HopFacts(is_waypoint, next(rules, None), export.identities if export else ())
 
 
-def _healed(imported: Import, share: int) -> Import:
-    """Return an import as it would be if probes reached its workloads, and draining left it *share*."""
+def _as_if_healthy(imported: Import, share: int) -> Import:
+    """Return an import as it would be if its probes succeeded, and draining left it *share* of its calls."""
     well = replace(imported.origin, gateway_health=Health.GOOD, service_health=Health.GOOD, share=share)
     return replace(imported, origin=well)
 
 
-def _names_of(_uid: str, workload: Workload) -> Iterable[str]:
+def _hostnames_if_ready(_uid: str, workload: Workload) -> Iterable[str]:
+    """Return the hostnames that a Workload serves, or nothing while it is not ready."""
     return [entry.service for entry in workload.services if workload.status is WorkloadStatus.HEALTHY]

@@ -1,7 +1,7 @@
-"""Whether the istiods in use have taken the mirror of a peer (`--mode=addon`).
+"""Finds out whether the istiods that serve proxies have synced the mirror of a peer (`--mode=addon`).
 
-An istiod is in use if a Pod of ztunnel or with an Envoy names its revision. Without our flags, it reads the
-mirrors, but gives these proxies no peers.
+An istiod counts if a Pod of ztunnel or with an Envoy names its revision. Without the flags for multi-network,
+it reads the mirrors, but gives these proxies no endpoints of peers.
 """
 
 from peerd.derive.incremental.engine import Context, Engine
@@ -12,7 +12,7 @@ from peerd.model.routing import Reason
 
 
 class MirrorSync:
-    """Mirrors count as taken until a `MirrorSyncChange` tells."""
+    """Tells whether istiod uses a peer's mirror. Until the first `MirrorSyncChange`, all count as used."""
 
     def __init__(self, engine: Engine, inputs: Inputs) -> None:
         self._inputs = inputs
@@ -21,10 +21,14 @@ class MirrorSync:
         self._gaps = engine.memo("gaps in istiod's use of mirrors", self._gap)
 
     def gap(self, ctx: Context, cluster: str, *, by_waypoint: bool = False) -> Reason | None:
-        """Return NOT_TAKEN, PARTLY_TAKEN or None. *by_waypoint*: Envoys call the peer, and no ztunnel."""
+        """Return NOT_TAKEN if no caller's istiod uses a peer's mirror, PARTLY_TAKEN if some do, else None.
+
+        With *by_waypoint*, the callers are Envoys. Otherwise they are ztunnels.
+        """
         return ctx.ask(self._gaps, (cluster, by_waypoint))
 
     def _gap(self, ctx: Context, question: tuple[str, bool]) -> Reason | None:
+        """Compute the result of `gap` for a cluster, from the istiod revisions that proxies use."""
         cluster, by_waypoint = question
         taken, flags = ctx.get(self._inputs.taken, ONLY), ctx.get(self._inputs.istiod, ONLY)
         by_all = True if taken is None else taken.get(cluster)
@@ -40,5 +44,6 @@ class MirrorSync:
 
 
 def _proxy_of(pod: PodFacts) -> list[tuple[str, bool]]:
+    """Return the istiod revision of a Pod's proxy and whether that is a ztunnel; nothing without a proxy."""
     is_ztunnel = ("app", "ztunnel") in pod.shape.labels
     return [(pod.revision or "default", is_ztunnel)] if is_ztunnel or pod.revision else []

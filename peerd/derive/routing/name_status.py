@@ -1,4 +1,4 @@
-"""Which clusters serve each global name, for the status of its Service."""
+"""Derives which clusters serve each hostname and which get its calls, for the status of its Service."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ _NO_ROUTES = RouteStatus()
 
 
 class NameStatus:
-    """One FederatedName for each global name, under `<namespace>/<host>`."""
+    """Keeps one FederatedName for each shared hostname in `table`, under `<namespace>/<host>`."""
 
     def __init__(
         self,
@@ -51,13 +51,14 @@ class NameStatus:
         )
 
     def _status(self, ctx: Context, key: str, definitions: tuple[Definition, ...]) -> FederatedName:
+        """Return what a Service's conditions say of a hostname: who exports it, who gets calls, and why."""
         first = definitions[0]
         service = f"{first.namespace}/{first.name}"
         # The clusters that serve a name appear only in a Service's status, not in a ServiceEntry's status.
         own = any(not each.peer and each.source == SERVICE for each in definitions)
         clusters = sorted({each.cluster for each in definitions if each.peer})
         routes, plan = ctx.same(self._unusual) or (), ctx.same(self._routing.plans)
-        is_serving = self._routing.own(ctx, service, key) is Reason.SERVING
+        is_serving = self._routing.local_state(ctx, service, key) is Reason.SERVING
         is_passed_over = any(not each.peer and not each.route.is_called for each in routes)
         left_out = {each.cluster for each in routes if each.peer and not each.route.is_called}
         called = [cluster for cluster in clusters if cluster not in left_out]
@@ -94,7 +95,10 @@ class NameStatus:
         )
 
     def _ordinary_host(self, ctx: Context, service: str) -> str:
-        """Return the ordinary name if istiod shares it. Without a peer, it may have no status of its own."""
+        """Return a Service's ordinary hostname if istiod counts the Service as global, and otherwise "".
+
+        Without a peer, that hostname may have no status of its own.
+        """
         scoped = ctx.get(self._scoped, service) if self._mode.has_mirrors and not is_narrow(service) else None
         if scoped is None or not scoped.reach.takeover or not self._scope.is_global(ctx, scoped.info):
             return ""

@@ -1,10 +1,12 @@
-"""Whether our waypoint may pass a peer's, and whether a peer's may stand in for ours (`--mode=addon`).
+"""Decides whether the local waypoint may bypass a peer's, and whether a peer's may replace it (addon).
 
-Our waypoint cannot tell the requests of peers from our own, so two waypoints could send one back and forth.
-While we have ready Pods, it therefore calls only peers that let it go straight to theirs (past_waypoints.py).
+The local waypoint cannot tell the requests of peers from local ones, so two waypoints could send one back and
+forth. While there are ready local Pods, it therefore calls only peers that give it a grant: the right to go
+past their waypoint, straight to their Pods (past_waypoints.py).
 
 If the waypoint's own Service is global, ztunnels send the calls of all its services to a peer's waypoint when
-ours is down. So we must share each of them with that peer, and its waypoint needs our policies for each.
+the local one is down. So each of them must be shared with that peer, and its waypoint needs the same policies
+for each.
 """
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
@@ -24,7 +26,7 @@ from peerd.model.protection import grant_for
 
 
 class PeerWaypoints:
-    """A *key* is the resource name of an ordinary name."""
+    """Judges the waypoints of peers against the local ones. A *key* is an ordinary name's resource name."""
 
     def __init__(
         self, engine: Engine, given: GivenNames, exports: Summaries, steering: Collection[str, SteeringPolicy]
@@ -62,27 +64,31 @@ class PeerWaypoints:
             return ""
         if imported.service.protection.restricted:
             return "it restricts who may call it (export-to), so our waypoint may not pass its waypoint"
-        if self._may_pass(ctx, info, imported):
+        if self._may_bypass(ctx, info, imported):
             return "an ingress gateway skips our waypoint, and would enter the peer's"
         return "our waypoint may not pass its waypoint"
 
     def loses_policy(self, ctx: Context, imported: Import, key: str) -> bool:
-        """Return whether calls to the import would skip a policy. Here, *key* may be any of its names."""
+        """Return whether calls to a peer's service would skip a policy. *key* is any of its hostnames."""
         return self._has_outdated_grant(ctx, imported) or bool(
             self._unguarded_by(ctx, imported.origin.peer, key) or self._relaying_parents(ctx, imported)
         )
 
     def services_of_waypoints(self, ctx: Context, info: ServiceInfo) -> list[str]:
-        """Return the keys of the Services of the waypoints of *info*."""
+        """Return the `<namespace>/<host>` of the Service of each waypoint that a local service uses."""
         return [key for to in waypoints_of(info) for key in self._exports.waypoint_services(ctx, to)]
 
     def _waits_for_grant(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
+        """Return whether both clusters have a waypoint, and some local Envoy may not bypass the peer's."""
         if not info.service.has_waypoint or not imported.service.waypoint:
             return False
-        return not self._may_pass(ctx, info, imported) or self._is_skipped_by_ingress(ctx, info)
+        return not self._may_bypass(ctx, info, imported) or self._is_skipped_by_ingress(ctx, info)
 
     def _would_relay(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
-        """Return whether the waypoint of *info* could send a third cluster's requests past `export-to`."""
+        """Return whether the waypoint of *info* could relay a third cluster's requests to a restricted peer.
+
+        The peer's `export-to` would then no longer keep that cluster out.
+        """
         if not imported.service.protection.restricted or not info.service.has_waypoint:
             return False
         export = ctx.get(self._exports.table, str(info.object))
@@ -92,7 +98,10 @@ class PeerWaypoints:
         return audience is None or not set(audience.names) <= {imported.origin.cluster}
 
     def _relaying_parents(self, ctx: Context, imported: Import) -> list[ServiceInfo]:
-        """Return our services whose routes would do that. Peers call them only while a Pod is ready."""
+        """Return the local services whose routes could relay other clusters' calls to a restricted peer.
+
+        Only those with a ready Pod count, because peers call no others.
+        """
         service = imported.service
         if not service.protection.restricted or service.protection.enforced.allows_gaps:
             return []
@@ -106,6 +115,7 @@ class PeerWaypoints:
         ]
 
     def _check_relays(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Diagnostic]:
+        """Return a problem for each local service whose waypoint would relay calls to a restricted peer."""
         relays, scoped = self._relaying_parents(ctx, imported), ctx.get(self._names.scoped, key[1])
         if scoped and not imported.service.waypoint and self._would_relay(ctx, scoped.info, imported):
             relays.append(scoped.info)
@@ -115,7 +125,10 @@ class PeerWaypoints:
         )
 
     def _loses_sessions(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
-        """Return whether our Envoys hash over the peer's gateway, and nobody hashes over its Pods."""
+        """Return whether sticky sessions would break in a peer: no proxy there would hash over its Pods.
+
+        Local Envoys can hash only over the peer's gateway.
+        """
         rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, info.service.hostname)
         if rule is None or imported.is_direct:
             return False
@@ -124,10 +137,15 @@ class PeerWaypoints:
         return not has_our_rule or not self._grants(ctx, info).isdisjoint(told.grants)
 
     def _rules(self, ctx: Context, info: ServiceInfo) -> WaypointRules | None:
+        """Return the routes and DestinationRules at a local service's waypoint; None if it is not shared."""
         scoped = ctx.get(self._names.scoped, str(info.object))
         return None if scoped is None else WaypointRules(ctx, self._names.traffic, scoped)
 
-    def _may_pass(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
+    def _may_bypass(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
+        """Return whether the local waypoint may bypass the peer's, and go straight to the Pods there.
+
+        It needs a grant from the peer, and the same policies and routes.
+        """
         told, needed = imported.service.protection, self._grants(ctx, info)
         return (
             self._settings.sends_digests
@@ -140,7 +158,7 @@ class PeerWaypoints:
         )
 
     def _has_outdated_grant(self, ctx: Context, imported: Import) -> bool:
-        """Return whether the peer still lets our waypoint pass, although that has other policies now."""
+        """Return whether a peer still lets the local waypoint bypass its own despite different policies."""
         told = imported.service.protection
         scoped = ctx.get(self._names.scoped, imported.service.resource_name) if told.grants else None
         if scoped is None or not told.waypoint_digest or imported.pairing.is_equal:
@@ -148,7 +166,7 @@ class PeerWaypoints:
         return not self._grants(ctx, scoped.info).isdisjoint(told.grants)
 
     def _is_skipped_by_ingress(self, ctx: Context, info: ServiceInfo) -> bool:
-        """Return whether an ingress gateway goes past policies or routes of our waypoint.
+        """Return whether an ingress gateway skips policies or routes of a service's local waypoint.
 
         It has the same endpoints as the waypoint, but no grant. So a peer would treat its requests otherwise.
         """
@@ -160,10 +178,11 @@ class PeerWaypoints:
         return bool(own and own.digest) or any(route.rules for route in objects)
 
     def _unguarded_by(self, ctx: Context, peer: str, key: str) -> list[ServiceInfo]:
-        """Return the services that keep *peer* from serving the waypoint's own Service *key*."""
+        """Return the services behind the local waypoint *key* that *peer*'s waypoint would not protect."""
         return [info for info in ctx.find(self._guarded, key) if not self._guards(ctx, peer, info)]
 
     def _guards(self, ctx: Context, peer: str, info: ServiceInfo) -> bool:
+        """Return whether *peer* shares a local service too, and enforces its policies on all ports."""
         key = peer, str(info.object)
         shared, imported = ctx.get(self._names.taken_over, key), ctx.get(self._names.imports, key)
         if shared is None or shared.key != info.key or imported is None:
@@ -174,16 +193,19 @@ class PeerWaypoints:
         return own is None or not own.digest or own.allows_gaps or imported.replaces_waypoint
 
     def _grants(self, ctx: Context, info: ServiceInfo) -> set[int]:
+        """Return the grants that a service's local waypoint needs from a peer: a hash of each identity."""
         identities = self._exports.waypoint_identities(ctx, info)
         return {grant_for(self._settings.cluster_id, identity) for identity in identities}
 
     def _bindings(self, ctx: Context, key: str, info: ServiceInfo) -> dict[tuple[str, str], ServiceInfo]:
+        """Return a local service under each of its waypoints whose own Service is global."""
         if info.source == SERVICE and not info.service.addresses:
             return {}  # the callers of a headless Service dial its Pods
         waypoints = self.services_of_waypoints(ctx, info)
         return {(waypoint, key): info for waypoint in waypoints if ctx.get(self._names.names, waypoint)}
 
     def _check_sessions(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """Return a warning if a Service has sticky sessions that would break in some peers."""
         info = scoped.info
         rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, info.service.hostname)
         imports = self._names.imports_of(ctx, info.key) if rule else ()
@@ -196,13 +218,16 @@ class PeerWaypoints:
         )
 
     def _check_spreading(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        """A peer that stands by is a problem only if the owner wants to move calls, or can mend it here."""
+        """Return a warning if peers stand by because the local waypoint may not bypass theirs.
+
+        It is a problem only if the owner wants to move calls, or can remove the cause in this cluster.
+        """
         info = scoped.info
         imports = self._names.imports_of(ctx, info.key) if scoped.waypoint else ()
         waiting = [imported for imported in imports if self._waits_for_grant(ctx, info, imported)]
         if not waiting or not self._grants(ctx, info):
             return {}
-        if any(self._may_pass(ctx, info, imported) for imported in waiting):
+        if any(self._may_bypass(ctx, info, imported) for imported in waiting):
             return keyed([WaypointProblem.IngressKeepsCallsHere(info.where, ATTACHED_FIELD)])
         policy = ctx.get(self._steering, info.key)
         objects = self._names.traffic.of(ctx, info, info.service.hostname)
@@ -216,6 +241,7 @@ class PeerWaypoints:
         return keyed([WaypointProblem.WaypointDoesNotSpread(info.where, field, clusters)])
 
     def _check_stand_ins(self, ctx: Context, key: str, _guarded: object) -> dict[str, Diagnostic]:
+        """Return a warning if a peer's waypoint cannot replace the local one, as it lacks some services."""
         waypoint = ctx.get(self._hostnames, key)
         gaps = [
             (imported.origin.cluster, str(info.object))

@@ -5,42 +5,53 @@ from collections.abc import Mapping
 
 from peerd.limits import MIRROR_WEIGHT
 
-_FOR_EACH_OF_OURS = 200  # so our Pods keep at least half a per cent of the calls
+_PER_LOCAL_POD = 200  # so our Pods keep at least half a per cent of the calls
 _FEW = 20
 _FINEST = 100
 _TOLERANCE, _TOLERANCE_OF_STANDBYS = 0.005, 0.02
 
 
-def max_mirrored_pods(ours: int) -> int:
-    """Return how many Pods all peers of a name may have beside *ours*."""
-    return min(MIRROR_WEIGHT.value, _FOR_EACH_OF_OURS * ours) or _FINEST
+def max_mirrored_pods(local_pods: int) -> int:
+    """Return how many Pods all peers of a hostname may have in mirrors, given the number of local Pods."""
+    return min(MIRROR_WEIGHT.value, _PER_LOCAL_POD * local_pods) or _FINEST
 
 
 def counts_with_local_pods(weights: Mapping[str, float], most: int) -> dict[str, int]:
-    """Keep the weights, unless their sum is above *most*. A weight below one half gets no Pod."""
+    """Round each peer's weight to a number of Pods, for a hostname that has local Pods too.
+
+    The weights are scaled down only if their sum is above *most*. A weight below one half gets no Pod.
+    """
     factor = min(1, most / (sum(weights.values()) or 1))
     return {peer: max(round(min(1, weight)), round(weight * factor)) for peer, weight in weights.items()}
 
 
 def counts_without_local_pods(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:
-    """Return small numbers in the proportion of *weights*. If possible, each peer gets its *least*.
+    """Return small numbers of Pods in the proportion of *weights*, for a hostname that only peers serve.
 
-    A few Pods stay as they are, so that a change of one peer leaves the mirrors of the others alone.
+    If possible, each peer gets at least its number in *least*. A few Pods stay as they are, so that a change
+    of one peer leaves the mirrors of the others alone.
     """
     total = sum(weights.values())
     if total <= max(_FEW, sum(least.values())) and all(weights[peer] >= least[peer] for peer in weights):
         return {peer: round(weight) for peer, weight in weights.items()}
-    return _smallest(weights, least, _FINEST, _TOLERANCE)
+    return _smallest_counts(weights, least, _FINEST, _TOLERANCE)
 
 
 def counts_for_standbys(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:
-    """Return a rough proportion. It counts only from the loss of our last Pod until peerd notices that."""
-    return _smallest(weights, least, _FEW, _TOLERANCE_OF_STANDBYS) if weights else {}
+    """Return very few Pods for each standby peer, roughly in the proportion of *weights*.
+
+    The proportion counts only from the loss of the last local Pod until peerd notices that.
+    """
+    return _smallest_counts(weights, least, _FEW, _TOLERANCE_OF_STANDBYS) if weights else {}
 
 
-def _smallest(
+def _smallest_counts(
     weights: Mapping[str, float], least: Mapping[str, int], most: int, tolerance: float
 ) -> dict[str, int]:
+    """Return the smallest whole numbers whose fractions are within *tolerance* of those of *weights*.
+
+    Each peer gets at least its number in *least*. The search ends at a sum of about *most*.
+    """
     total = sum(weights.values())
     kinds = Counter((weight / total, least[peer]) for peer, weight in weights.items())  # most peers are alike
     most = max(most, 4 * sum(least.values()))

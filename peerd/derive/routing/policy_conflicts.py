@@ -25,7 +25,7 @@ _CHANGES = {
 
 
 class PolicyConflicts:
-    """Each problem is on our service. If this cluster has none, it is on the link."""
+    """Keeps the problems in `diagnostics`. Each is on the local service, or on the link if there is none."""
 
     def __init__(self, engine: Engine, names: GlobalServices) -> None:
         self._names = names
@@ -35,6 +35,7 @@ class PolicyConflicts:
         self.diagnostics = engine.derive_many("conflicts of policies", by_service, self._check)
 
     def _check(self, ctx: Context, service: str, imports: tuple[Import, ...]) -> dict[str, Diagnostic]:
+        """Return the problems of one service whose policies conflict with those of its peers."""
         own = ctx.get(self._names.scoped, service)
         where = f"Gateway/{imports[0].origin.peer}" if own is None else own.info.where
         serving = [each for each in imports if each.service.capacity or each.service.sidecars]
@@ -54,6 +55,7 @@ class PolicyConflicts:
         return keyed((*problems, *found), service)
 
     def _as_caller(self, service: str, where: str, imports: list[Import]) -> Iterator[Diagnostic]:
+        """Yield why the local waypoint may not call peers: it would skip or mislead their policy."""
         if skipping := [each for each in imports if each.pairing.skipped]:
             parents = some_of({name for each in skipping for name in each.pairing.skipped})
             clusters = some_of(each.origin.cluster for each in skipping)
@@ -66,7 +68,10 @@ class PolicyConflicts:
     def _as_owner(
         self, ctx: Context, own: ScopedService | None, imports: tuple[Import, ...]
     ) -> Iterator[Diagnostic]:
-        """Yield why peers' waypoints may not call us. A route parent gets the problem of its backend too."""
+        """Yield why peers' waypoints may not call the local service: they would skip or mislead its policy.
+
+        The parent of a route gets the problem of its backend too.
+        """
         if own is None or own.definition is None:
             return
         pairs, hidden = self._names.pairs, {}
@@ -85,6 +90,6 @@ class PolicyConflicts:
 
 
 def _describe(hidden: dict[str, int]) -> tuple[str, str]:
-    """Return the clusters, and what a waypoint does to their requests."""
+    """Return two texts for a message: the clusters, and what a waypoint changes in their requests."""
     changes = (text for parts, text in _CHANGES.items() if any(parts & each for each in hidden.values()))
     return some_of(hidden), " and ".join(changes)

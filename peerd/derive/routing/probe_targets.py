@@ -1,4 +1,4 @@
-"""Which services and endpoints of peers are probed (decision D60)."""
+"""Decides which links, services and endpoints of peers get health probes (decision D60)."""
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import LinkHealth
@@ -15,12 +15,9 @@ _Key = tuple[str, str]  # the link's key, and the name or uid at the peer
 
 
 class ProbeTargets:
-    """`links`, `services` and `endpoints` for the probes.
+    """Keeps what the probes need in `links`, `services` and `endpoints`.
 
-    Args:
-        received: the endpoints of peers on our own network, as they were sent.
-        accepted: those that ztunnels get. They list no service while they get no calls.
-        has_sidecars: whether this cluster may have callers that use the sidecars of peers.
+    *accepted* has the endpoints of peers on our network that ztunnels get.
     """
 
     def __init__(self, engine: Engine, given: GivenNames, *, accepted: Collection[_Key, Workload]) -> None:
@@ -49,12 +46,14 @@ class ProbeTargets:
         )
 
     def _gateway_use(self, key: _Key, imported: Import) -> list[tuple[str, int]]:
+        """Return the link of a same-network import that needs a gateway, with 1 if that has no address."""
         origin, service = imported.origin, imported.service
         if not imported.is_direct and service.capacity:
             return [(key[0], origin.gateway_health is Health.NO_ADDRESS)]
         return [(key[0], 0)] if self._has_sidecars and service.sidecars and origin.sidecar_port else []
 
     def _link(self, ctx: Context, _key: str, health: LinkHealth) -> ProbedLink | None:
+        """Return what probes must know about a link beyond its addresses, or None if that is nothing."""
         users = ctx.same(self._gateway_users)
         link = ProbedLink(
             was_silent=health.was_silent,
@@ -65,6 +64,7 @@ class ProbeTargets:
         return None if link == ProbedLink() else link
 
     def _service(self, ctx: Context, key: _Key, imported: Import) -> ProbedService | None:
+        """Return the host, ports and identities by which to probe a peer's service; None for no probe."""
         service = imported.service
         # A bridge ends the inner TLS in the gateway, and any further step would reach the application.
         if is_narrow(key[1]) or imported.refusal or imported.bridged is Way.TO_SIDECARS:
@@ -91,6 +91,7 @@ class ProbeTargets:
         )
 
     def _endpoint(self, ctx: Context, _key: _Key, workload: Workload) -> Workload | None:
+        """Return a same-network endpoint as its peer sent it, if it is ready and accepts HBONE, or None."""
         is_ready = workload.status is WorkloadStatus.HEALTHY and bool(workload.addresses)
         return (
             ctx.same(self._received)
@@ -100,6 +101,7 @@ class ProbeTargets:
 
 
 def _names_suspects(view: PeerView | None) -> bool:
+    """Return whether a peer is connected, and tells which of its services its gateways fail to reach."""
     if view is None or view.info is None:
         return False
     return view.freshness is Freshness.FRESH and SUSPECTS_CAPABILITY in view.info.capabilities

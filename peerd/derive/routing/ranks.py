@@ -1,4 +1,7 @@
-"""How healthy each import is, and how many endpoints a name has of each rank (decision D60)."""
+"""Ranks each peer's service by its health, and sums the endpoints of a hostname by rank (decision D60).
+
+A rank is like an Envoy priority: only the best rank that has endpoints gets calls.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -22,7 +25,10 @@ _Sums = Iterable[tuple[tuple[str, int], int]]
 
 
 def rank_of(imported: Import) -> int | None:
-    """Return None if there is no path to the import."""
+    """Return the rank of a peer's service by its health and draining; None if there is no path to it.
+
+    A lower rank is better.
+    """
     rank = _RANK_OF_HEALTH.get(imported.health)
     if rank is None or imported.origin.share:
         return rank
@@ -30,23 +36,25 @@ def rank_of(imported: Import) -> int | None:
 
 
 def stand_in_key(key: str) -> str:
-    """Return the resource name of the Service that stands for the peers' waypoints of a name.
+    """Return the resource name of a hostname's stand-in: the Service that leads to the peers' waypoints.
 
-    No user's name can be the same, because host names have no underscore.
+    No user's name can be the same, because hostnames have no underscore.
     """
     return key.replace("/", "/_waypoints.", 1)
 
 
 def without_stand_in(key: str) -> str:
+    """Return the resource name of the hostname that a stand-in belongs to. Other names stay as they are."""
     return key.replace("/_waypoints.", "/", 1)
 
 
 def is_stand_in(key: str) -> bool:
+    """Return whether a resource name is that of a stand-in, the Service that leads to peers' waypoints."""
     return "/_" in key
 
 
 class Ranks:
-    """The capacity of all imports, by the resource name of a name and by rank, for one kind of caller.
+    """Sums the peers' ready endpoints by hostname and health rank, for ztunnels or for sidecars.
 
     For ztunnels, a peer on our network outranks nobody until its Pods arrive. An old peerd sends none.
     """
@@ -70,13 +78,13 @@ class Ranks:
         self._pods = names.flat_endpoints
         podless = [
             engine.derive(
-                f"{what} without Pods, for {callers}", table, self._if_podless, joined=(self._pods,)
+                f"{what} without Pods, for {callers}", table, self._if_pods_missing, joined=(self._pods,)
             )
             for what, table in (("imports", names.flat_imports), ("takeovers", taken_over))
             if not for_sidecars
         ]
         missing = engine.aggregate(f"capacity without Pods, for {callers}", podless, self._capacity)
-        self._empty = engine.derive(f"ranks without Pods, for {callers}", missing, self._is_all)
+        self._empty = engine.derive(f"ranks without Pods, for {callers}", missing, self._if_all_pods_missing)
 
     def has(self, ctx: Context, key: str, ranks: Iterable[int] = _RANKS) -> bool:
         """Return whether a peer of one of the *ranks* has endpoints for a name."""
@@ -90,46 +98,56 @@ class Ranks:
         total = ctx.get(self.capacity, (key, rank))
         return 0 if total is None else total.amount
 
-    def _if_podless(self, ctx: Context, _key: tuple[str, str], imported: Import) -> Import | None:
+    def _if_pods_missing(self, ctx: Context, _key: tuple[str, str], imported: Import) -> Import | None:
+        """Return the import if it is on our network and none of its Pods has arrived yet; otherwise None."""
         return imported if imported.is_direct and ctx.same(self._pods) is None else None
 
-    def _is_all(self, ctx: Context, place: tuple[str, int], missing: Total) -> bool | None:
+    def _if_all_pods_missing(self, ctx: Context, place: tuple[str, int], missing: Total) -> bool | None:
+        """Return True if none of the endpoints of a hostname and rank has arrived yet; otherwise None."""
         return ctx.get(self.capacity, place) == missing or None
 
     def _capacity(self, _key: tuple[str, str], imported: Import) -> _Sums:
+        """Return an import's number of ready endpoints, under each of its hostnames and its rank."""
         capacity = self.ready(imported)
         return self._count(imported, rank_of(imported), capacity) if capacity else ()
 
     def _reduced(self, _key: tuple[str, str], imported: Import) -> _Sums:
+        """Return an import's number of ready endpoints by hostname and rank, if it is partly drained."""
         is_reduced = 0 < imported.origin.share < WHOLE
         return self._count(imported, rank_of(imported), self.ready(imported)) if is_reduced else ()
 
     def _taken(self, _key: tuple[str, str], imported: Import) -> _Sums:
-        """Count the lost capacity under the rank that the peer would have without draining."""
+        """Return the capacity that draining takes from an import, by hostname and rank.
+
+        The rank is the one that the peer would have without draining.
+        """
         lost = WHOLE - imported.origin.share
         rank = _RANK_OF_HEALTH.get(imported.health)
         return self._count(imported, rank, lost * self.ready(imported)) if lost else ()
 
     def _count(self, imported: Import, rank: int | None, amount: int) -> _Sums:
-        """Add *amount* to the sum of *rank*, for each name of the import."""
+        """Return *amount* under each of the import's hostnames and *rank*; nothing if it is unusable."""
         if rank is None or self.refusal(imported):
             return ()
         return [((key, rank), amount) for key in _keys(imported)]
 
     def ready(self, imported: Import) -> int:
+        """Return how many ready endpoints a peer announces for this kind of caller."""
         return count_healthy(imported.service.sidecars if self._for_sidecars else imported.service.capacity)
 
     def refusal(self, imported: Import) -> Reason | None:
+        """Return why a peer would refuse the certificates of this kind of caller, or None."""
         return imported.origin.admission.envoy_to_envoy if self._for_sidecars else imported.refusal
 
     def _renamed(self, imported: Import | None, key: str) -> Import | None:
+        """Return the import under the ordinary name *key*, or None if this kind of caller cannot use it."""
         if imported is None or (self._for_sidecars and not imported.service.sidecars):
             return None
         return Import(imported.origin, key, imported.service, pairing=imported.pairing)
 
 
 def _keys(imported: Import) -> Iterator[str]:
-    """Yield the resource names of all names that an import offers endpoints for."""
+    """Yield the resource names of all hostnames that an import offers endpoints for, with their stand-ins."""
     for key in (imported.key, *(f"{imported.service.namespace}/{alias}" for alias in imported.aliases)):
         if imported.is_closed(key):
             continue

@@ -1,4 +1,4 @@
-"""Endpoints of global services in other networks: one Workload for many endpoints behind a gateway.
+"""Builds the endpoints of global services in other networks: one Workload for many Pods behind a gateway.
 
 Endpoints on our own network are in flat_endpoints.py.
 """
@@ -41,26 +41,32 @@ from peerd.model.routing import USUAL, Route
 
 
 def split(capacity: int, gateways: int, before: int = 0) -> tuple[int, ...]:
-    """Deal *capacity* out to the gateways in turn, after what other localities have dealt *before* (D27).
+    """Divide a weight evenly among a number of *gateways*, and return the part of each (decision D27).
 
-    A gateway may get 0. If each got at least 1, a peer would get more calls for having more addresses.
+    The remainder goes round in turn, after the weight that other localities have divided *before*. A gateway
+    may get 0. If each got at least 1, a peer would get more calls for having more addresses.
     """
     share, rest = divmod(capacity, gateways)
     return tuple(share + ((position - before) % gateways < rest) for position in range(gateways))
 
 
-def weighed_places(capacities: tuple[Capacity, ...], route: Route) -> Iterator[tuple[Capacity, int, int]]:
-    """Yield each locality, its weight, and the weight of those before it. Only the sum is rounded."""
+def weighted_localities(
+    capacities: tuple[Capacity, ...], route: Route
+) -> Iterator[tuple[Capacity, int, int]]:
+    """Yield each locality of a peer, its weight under *route*, and the sum of the weights before it.
+
+    Only the sum is rounded.
+    """
     pods = before = 0
-    for capacity in merge_places(capacities, PLACES.value):
+    for capacity in merge_localities(capacities, PLACES.value):
         pods += capacity.healthy
         weight = route.weight(pods) - before
         yield capacity, weight, before
         before += weight
 
 
-def merge_places(capacities: tuple[Capacity, ...], limit: int) -> tuple[Capacity, ...]:
-    """Return at most *limit* capacities. While there are too many, merge subzones, then zones, then regions.
+def merge_localities(capacities: tuple[Capacity, ...], limit: int) -> tuple[Capacity, ...]:
+    """Return at most *limit* counts of endpoints by locality. Merge subzones, zones or regions to fit.
 
     The limit is needed because each locality becomes one endpoint per gateway. Localities are merged instead
     of dropped, so that a cluster with a hundred racks keeps its whole capacity.
@@ -96,7 +102,7 @@ def remote_workloads(
     """
     by_address = {gateway.address: gateway for gateway in gateways}
     workloads: dict[str, Workload] = {}
-    for capacity, weight, before in weighed_places(imported.service.capacity, route):
+    for capacity, weight, before in weighted_localities(imported.service.capacity, route):
         entrances = [gateway for gateway in by_address.values() if gateway.network == capacity.network]
         if not capacity.healthy or not entrances:
             continue
@@ -129,7 +135,7 @@ def remote_workloads(
 
 @lru_cache(maxsize=1 << 12)
 def remote_ports(theirs: tuple[FederatedPort, ...], ports: tuple[Port, ...]) -> tuple[Port, ...]:
-    """Keep each of a Service's *ports* if the peer has it too. Each gets a non-zero target port (§3.3)."""
+    """Return those of a local Service's *ports* that the peer has too, each with a target port (§3.3)."""
     targets = {port.number: port.target or port.number for port in theirs}
     return tuple(
         Port(port.service_port, port.target_port or targets[port.service_port])
@@ -168,7 +174,7 @@ _Origin = tuple[str, str, tuple[str, ...], bool]
 
 
 class RemoteEndpoints:
-    """Remote Workloads under their uid."""
+    """Keeps the Workloads that stand for peers' Pods behind gateways in `wire`, by uid."""
 
     def __init__(
         self, engine: Engine, given: GivenNames, *, routing: Routing, stand_ins: StandIns, hop: HopLinks
@@ -205,6 +211,7 @@ class RemoteEndpoints:
         return engine.derive_many("standbys", self._routing.steered, self._standby, joined=joined)
 
     def _standby(self, ctx: Context, key: tuple[str, str], _steered: object) -> dict[str, Workload]:
+        """Return one Workload of weight 1 for an import that is the next standby of a steered hostname."""
         imported = ctx.same(self._global_services.imports)
         if imported is None:
             return {}
@@ -216,6 +223,7 @@ class RemoteEndpoints:
         return {uid: replace(usual[0], uid=uid, name=uid, locality=None, capacity=1)} if usual else {}
 
     def _workloads(self, ctx: Context, _key: tuple[str, str], imported: Import) -> dict[str, Workload]:
+        """Return the Workloads of an import by uid. They list the hostnames whose calls the peer gets now."""
         names = self._names(ctx, imported)
         if not names:
             return {}  # none of the import's names has an address yet
@@ -226,12 +234,14 @@ class RemoteEndpoints:
         return self._behind_gateways(ctx, imported, route, sorted(called, key=lambda name: name.service))
 
     def _names(self, ctx: Context, imported: Import) -> list[ServicePorts]:
+        """Return the local hostnames that lead to an import, each with the ports that the peer has too."""
         names = self._global_services.served_names(ctx, imported, ctx.same(self._global_services.taken_over))
         return [ServicePorts(to.service, remote_ports(imported.service.ports, to.ports)) for to in names]
 
     def _behind_gateways(
         self, ctx: Context, imported: Import, route: Route, names: list[ServicePorts]
     ) -> dict[str, Workload]:
+        """Look up the gateways into an import's networks, and return its Workloads behind them, by uid."""
         own, link = self._mesh.of(ctx).network, imported.origin.peer
         networks = {capacity.network for capacity in imported.service.capacity}
         if imported.is_direct or not imported.origin.flat:
@@ -242,7 +252,7 @@ class RemoteEndpoints:
         return remote_workloads(imported, gateways, services, own_network=own, route=route, hop=hop)
 
     def _check_origin(self, ctx: Context, origin: _Origin, _total: Total) -> dict[str, Diagnostic]:
-        """Report why none of a peer's endpoints can be used. The warning appears on the peer's Gateway."""
+        """Return the problems of a link whose endpoints cannot be used: a network lacks a name or gateway."""
         peer, cluster, networks, needs_gateway = origin
         mesh, where = self._mesh.of(ctx), f"Gateway/{peer}"
         problems: list[Diagnostic] = []
@@ -263,6 +273,7 @@ class RemoteEndpoints:
 
 
 def _origin(_key: tuple[str, str], imported: Import) -> Iterable[tuple[_Origin, int]]:
+    """Yield an import's link, cluster, networks and whether it needs a gateway, with the count 1."""
     networks = tuple(sorted({capacity.network for capacity in imported.service.capacity}))
     origin = imported.origin
     yield (origin.peer, origin.cluster, networks, not imported.is_direct), 1

@@ -1,8 +1,10 @@
-"""The one function that says where the proxies of an istiod send the calls of a name (`--mode=addon`).
+"""Computes where the proxies of an istiod send the calls of one hostname (`--mode=addon`).
 
-It begins with each peer's route by the rules of all modes (decision.py), and adds what istiod can and cannot
-do. Mirrors, entries, the hop, the status and `explain` only print its answer. docs/reference/routing.md lists
-the rules in their order.
+`assign_load` begins with each peer's route by the rules of all modes (decision.py), and adds what istiod can
+and cannot express. Mirrors, WorkloadEntries, the hop, the status and `explain` only read its result.
+docs/reference/routing.md lists the rules in their order.
+
+Each step takes the peers' assignments and returns them with some fields changed.
 """
 
 from collections import defaultdict
@@ -32,10 +34,10 @@ from peerd.derive.routing.pod_counts import (
 )
 from peerd.derive.routing.traffic_distribution import (
     fits_mirror,
-    level_of,
     localities_of,
     lower_priority_peers,
     lower_priority_than_local,
+    matching_levels,
 )
 from peerd.derive.routing.weights import ALL_PEERS, split_weight, weight_of
 from peerd.limits import MIRROR_WEIGHT, SELECTED_ACCOUNTS, SPREAD_ENDPOINTS
@@ -61,27 +63,33 @@ def assign_load(
     offers: Sequence[PeerServiceFacts],
     fit: Callable[[PeerAssignment], PeerAssignment] | None = None,
 ) -> LoadAssignment:
-    """*fit* cuts a share to the room that its mirror has left (peerd/derive/mirrors/sizes.py)."""
-    peers = [_find_way(name, facts) for facts in offers]
-    peers = _take_hop(name, peers)
-    peers = _put_farther_peers_behind(name, peers)
-    peers = _count_whole_pods(name, peers)
-    peers = _keep_out_of_our_subset(name, peers)
-    peers = _keep_standbys_for_envoys(name, peers)
-    peers = _shrink_behind_ours(name, peers)
-    peers = [_show_places(name, peer) for peer in peers]
-    peers = _weigh_entries(name, peers)
-    peers = _keep_unused_detour_small(name, peers)
+    """Compute each peer's endpoints and weights for one hostname, and each cluster's fraction of its calls.
+
+    *fit* cuts a peer's Pods to the room that its mirror has left (peerd/derive/mirrors/sizes.py).
+    """
+    peers = [_select_endpoints(name, facts) for facts in offers]
+    peers = _route_through_hop(name, peers)
+    peers = _apply_traffic_distribution(name, peers)
+    peers = _round_weights_to_pods(name, peers)
+    peers = _keep_out_of_local_subset(name, peers)
+    peers = _set_envoy_weights(name, peers)
+    peers = _shrink_standby_weights(name, peers)
+    peers = [_keep_localities(name, peer) for peer in peers]
+    peers = _assign_workload_entries(name, peers)
+    peers = _limit_mirrors_of_unused_detour(name, peers)
     peers = [fit(peer) if fit and peer.is_mirrored else peer for peer in peers]
 
-    # istiod gets these shares. The other rules say what the calls of ambient Pods then do.
-    parts = {} if name.override_routes else _parts(name, peers)
-    routes = name.override_routes or tuple(_give_reasons(name, peers, parts))
-    return LoadAssignment(name, tuple(peers), parts, _note_unused_mirrors(name, peers, routes))
+    # istiod gets these assignments. The other rules say what the calls of ambient Pods then do.
+    fractions = {} if name.override_routes else _call_fractions(name, peers)
+    routes = name.override_routes or tuple(_effective_routes(name, peers, fractions))
+    return LoadAssignment(name, tuple(peers), fractions, _mark_unsynced_mirrors(name, peers, routes))
 
 
 def assign_locally(name: NameFacts, peers: Sequence[tuple[str, str, Route]]) -> LoadAssignment:
-    """Answer for a name that needs no shares, from each peer's cluster, link and route."""
+    """Return the assignment of a hostname whose calls all go to the local Pods.
+
+    *peers* has each peer's cluster, link and route. Those that could get calls are marked as standbys.
+    """
     routes = (
         shared(ClusterRoute(cluster, link, Route(Reason.FARTHER, route.share) if route.is_called else route))
         for cluster, link, route in peers
@@ -89,16 +97,19 @@ def assign_locally(name: NameFacts, peers: Sequence[tuple[str, str, Route]]) -> 
     return LoadAssignment(name, (), {name.cluster: 1}, tuple(routes))
 
 
-def _find_way(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignment:
-    """Calls go straight to the Pods, or through a gateway. There, each identity costs a mirrored Pod."""
+def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignment:
+    """Return a peer's first assignment: its endpoints, and whether calls go to them directly or by gateway.
+
+    It also decides whether the peer is mirrored, and whether Envoys may call it. It has no weights yet.
+    """
     to, is_direct = facts.imported, facts.imported.is_direct
     is_mirrored = can_mirror(name, to)
     is_usable = fits_mirror(to)
     endpoints = facts.endpoints if is_usable and (is_mirrored or not name.is_ordinary) else ()
     pods = tuple(pod for pod in endpoints if not pod.sidecar and bool(pod.addresses) == is_direct)
     admits_envoys = not name.is_cluster_local and to.admits_envoys(behind_our_waypoint=name.has_waypoint)
-    would_end_mtls = name.needs_sidecars and admits_envoys and _lacks_sidecars(name, to, pods)
-    only_waits = not facts.route.share and facts.route.reason in _STILL_WORKS
+    would_disable_mtls = name.needs_sidecars and admits_envoys and _lacks_sidecars(name, to, pods)
+    only_stands_by = not facts.route.share and facts.route.reason in _STILL_WORKS
     routes = to.service.protection.traffic_digests if name.has_waypoint and not is_direct else ()
     return PeerAssignment(
         facts=facts,
@@ -108,22 +119,23 @@ def _find_way(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignment:
         is_direct=is_direct,
         is_mirrored=is_mirrored,
         pods=pods,
-        may_overlap=not name.local_endpoints and (bool(pods) or only_waits),
+        may_overlap=not name.local_endpoints and (bool(pods) or only_stands_by),
         ztunnel=_unusable_ports(name, to),
         envoy=EnvoyAssignment(
-            is_eligible=admits_envoys and not would_end_mtls and (is_usable or not name.is_ordinary),
+            is_eligible=admits_envoys and not would_disable_mtls and (is_usable or not name.is_ordinary),
             sidecar_pods=tuple(pod for pod in endpoints if pod.sidecar) if name.is_ordinary else (),
             may_pass_peer_routes=bool(routes),
             passes_peer_routes=any(routes) and not to.grants_waypoint_of(name.cluster),
         ),
-        status=AssignmentStatus(would_disable_mtls=would_end_mtls),
+        status=AssignmentStatus(would_disable_mtls=would_disable_mtls),
     )
 
 
 def _unusable_ports(name: NameFacts, to: Import) -> ZtunnelAssignment:
-    """Return the local ports that the peer lacks or has closed to us, if ztunnels choose the endpoint.
+    """Return the ports of the local Service that keep ztunnels from a peer: it lacks them, or closes them.
 
-    istiod gives Envoys the endpoints of each port. For ztunnels, a peer has all ports of the Service.
+    istiod gives Envoys the endpoints of each port, but for ztunnels a peer has all ports of the Service.
+    Behind a local waypoint, no ztunnel chooses an endpoint, so the result is empty.
     """
     theirs = {port.number for port in to.service.ports}
     ports = () if name.has_waypoint else name.ports
@@ -134,6 +146,7 @@ def _unusable_ports(name: NameFacts, to: Import) -> ZtunnelAssignment:
 
 
 def _lacks_sidecars(name: NameFacts, to: Import, pods: Sequence[Workload]) -> bool:
+    """Return whether a peer would give Envoys an endpoint that has no sidecar, or no bridge for sidecars."""
     if to.is_direct:
         return not all(pod.native_tunnel for pod in pods)
     way = to.bridge_of_envoys(behind_our_waypoint=name.has_waypoint)
@@ -141,7 +154,11 @@ def _lacks_sidecars(name: NameFacts, to: Import, pods: Sequence[Workload]) -> bo
 
 
 def can_mirror(name: NameFacts, to: Import) -> bool:
-    """A detour leads only to gateways. The callers of a headless Service dial real addresses."""
+    """Return whether this peer's endpoints can be mirrored to istiod for the hostname.
+
+    A detour (the helper Service of a global name) leads only to gateways. A headless Service can have only
+    Pods on our network, because its callers dial the addresses of Pods.
+    """
     target = name.target
     if target is None:
         return False
@@ -151,37 +168,42 @@ def can_mirror(name: NameFacts, to: Import) -> bool:
     return not target.is_detour if to.is_direct else not target.is_headless
 
 
-def _take_hop(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """Nothing here depends on health. So when a peer dies, the hop's routes change, and little in istiod."""
+def _route_through_hop(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
+    """Route eligible peers through the hop, the local east-west gateway, and return all peers.
+
+    Nothing here depends on health. So when a peer dies, the hop's routes change, and little in istiod.
+    """
     if name.hop is None:
         return peers
     reached = [peer.facts.imported for peer in peers if peer.facts.can_use_hop]
-    obstacle = next(_obstacles_of_envoys(name, name.hop, reached), "")
-    hop_balances = all(peer.facts.uses_hop for peer in peers) and not (name.local_endpoints or obstacle)
+    bypass_reason = next(_hop_bypass_reasons(name, name.hop, reached), "")
+    hop_balances = all(peer.facts.uses_hop for peer in peers) and not (name.local_endpoints or bypass_reason)
     # Any cluster may answer a call that a ztunnel has meant for one peer, so it must accept all of them.
-    accounts = {who for to in reached for who in to.service.identities}
-    accounts.update(name.hop.identities if name.local_endpoints else ())
-    if len(accounts) > SELECTED_ACCOUNTS.value:
-        accounts.clear()
+    identities = {who for to in reached for who in to.service.identities}
+    identities.update(name.hop.identities if name.local_endpoints else ())
+    if len(identities) > SELECTED_ACCOUNTS.value:
+        identities.clear()
 
-    def take(peer: PeerAssignment) -> PeerAssignment:
+    def with_hop(peer: PeerAssignment) -> PeerAssignment:
+        """Return the peer with its settings for the hop, such as the identities that a retry may reach."""
         hop = HopAssignment(
-            retry_identities=tuple(sorted(accounts.difference(peer.identities))),
-            carries_envoys=name.is_ordinary and peer.envoy.is_eligible and not obstacle,
-            bypass_reason=obstacle if peer.facts.uses_hop else "",
+            retry_identities=tuple(sorted(identities.difference(peer.identities))),
+            carries_envoys=name.is_ordinary and peer.envoy.is_eligible and not bypass_reason,
+            bypass_reason=bypass_reason if peer.facts.uses_hop else "",
             balances=hop_balances,
         )
-        return replace(peer, hop=hop).with_envoy(keeps_locality=bool(obstacle or name.local_endpoints))
+        return replace(peer, hop=hop).with_envoy(keeps_locality=bool(bypass_reason or name.local_endpoints))
 
     # Without Pods of ours, the mirrored Pods are the same with and without the hop. If they changed at a
     # switch, istiod would drop the old ones first, and the name would have no endpoint for seconds.
     return [
-        take(to) if to.facts.can_use_hop and (to.facts.uses_hop or not name.local_endpoints) else to
+        with_hop(to) if to.facts.can_use_hop and (to.facts.uses_hop or not name.local_endpoints) else to
         for to in peers
     ]
 
 
-def _obstacles_of_envoys(name: NameFacts, hop: HopFacts, peers: Sequence[Import]) -> Iterator[str]:
+def _hop_bypass_reasons(name: NameFacts, hop: HopFacts, peers: Sequence[Import]) -> Iterator[str]:
+    """Yield each reason why Envoys must call the peers' gateways directly, and not through the hop."""
     if hop.is_waypoint:  # an ingress would ask the hop for the name behind it, and might skip all waypoints
         yield "it is a waypoint"
     if hop.rule or name.selected_localities:
@@ -193,8 +215,11 @@ def _obstacles_of_envoys(name: NameFacts, hop: HopFacts, peers: Sequence[Import]
             yield f"the gateway of {to.origin.cluster} would not recognise our waypoint"
 
 
-def _put_farther_peers_behind(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """Do the part of a traffic distribution that istiod does not do (traffic_distribution.py)."""
+def _apply_traffic_distribution(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
+    """Mark the peers that get a lower priority, because the traffic distribution prefers nearer endpoints.
+
+    This is the part of a traffic distribution that istiod does not do (traffic_distribution.py).
+    """
     preference = name.preference
     if not preference.scopes:
         return peers
@@ -202,59 +227,73 @@ def _put_farther_peers_behind(name: NameFacts, peers: list[PeerAssignment]) -> l
     if preference.levels and (name.serves_locally or any(peer.is_direct and peer.pods for peer in peers)):
         return peers  # all peers stay, so that istiod can fail over without us
     if name.serves_locally:
-        farther = lower_priority_than_local([facts.imported for facts in called], preference)
+        lower_priority = lower_priority_than_local([facts.imported for facts in called], preference)
     else:  # a new peer must not replace the others before istiod has it
-        farther = set(
+        lower_priority = set(
             lower_priority_peers(
                 [facts.imported for facts in called if facts.sync_gap is not Reason.NOT_TAKEN], preference
             )
         )
-    if not name.local_endpoints and not any(peer.pods for peer in peers if peer.link not in farther):
+    if not name.local_endpoints and not any(peer.pods for peer in peers if peer.link not in lower_priority):
         return peers  # the nearer Pods have not arrived
-    return [replace(peer, has_lower_priority=peer.link in farther) for peer in peers]
+    return [replace(peer, has_lower_priority=peer.link in lower_priority) for peer in peers]
 
 
-def _count_whole_pods(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """Istiod gives each Pod the weight 1, so a mirror can show only whole weights."""
-    ours, plan = count_healthy(name.local_endpoints), name.plan
+def _round_weights_to_pods(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
+    """Give each peer its weight as a whole number of mirrored Pods, in proportion to its part of the calls.
+
+    istiod gives each Pod the weight 1, so a mirror cannot express a fraction.
+    """
+    local_pods, plan = count_healthy(name.local_endpoints), name.plan
     called = [peer for peer in peers if peer.pods and not peer.has_lower_priority]
-    exact = {peer.link: _sum(peer.pods) for peer in called}
-    wanted: Mapping[str, float] = exact
+    exact = {peer.link: _total_weight(peer.pods) for peer in called}
+    wanted_weights: Mapping[str, float] = exact
     if plan is not None and plan.weighted:
-        whole = plan.whole_weight(ours) or MIRROR_WEIGHT.value
-        wanted = {peer.link: whole * (peer.route.part or 0) for peer in called}
+        whole = plan.whole_weight(local_pods) or MIRROR_WEIGHT.value
+        wanted_weights = {peer.link: whole * (peer.route.part or 0) for peer in called}
         exact = {peer.link: round(ALL_PEERS * (peer.route.part or 0)) for peer in called}
-    mirrored = [peer for peer in called if peer.is_mirrored and wanted[peer.link]]
-    wanted = {peer.link: wanted[peer.link] for peer in mirrored}
-    if ours:
+    mirrored = [peer for peer in called if peer.is_mirrored and wanted_weights[peer.link]]
+    wanted_weights = {peer.link: wanted_weights[peer.link] for peer in mirrored}
+    if local_pods:
         real = sum(len(peer.pods) for peer in called if peer.is_direct)
-        weights = exact | counts_with_local_pods(wanted, max_mirrored_pods(ours) + real)
+        weights = exact | counts_with_local_pods(wanted_weights, max_mirrored_pods(local_pods) + real)
     else:
-        weights = exact | counts_without_local_pods(wanted, _least_weights(name, peers, mirrored))
+        weights = exact | counts_without_local_pods(wanted_weights, _minimum_weights(name, peers, mirrored))
     return [replace(peer, weight=weights.get(peer.link, 0)) for peer in peers]
 
 
-def _least_weights(
+def _minimum_weights(
     name: NameFacts, peers: list[PeerAssignment], mirrored: list[PeerAssignment]
 ) -> dict[str, int]:
-    """A peer keeps its size if sidecars compete with it, or if a rule must find each of its localities."""
+    """Return the smallest weight that each mirrored peer may get, by link.
+
+    A peer needs one Pod for each identity. It keeps its real size if Pods with sidecars compete with it, or
+    if a rule must find each of its localities.
+    """
     has_sidecars = any(peer.envoy.sidecar_pods for peer in peers)
 
-    def kept(peer: PeerAssignment) -> int:
+    def size_to_keep(peer: PeerAssignment) -> int:
+        """Return the number of Pods below which the peer must not shrink, or 0 if it may."""
         return (
-            min(_sum(peer.pods), max_mirrored_pods(0)) if has_sidecars or _splitting_rule(name, peer) else 0
+            min(_total_weight(peer.pods), max_mirrored_pods(0))
+            if has_sidecars or _splitting_rule(name, peer)
+            else 0
         )
 
-    return {peer.link: max(peer.min_pods, kept(peer)) for peer in mirrored}
+    return {peer.link: max(peer.min_pods, size_to_keep(peer)) for peer in mirrored}
 
 
-def _keep_out_of_our_subset(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """Envoys weigh a Pod on our network by a WorkloadEntry, which istiod would put into our own subset."""
+def _keep_out_of_local_subset(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
+    """Let Envoys count each same-network Pod of a peer once, if a rule has a subset of this cluster.
+
+    A higher weight needs a WorkloadEntry, which istiod would put into the subset of the local cluster.
+    """
     rule = next(
         (str(rule) for rule in name.attached_rules for to in rule.areas if to.cluster == name.cluster), ""
     )
 
     def count_once(peer: PeerAssignment) -> PeerAssignment:
+        """Return the peer with the weight 1 for each Pod, and with the rule if that changes its weight."""
         pods = tuple(
             replace(pod, capacity=1) for pod, n in split_weight(peer.weight, peer.pods, exact=True) if n
         )
@@ -266,20 +305,27 @@ def _keep_out_of_our_subset(name: NameFacts, peers: list[PeerAssignment]) -> lis
     return [count_once(to) if rule and to.is_direct and to.envoy.is_eligible else to for to in peers]
 
 
-def _keep_standbys_for_envoys(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """An Envoy that ejects endpoints needs the next in line. These get the weight 1."""
-    ours, total, plan = count_healthy(name.local_endpoints), sum(peer.weight for peer in peers), name.plan
-    may_eject = bool(total or ours) and any(rule.leaves_ready_pods for rule in name.attached_rules)
+def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
+    """Give each peer its weights in Envoys: one for its ambient Pods, and one for its Pods with sidecars.
+
+    With outlier detection, standby clusters keep the weight 1, so that Envoy can fail over to them.
+    """
+    local_pods, total, plan = (
+        count_healthy(name.local_endpoints),
+        sum(peer.weight for peer in peers),
+        name.plan,
+    )
+    may_eject = bool(total or local_pods) and any(rule.leaves_ready_pods for rule in name.attached_rules)
     waiting = (
         plan.standbys if plan else {peer.link for peer in peers if peer.has_lower_priority and peer.pods}
     )
     standbys = waiting if may_eject else ()
-    factor = max(1, _BEFORE_STANDBYS // total) if standbys and not ours else 1
+    factor = max(1, _BEFORE_STANDBYS // total) if standbys and not local_pods else 1
     in_use = (
         peer for peer in peers if peer.envoy.sidecar_pods and (may_eject or not peer.has_lower_priority)
     )
     sidecars = counts_with_local_pods(
-        {peer.link: _sum(peer.envoy.sidecar_pods) for peer in in_use}, max_mirrored_pods(ours)
+        {peer.link: _total_weight(peer.envoy.sidecar_pods) for peer in in_use}, max_mirrored_pods(local_pods)
     )
     return [
         peer.with_envoy(
@@ -291,8 +337,11 @@ def _keep_standbys_for_envoys(name: NameFacts, peers: list[PeerAssignment]) -> l
     ]
 
 
-def _shrink_behind_ours(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """While all proxies prefer our Pods, only the proportion among the peers behind gateways counts."""
+def _shrink_standby_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
+    """Reduce the weights of peers behind gateways to a few Pods, while all proxies prefer the local Pods.
+
+    Only the proportion among these standbys counts then, and each mirrored Pod costs istiod memory.
+    """
     is_preferred = (
         name.local_endpoints
         and name.serves_locally
@@ -301,13 +350,14 @@ def _shrink_behind_ours(name: NameFacts, peers: list[PeerAssignment]) -> list[Pe
     if not is_preferred or any(rule.chooses_cluster for rule in name.traffic_rules):
         return peers  # a DestinationRule can replace the preference in Envoys, or eject our Pods
     far = {peer.link: peer for peer in peers if not peer.is_direct}
-    least = {link: peer.min_pods for link, peer in far.items()}
-    weights = counts_for_standbys({link: to.weight for link, to in far.items() if to.weight}, least)
+    min_pods = {link: peer.min_pods for link, peer in far.items()}
+    weights = counts_for_standbys({link: to.weight for link, to in far.items() if to.weight}, min_pods)
     sidecars = counts_for_standbys(
-        {link: to.envoy.sidecar_weight for link, to in far.items() if to.envoy.sidecar_weight}, least
+        {link: to.envoy.sidecar_weight for link, to in far.items() if to.envoy.sidecar_weight}, min_pods
     )
 
     def shrink(peer: PeerAssignment) -> PeerAssignment:
+        """Return the peer with its reduced weights, and with only its first locality."""
         weight = weights.get(peer.link, 0)
         # Envoys see only the first locality. If it stays the same, a fail-over replaces no mirrored Pod.
         first = sorted(peer.pods, key=lambda pod: (pod.locality or Locality()).path)[:1]
@@ -317,8 +367,11 @@ def _shrink_behind_ours(name: NameFacts, peers: list[PeerAssignment]) -> list[Pe
     return [peer if peer.is_direct else shrink(peer) for peer in peers]
 
 
-def _show_places(name: NameFacts, peer: PeerAssignment) -> PeerAssignment:
-    """A rule that selects regions or zones would miss a peer without its localities."""
+def _keep_localities(name: NameFacts, peer: PeerAssignment) -> PeerAssignment:
+    """Keep the localities of a peer behind a gateway, if a rule selects regions or zones.
+
+    The rule would otherwise miss the peer. A rule that selects only some of them is noted for the status.
+    """
     if peer.is_direct or not name.selected_localities:
         return peer
     status = replace(peer.status, splitting_rule=_splitting_rule(name, peer))
@@ -326,64 +379,72 @@ def _show_places(name: NameFacts, peer: PeerAssignment) -> PeerAssignment:
 
 
 def _splitting_rule(name: NameFacts, peer: PeerAssignment) -> str:
-    """Return a rule that selects only some of the localities behind a gateway, or ""."""
+    """Return the name of a rule that selects only some of the localities behind a peer's gateway, or ""."""
     if peer.is_direct or not name.selected_localities:
         return ""
-    where, places = (peer.cluster, peer.facts.imported.origin.network), localities_of(peer.facts.imported)
+    where, localities = (peer.cluster, peer.facts.imported.origin.network), localities_of(peer.facts.imported)
     rules = (
-        rule for rule, to in name.selected_localities if len({to.has(place, *where) for place in places}) > 1
+        rule
+        for rule, to in name.selected_localities
+        if len({to.has(locality, *where) for locality in localities}) > 1
     )
     return next(rules, "")
 
 
-def _weigh_entries(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """Standbys and farther peers keep an entry with a tiny weight, so that a fail-over needs no write."""
+def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
+    """Give each peer behind a gateway the WorkloadEntry through which Envoys call it by a global name.
+
+    Standbys and peers of lower priority keep an entry with a tiny weight, so that a fail-over needs no write.
+    """
     if not name.has_entries:
         return peers
-    behind = lower_priority_peers(
+    lower_priority = lower_priority_peers(
         [peer.facts.imported for peer in peers if not peer.is_direct], name.preference
     )
     plan = name.plan if name.plan and (name.plan.weighted or name.plan.standbys) else None
 
-    pods = sum(to.ready_pods for to in peers if to.link not in behind)
-    total = ALL_PEERS if plan else pods * (_NEAREST if behind else 1)
+    pods = sum(to.ready_pods for to in peers if to.link not in lower_priority)
+    total = ALL_PEERS if plan else pods * (_NEAREST if lower_priority else 1)
     divisor = 1 << (total // _MOST_WHILE_SPREADING).bit_length() if name.may_spread else 1
 
-    def weigh(peer: PeerAssignment, route: Route) -> int:
+    def entry_weight(peer: PeerAssignment, route: Route) -> int:
+        """Return the weight of a peer's WorkloadEntry if the peer has this *route*."""
         if peer.hop.balances:
             return 1
         if plan is not None:
             weight = weight_of(peer.facts.imported, route)
             return ceil(weight / (1 if route.part is None else divisor)) or int(peer.link in plan.standbys)
         usual = route.weight(peer.ready_pods)
-        if usual and peer.link in behind:
-            return _NEARER if behind[peer.link] else 1
-        return min(ceil(usual * (_NEAREST if behind else 1) / divisor), 10 * ALL_PEERS)
+        if usual and peer.link in lower_priority:
+            return _NEARER if lower_priority[peer.link] else 1
+        return min(ceil(usual * (_NEAREST if lower_priority else 1) / divisor), 10 * ALL_PEERS)
 
-    def entry(peer: PeerAssignment) -> EntryAssignment:
+    def entry_of(peer: PeerAssignment) -> EntryAssignment:
+        """Return the weights, locality and network settings of a peer's WorkloadEntry."""
         by_hop = peer.facts.can_use_hop and peer.facts.uses_hop  # no switched network leads to the hop
-        weight, if_healthy = weigh(peer, peer.route), peer.facts.route_if_healthy
+        weight, if_healthy = entry_weight(peer, peer.route), peer.facts.route_if_healthy
         return EntryAssignment(
             weight=weight,
-            weight_if_healthy=weight if if_healthy == peer.route else weigh(peer, if_healthy),
-            keeps_locality=not (behind or plan or peer.hop.balances),
+            weight_if_healthy=weight if if_healthy == peer.route else entry_weight(peer, if_healthy),
+            keeps_locality=not (lower_priority or plan or peer.hop.balances),
             is_switched=bool(peer.hop.bypass_reason) if by_hop else len(peers) > 1,
             is_selected=not name.serves_locally,
         )
 
-    return [peer if peer.is_direct else peer.with_envoy(entry=entry(peer)) for peer in peers]
+    return [peer if peer.is_direct else peer.with_envoy(entry=entry_of(peer)) for peer in peers]
 
 
-def _keep_unused_detour_small(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """While our Pods serve a global name, its detour gets calls only in the moment of a switch.
+def _limit_mirrors_of_unused_detour(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
+    """Keep only two or three peers mirrored for a global name, while the local Pods serve it.
 
-    A few peers are enough for that. They stay when they fail, because a new Service costs istiod a full push.
+    Its detour (the helper Service that leads ztunnels to other networks) then gets calls only in the moment
+    of a switch. The peers stay when they fail, because a new Service costs istiod a full push.
     """
     if name.is_ordinary or not name.serves_locally:
         return peers
-    shown = sorted((peer for peer in peers if peer.is_mirrored), key=lambda peer: peer.link)
-    working = [peer for peer in shown if peer.weight]
-    kept = {peer.link for peer in (*shown[:_IN_UNUSED_DETOUR], *working[:1])}
+    mirrored = sorted((peer for peer in peers if peer.is_mirrored), key=lambda peer: peer.link)
+    working = [peer for peer in mirrored if peer.weight]
+    kept = {peer.link for peer in (*mirrored[:_IN_UNUSED_DETOUR], *working[:1])}
     return [peer if peer.link in kept else replace(peer, is_mirrored=False) for peer in peers]
 
 
@@ -395,8 +456,11 @@ def _is_out_of_scope(name: NameFacts, peer: PeerAssignment) -> bool:
     return name.lacks_scope_rule and (name.is_ordinary or not (name.has_waypoint or peer.is_direct))
 
 
-def _weight_for_callers(name: NameFacts, peer: PeerAssignment) -> int:
-    """Our waypoint chooses the endpoint, or else a ztunnel. Without our flags, istiod gives them no peer."""
+def _effective_weight(name: NameFacts, peer: PeerAssignment) -> int:
+    """Return a peer's weight in the proxy that chooses the endpoint: the local waypoint, or else a ztunnel.
+
+    It is 0 if istiod does not give that proxy the peer, for example without the flags for multi-network.
+    """
     if not name.istiod_has_flags or (name.has_waypoint and not peer.envoy.is_eligible):
         return 0
     if _is_out_of_scope(name, peer):
@@ -406,18 +470,22 @@ def _weight_for_callers(name: NameFacts, peer: PeerAssignment) -> int:
     return peer.ztunnel_weight if peer.is_direct or peer.is_mirrored else 0
 
 
-def weights_from(name: NameFacts, peers: Sequence[PeerAssignment], caller: Locality) -> dict[str, int]:
-    """Return the weight of each cluster for one caller. Proxies take only the nearest endpoints."""
-    if _stays_here(name):
+def weights_for_caller(name: NameFacts, peers: Sequence[PeerAssignment], caller: Locality) -> dict[str, int]:
+    """Return the weight of each cluster that gets calls from a caller in this locality.
+
+    With a traffic distribution, proxies use only the nearest endpoints, so the other clusters are left out.
+    """
+    if _stays_in_cluster(name):
         return {name.cluster: 1} if name.serves_locally else {}
     endpoints = [
-        (level_of(pods.locality, caller), name.cluster, pods.healthy) for pods in name.local_endpoints
+        (matching_levels(pods.locality, caller), name.cluster, pods.healthy) for pods in name.local_endpoints
     ]
     for peer in peers:
-        weight = 0 if peer.facts.sync_gap is Reason.NOT_TAKEN else _weight_for_callers(name, peer)
+        weight = 0 if peer.facts.sync_gap is Reason.NOT_TAKEN else _effective_weight(name, peer)
         if weight and peer.is_direct:
             endpoints += [
-                (level_of(place, caller), peer.cluster, n) for place, n in peer.locality_weights.items()
+                (matching_levels(locality, caller), peer.cluster, n)
+                for locality, n in peer.locality_weights.items()
             ]
         elif weight:
             endpoints.append((0, peer.cluster, weight))
@@ -429,53 +497,64 @@ def weights_from(name: NameFacts, peers: Sequence[PeerAssignment], caller: Local
     return weights
 
 
-def _parts(name: NameFacts, peers: list[PeerAssignment]) -> dict[str, float]:
-    """Return each cluster's part of the calls, if each place of callers makes equally many."""
-    parts, callers = defaultdict[str, float](float), name.preference.callers
-    for weights in (weights_from(name, peers, caller) for caller in callers):
+def _call_fractions(name: NameFacts, peers: list[PeerAssignment]) -> dict[str, float]:
+    """Return each cluster's fraction of the calls, if the callers in each locality make equally many."""
+    fractions, callers = defaultdict[str, float](float), name.preference.callers
+    for weights in (weights_for_caller(name, peers, caller) for caller in callers):
         total = sum(weights.values()) * len(callers)
         for cluster, weight in weights.items():
-            parts[cluster] += weight / total
+            fractions[cluster] += weight / total
     waiting = {peer.cluster for peer in peers if peer.has_lower_priority or not peer.route.is_called}
-    return {to: part for to, part in parts.items() if part >= _STANDBY_PART or to not in waiting}
+    return {
+        to: fraction for to, fraction in fractions.items() if fraction >= _STANDBY_PART or to not in waiting
+    }
 
 
-def _stays_here(name: NameFacts) -> bool:
-    """The ServiceEntry of a global name selects our Pods or the peers, never both."""
+def _stays_in_cluster(name: NameFacts) -> bool:
+    """Return whether no call of the hostname goes to a peer, whatever the weights are.
+
+    That is so with `internalTrafficPolicy: Local`, and for a global name that local Pods serve: its
+    ServiceEntry selects the local Pods or the peers, never both.
+    """
     return name.preference.stays_on_node or (name.serves_locally and not name.is_ordinary)
 
 
-def _give_reasons(
-    name: NameFacts, peers: list[PeerAssignment], parts: Mapping[str, float]
+def _effective_routes(
+    name: NameFacts, peers: list[PeerAssignment], fractions: Mapping[str, float]
 ) -> Iterator[ClusterRoute]:
-    """Yield the route of each cluster, corrected by the calls that it really gets."""
+    """Yield the route of each cluster, corrected by the *fractions* of calls that it really gets."""
     own = name.plan.routes[""].route if name.plan and "" in name.plan.routes else USUAL
     if name.serves_locally:
-        part = parts.get(name.cluster)
-        yield ClusterRoute(name.cluster, "", _with_part(own, part) if part else Route(Reason.FARTHER))
+        fraction = fractions.get(name.cluster)
+        yield ClusterRoute(
+            name.cluster, "", _with_fraction(own, fraction) if fraction else Route(Reason.FARTHER)
+        )
     for peer in peers:
         route = peer.route
-        if peer.cluster in parts:
-            route = _with_part(route, parts[peer.cluster])
+        if peer.cluster in fractions:
+            route = _with_fraction(route, fractions[peer.cluster])
         elif route.is_called:
-            route = _without_calls(name, peer)
-            if _is_out_of_scope(name, peer) and not _stays_here(name):
-                route = Route(Reason.NO_SCOPE_RULE, 0, last=not parts)
+            route = _route_without_calls(name, peer)
+            if _is_out_of_scope(name, peer) and not _stays_in_cluster(name):
+                route = Route(Reason.NO_SCOPE_RULE, 0, last=not fractions)
         yield ClusterRoute(peer.cluster, peer.link, route)
 
 
-def _with_part(route: Route, part: float) -> Route:
-    """Only annotations put a number into the status, because the number changes with each Pod."""
-    return route if route.part is None else replace(route, share=route.share or WHOLE, part=part)
+def _with_fraction(route: Route, fraction: float) -> Route:
+    """Return the route with its real *fraction* of the calls, if steering annotations set one.
+
+    Other routes stay without a number, because it would change the status with each Pod.
+    """
+    return route if route.part is None else replace(route, share=route.share or WHOLE, part=fraction)
 
 
-def _without_calls(name: NameFacts, peer: PeerAssignment) -> Route:
-    """Say why a peer gets no calls, although the rules of all modes give it some."""
-    if name.istiod_has_flags and (peer.has_lower_priority or _stays_here(name)):
+def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> Route:
+    """Return a route that says why a peer gets no calls, although the rules of all modes give it some."""
+    if name.istiod_has_flags and (peer.has_lower_priority or _stays_in_cluster(name)):
         return Route(Reason.FARTHER, peer.route.share)
     if not (ports := peer.ztunnel).has_all_ports:
         return Route(Reason.STANDBY, 0, missing_ports=ports.missing_ports, closed_ports=ports.closed_ports)
-    if _weight_for_callers(name, peer):
+    if _effective_weight(name, peer):
         is_taken = peer.facts.sync_gap is not Reason.NOT_TAKEN  # otherwise the next rule gives the reason
         return Route(Reason.FARTHER, peer.route.share) if is_taken else peer.route
     is_rounded_away = (
@@ -484,10 +563,13 @@ def _without_calls(name: NameFacts, peer: PeerAssignment) -> Route:
     return Route(Reason.SMALL_SHARE if is_rounded_away else Reason.LEFT_OUT, 0)
 
 
-def _note_unused_mirrors(
+def _mark_unsynced_mirrors(
     name: NameFacts, peers: list[PeerAssignment], routes: Sequence[ClusterRoute]
 ) -> tuple[ClusterRoute, ...]:
-    """A peer gets calls only from proxies whose istiod has taken its mirror. Usual routes are left out."""
+    """Mark the routes of peers whose mirror istiod does not use, and return all routes that are unusual.
+
+    A peer gets calls only from proxies whose istiod has synced its mirror.
+    """
     gaps = {peer.link: peer.facts.sync_gap for peer in peers}
     noted = []
     for to in routes:
@@ -502,5 +584,6 @@ def _note_unused_mirrors(
     return tuple(noted)
 
 
-def _sum(workloads: Sequence[Workload]) -> int:
+def _total_weight(workloads: Sequence[Workload]) -> int:
+    """Return the sum of the weights of *workloads*."""
     return sum(workload.weight for workload in workloads)

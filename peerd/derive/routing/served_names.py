@@ -1,4 +1,4 @@
-"""The clusters that serve each global name now. This is computed only on request, not at each change.
+"""Answers which clusters serve each hostname now, for debug pages and `explain`. It computes on request.
 
 A Service's status is derived separately (name_status.py), because it must not change when Pods come and go.
 """
@@ -14,7 +14,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
 from peerd.derive.routing.assignment import LoadAssignment
-from peerd.derive.routing.rules import weights_from
+from peerd.derive.routing.rules import weights_for_caller
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import RoutesByName
 from peerd.model.address import Locality, Service
@@ -53,6 +53,7 @@ class ServedNames:
 
     @property
     def root_namespace(self) -> str:
+        """The root namespace of the mesh; empty until the mesh configuration has been read."""
         return self._mesh[ONLY].config.root_namespace if self._mesh else ""
 
     def keys(self) -> list[str]:
@@ -65,7 +66,7 @@ class ServedNames:
         return sorted(key for key, each in routes if effect_of(each) is not Effect.NONE)
 
     def has(self, key: str, link: str) -> bool:
-        """Whether the peer behind *link* exports a name. The empty link stands for this cluster."""
+        """Return whether the peer behind *link* exports a hostname. The empty link is this cluster."""
         name = self._names.get(key)
         if name is None:
             return False
@@ -78,10 +79,10 @@ class ServedNames:
             return {}
         if caller is None or assignment.name.has_waypoint:
             caller = assignment.name.preference.callers[0]
-        return weights_from(assignment.name, assignment.peers, caller)
+        return weights_for_caller(assignment.name, assignment.peers, caller)
 
     def refused_waypoints(self, service: Service) -> tuple[tuple[str, str, str], ...]:
-        """Return the host, the cluster and the identity for each waypoint that our gateway refuses."""
+        """Return the host, cluster and identity of each peer waypoint that our gateway refuses."""
         host = service.hostname
         ways = (self._passages.get(f"{PAST_WAYPOINT}{host}:{port.service_port}") for port in service.ports)
         return tuple(
@@ -89,7 +90,7 @@ class ServedNames:
         )
 
     def closed_ports(self, service: str) -> tuple[int, ...]:
-        """Return the ports of an export on which our gateway leads nobody into its waypoint."""
+        """Return the ports of a local Service on which our gateway lets no peer into its waypoint."""
         export = self._exports.get(service)
         if export is None or not export.waypoint:
             return ()
@@ -98,10 +99,12 @@ class ServedNames:
         )
 
     def hop_obstacle(self, key: str) -> str:
+        """Return why Envoys bypass the hop for a hostname, or "" if they do not."""
         assignment = self._assignments.get(key)
         return "" if assignment is None else assignment.hop_bypass_reason
 
     def is_exported(self, service: str) -> bool:
+        """Return whether this cluster offers the service `<namespace>/<name>` to its peers."""
         return service in self._exports
 
     def get(self, key: str) -> ServedName | None:
@@ -113,13 +116,15 @@ class ServedNames:
         routes = {each.peer: each.route for each in unusual}
         clusters = (*self._own(key, name), *sorted(self._peer(to) for to in definitions if to.peer))
         export = self._exports.get(f"{name.namespace}/{name.name}")
-        parts = assignment.fractions if (assignment := self._assignments.get(key)) else {}
+        fractions = assignment.fractions if (assignment := self._assignments.get(key)) else {}
         compared = self.differences.of(key)
         return ServedName(
             name=name.name,
             namespace=name.namespace,
             host=name.host,
-            clusters=tuple(_routed(each, routes.get(each.gateway, USUAL), parts) for each in clusters),
+            clusters=tuple(
+                _with_route(each, routes.get(each.gateway, USUAL), fractions) for each in clusters
+            ),
             conflict=" | ".join(conflict.message for conflict in conflicts_of(definitions)),
             effect=effect_of(unusual),
             steered_by="" if plan is None else plan.author,
@@ -136,6 +141,7 @@ class ServedNames:
             yield ServingCluster(self._cluster, healthy=_healthy(summary))
 
     def _peer(self, definition: Definition) -> ServingCluster:
+        """Return a peer that exports a hostname, with its count of healthy endpoints and its staleness."""
         accepted = self._imports.get((definition.peer, f"{definition.namespace}/{definition.name}"))
         return ServingCluster(
             cluster=definition.cluster,
@@ -145,11 +151,13 @@ class ServedNames:
         )
 
 
-def _routed(cluster: ServingCluster, route: Route, parts: Mapping[str, float]) -> ServingCluster:
-    percent = round(100 * parts[cluster.cluster], 2) if cluster.cluster in parts else route.percent
+def _with_route(cluster: ServingCluster, route: Route, fractions: Mapping[str, float]) -> ServingCluster:
+    """Return the cluster with the reason of its route, and with its percentage of the calls."""
+    percent = round(100 * fractions[cluster.cluster], 2) if cluster.cluster in fractions else route.percent
     share = math.ceil(100 * route.share / WHOLE) if route.is_called or route.reason is Reason.FARTHER else 0
     return msgspec.structs.replace(cluster, share=share, reason=route.reason, percent=percent)
 
 
 def _healthy(summary: FederatedService | None) -> int | None:
+    """Return the number of healthy endpoints of a service, or None if the service is not known yet."""
     return None if summary is None else count_healthy(summary.capacity)

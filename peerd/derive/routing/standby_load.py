@@ -1,4 +1,4 @@
-"""Warns if our Pods get the calls of a larger peer as a side effect of a rule (`--mode=addon`).
+"""Warns if the local Pods get the calls of a larger peer as a side effect of a rule (`--mode=addon`).
 
 A traffic distribution or a steering annotation asks for standbys, so it causes no warning.
 """
@@ -21,7 +21,7 @@ from peerd.model.routing import unusable_ports_text
 
 
 class StandbyLoad:
-    """`diagnostics` has the warnings. They do not depend on a peer's health."""
+    """Keeps the warnings `LargerPeerStandsBy` in `diagnostics`. They do not depend on a peer's health."""
 
     def __init__(
         self,
@@ -34,10 +34,11 @@ class StandbyLoad:
         self.diagnostics = engine.derive_many("larger peers that stand by", assignments, self._check)
 
     def _check(self, ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:
-        name, ours = assignment.name, count_healthy(assignment.name.local_endpoints)
+        """Return a warning if a peer with more ready Pods than we have stands by, and nobody asked for it."""
+        name, local_pods = assignment.name, count_healthy(assignment.name.local_endpoints)
         larger = (
-            [peer for peer in assignment.peers if peer.ready_pods > ours]
-            if ours and name.serves_locally
+            [peer for peer in assignment.peers if peer.ready_pods > local_pods]
+            if local_pods and name.serves_locally
             else []
         )
         info = ctx.get(self._given.hostnames.table, key) if larger and not name.override_routes else None
@@ -50,7 +51,7 @@ class StandbyLoad:
         if not by_cause:
             return {}
         standbys = [peer for peers in by_cause.values() for peer in peers]
-        every = ours + sum(peer.ready_pods for peer in assignment.peers)
+        every = local_pods + sum(peer.ready_pods for peer in assignment.peers)
         factor = every // (every - sum(peer.ready_pods for peer in standbys))
         # A power of two rarely changes, so scaling does not rewrite the status.
         load = f"at least {1 << (factor.bit_length() - 1)} times" if factor > 1 else "more than"
@@ -58,7 +59,7 @@ class StandbyLoad:
         return keyed([AddonProblem.LargerPeerStandsBy(info.where, ATTACHED_FIELD, *facts)], "standby load")
 
     def _cause(self, ctx: Context, info: ServiceInfo, name: NameFacts, peer: PeerAssignment) -> str:
-        """Return why callers leave the peer out while we have a ready Pod, or ""."""
+        """Return why callers leave the peer out while there is a ready local Pod, or "" if they call it."""
         imported = peer.facts.imported
         if self._waypoints and (cause := self._waypoints.standby_cause(ctx, info, imported)):
             return cause
@@ -76,6 +77,7 @@ class StandbyLoad:
 
 
 def _asks_for_standbys(name: NameFacts, policy: SteeringPolicy | None) -> bool:
+    """Return whether the Service's owner wants peers to stand by, by a traffic distribution or steering."""
     if policy is not None and policy.binds_us:
         return not (policy.steering.weights or policy.steering.min_ready)
     return bool(name.preference.scopes or name.preference.stays_on_node)

@@ -1,8 +1,9 @@
-"""How the annotations of a service share its calls among the healthy clusters (docs/reference/routing.md).
+"""Divides a service's calls among the healthy clusters, as its steering annotations say.
 
-The clusters stand in groups, one behind the other. All calls are offered to the first group. A cluster that
-is drained or has too few Pods keeps only some of the calls that it is offered. The rest goes to the others of
-its group, or else to the next group.
+The annotations are `weights`, `failover` and `min-ready` (docs/reference/routing.md). The clusters form
+priority groups, and all calls are offered to the first. A cluster that is drained or has too few Pods keeps
+only some of the calls that it is offered. The rest goes to the others of its group, or else to the next
+group.
 """
 
 from collections.abc import Sequence
@@ -14,8 +15,8 @@ from peerd.model.routing import WHOLE, ClusterRoute, Reason, Route
 from peerd.model.steering import Steering
 
 
-class Candidate(Record, frozen=True):
-    """A cluster that has ready endpoints for a name, and that no healthier cluster replaces."""
+class SteeringCandidate(Record, frozen=True):
+    """A cluster that has ready endpoints for a hostname, and that no healthier cluster replaces."""
 
     cluster: str
     peer: str  # the key of the istio-remote Gateway; empty for this cluster
@@ -44,20 +45,30 @@ class SteeringPlan(Record, frozen=True):
         return {to.cluster: to.route.part or 0 for to in self.routes.values()}
 
     def whole_weight(self, ours: int) -> float:
-        """Return the weight of all clusters if this one has the weight *ours*; 0 if it gets no calls."""
+        """Return the total weight of all clusters, if the local Pods together have the weight *ours*.
+
+        It is 0 if this cluster gets no calls.
+        """
         own = self.routes.get("")
         return ours / own.route.part if own is not None and own.route.part else 0
 
 
-class _Group(Record, frozen=True):
-    members: tuple[Candidate, ...]
+class _PriorityGroup(Record, frozen=True):
+    """Clusters of one priority, which share the calls that the groups before them do not take."""
+
+    members: tuple[SteeringCandidate, ...]
     weights: tuple[int, ...] = ()  # empty: the members count as one cluster, and share calls by their size
 
 
-def plan(service: str, author: str, steering: Steering, candidates: Sequence[Candidate]) -> SteeringPlan:
-    """*candidates* must not be empty."""
-    groups = _groups(steering, candidates)
-    parts, short = _share_out(groups, steering.min_ready)
+def plan_steering(
+    service: str, author: str, steering: Steering, candidates: Sequence[SteeringCandidate]
+) -> SteeringPlan:
+    """Return each cluster's fraction of a service's calls under its annotations, and which clusters stand by.
+
+    *author* is the cluster that has the annotations. *candidates* must not be empty.
+    """
+    groups = _priority_groups(steering, candidates)
+    parts, short = _divide_calls(groups, steering.min_ready)
     called = [each for each in candidates if each.peer in parts]
     waiting = [each for each in candidates if each.peer not in parts]
     # Our Pods cannot leave the name, because ztunnel looks up their named ports there when a peer calls. A
@@ -65,10 +76,10 @@ def plan(service: str, author: str, steering: Steering, candidates: Sequence[Can
     ports = frozenset[int]().union(*(each.ports for each in called))
     staying = {each.peer for each in waiting if not each.peer or each.ports - ports}
     behind = [each for each in waiting if not each.near] if all(each.near for each in called) else []
-    weighted = not _shares_by_itself(called, groups[0]) or bool(staying - {each.peer for each in behind})
+    weighted = not _needs_no_weights(called, groups[0]) or bool(staying - {each.peer for each in behind})
     if not weighted:
         # Callers prefer our network, so the next clusters can already be endpoints without getting calls.
-        staying |= _share_out(_groups(steering, behind), steering.min_ready)[0].keys()
+        staying |= _divide_calls(_priority_groups(steering, behind), steering.min_ready)[0].keys()
 
     routes = {}
     for each in called:
@@ -80,25 +91,33 @@ def plan(service: str, author: str, steering: Steering, candidates: Sequence[Can
         routes[each.peer] = _route(each, reason, WHOLE if each.peer in staying else 0, 0)
     standbys = frozenset[str]()
     if all(each.behind_gateway for each in candidates):
-        standbys = frozenset(_share_out(_groups(steering, waiting), steering.min_ready)[0])
+        standbys = frozenset(_divide_calls(_priority_groups(steering, waiting), steering.min_ready)[0])
     return SteeringPlan(service, author, routes, weighted, standbys)
 
 
-def _groups(steering: Steering, candidates: Sequence[Candidate]) -> list[_Group]:
-    """Return the groups in their order. None of them is empty."""
+def _priority_groups(steering: Steering, candidates: Sequence[SteeringCandidate]) -> list[_PriorityGroup]:
+    """Sort the clusters into groups of falling priority, none of which is empty.
+
+    Weighted clusters come first, then this cluster and the `failover` list, then near clusters, then the
+    rest.
+    """
     weights = dict(steering.weights)
     first = tuple(each for each in candidates if weights.get(each.cluster))
-    groups = [_Group(first, tuple(weights[each.cluster] for each in first))]
+    groups = [_PriorityGroup(first, tuple(weights[each.cluster] for each in first))]
     rest = {each.cluster: each for each in candidates if not weights.get(each.cluster)}
     if steering.failover or steering.weights:
         own = [each.cluster for each in rest.values() if not each.peer]
-        groups += [_Group((rest.pop(cluster),)) for cluster in (*own, *steering.failover) if cluster in rest]
-    groups += [_Group(tuple(each for each in rest.values() if each.near is near)) for near in (True, False)]
+        groups += [
+            _PriorityGroup((rest.pop(cluster),)) for cluster in (*own, *steering.failover) if cluster in rest
+        ]
+    groups += [
+        _PriorityGroup(tuple(each for each in rest.values() if each.near is near)) for near in (True, False)
+    ]
     return [group for group in groups if group.members]
 
 
-def _share_out(groups: Sequence[_Group], min_ready: int) -> tuple[dict[str, float], set[str]]:
-    """Return the part of each cluster that gets calls, and which of them have too few Pods; both by peer."""
+def _divide_calls(groups: Sequence[_PriorityGroup], min_ready: int) -> tuple[dict[str, float], set[str]]:
+    """Return the fraction of each cluster that gets calls, and those below *min_ready*; both by link."""
     parts: dict[str, float] = {}
     short = set()
     offered = 1.0
@@ -124,16 +143,19 @@ def _share_out(groups: Sequence[_Group], min_ready: int) -> tuple[dict[str, floa
     return {peer: part / taken for peer, part in parts.items()}, short
 
 
-def _shares_by_itself(called: Sequence[Candidate], first: _Group) -> bool:
-    """Return whether ztunnel gives each cluster its part if the endpoints have their usual weights."""
+def _needs_no_weights(called: Sequence[SteeringCandidate], first: _PriorityGroup) -> bool:
+    """Return whether ztunnel gives each cluster its fraction if the endpoints keep their usual weights."""
     if len(called) == 1:
         return True
     is_one_pool = not first.weights and len(called) == len(first.members)
     return is_one_pool and all(each.undrained == WHOLE for each in called)
 
 
-def _route(candidate: Candidate, reason: Reason, share: int, part: float | None) -> ClusterRoute:
-    """A fault or draining says more than the annotations do, so it stays the reason."""
+def _route(candidate: SteeringCandidate, reason: Reason, share: int, part: float | None) -> ClusterRoute:
+    """Return a cluster's route with the *reason*, *share* and fraction that the annotations give it.
+
+    A fault or draining says more than the annotations do, so it stays the reason.
+    """
     usual = candidate.usual
     if usual.reason is not Reason.SERVING:
         reason = usual.reason

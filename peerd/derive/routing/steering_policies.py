@@ -1,4 +1,7 @@
-"""Whose annotations steer the calls of a name, and what is wrong with ours (docs/apps/steering.md)."""
+"""Decides whose steering annotations count for a hostname, and reports mistakes in the local ones.
+
+docs/apps/steering.md describes the annotations: `weights`, `failover`, `min-ready` and `allow-steering`.
+"""
 
 from collections.abc import Iterable, Iterator
 from functools import partial
@@ -33,12 +36,14 @@ class SteeringPolicy(Record, frozen=True):
     binds_us: bool = True  # they may take calls from our ready Pods
 
 
-class _Annotated(BareMetadata, frozen=True):
+class _SteeredObject(BareMetadata, frozen=True):
+    """The kind and the annotations of a Service, ServiceEntry or Namespace that steers calls."""
+
     kind: str = ""
 
 
 class SteeringPolicies:
-    """`table` has a SteeringPolicy for each name that is steered, by the name's resource name."""
+    """Keeps a SteeringPolicy in `table` for each steered hostname, by `<namespace>/<host>`."""
 
     def __init__(self, engine: Engine, given: GivenNames) -> None:
         self._cluster = given.settings.cluster_id
@@ -85,7 +90,10 @@ class SteeringPolicies:
         )
 
     def _annotated_names(self, engine: Engine) -> Collection[str, bool]:
-        """Return the names that any annotation may steer. All other names then need no dependency."""
+        """Return the collection of hostnames that an annotation here or in a peer may steer.
+
+        All other hostnames then need no dependency on annotations.
+        """
         names = engine.index(
             "names by annotated object",
             (self._definitions,),
@@ -106,7 +114,10 @@ class SteeringPolicies:
         )
 
     def _policy(self, ctx: Context, key: str, _annotated: object) -> SteeringPolicy | None:
-        """Use our own annotations, or else one peer's. Prefer an allowed peer, then the oldest Service."""
+        """Return the steering annotations that count for a hostname, or None.
+
+        Local ones win. Among peers, one that is allowed to steer comes first, and then the oldest Service.
+        """
         definitions = ctx.same(self._definitions) or ()
         namespace = definitions[0].namespace
         service = f"{namespace}/{definitions[0].name}"
@@ -134,9 +145,11 @@ class SteeringPolicies:
         )
 
     def _is_known(self, ctx: Context, cluster: str) -> bool:
+        """Return whether a cluster id is that of this cluster, or of a linked one."""
         return cluster == self._cluster or any(ctx.get(table, cluster) is not None for table in self._linked)
 
-    def _check(self, ctx: Context, key: str, annotated: _Annotated) -> dict[str, Diagnostic]:
+    def _check(self, ctx: Context, key: str, annotated: _SteeredObject) -> dict[str, Diagnostic]:
+        """Return the mistakes in the steering annotations of one local object."""
         where = f"{annotated.kind}/{key}"
         problems: list[Diagnostic] = []
         if steering := read_steering(annotated):
@@ -149,6 +162,7 @@ class SteeringPolicies:
         return keyed({each.field: each for each in problems}.values())
 
     def _check_links(self, ctx: Context, where: str, steering: Steering) -> Iterator[Diagnostic]:
+        """Yield a problem for each annotation that names a cluster which is not linked."""
         for key, clusters, problem in (
             (FAILOVER, steering.failover, SteeringProblem.SteeringNamesUnlinked),
             (WEIGHTS, dict(steering.weights), SteeringProblem.SteeringNamesUnlinked),
@@ -162,6 +176,7 @@ class SteeringPolicies:
                 yield problem(where, key.field, ", ".join(unknown), self._cluster)
 
     def _check_service(self, ctx: Context, where: str, key: str, steering: Steering) -> Iterator[Diagnostic]:
+        """Yield a problem if a steered Service is not global, or gives weight to a cluster that lacks it."""
         policies = ctx.find(self._by_service, key)
         if not policies:
             scoped = ctx.get(self._global_services.scoped, key)
@@ -176,16 +191,20 @@ class SteeringPolicies:
 
 
 def _steers(meta: Metadata) -> bool:
+    """Return whether an object has one of the steering annotations."""
     return not _NAMES.isdisjoint(meta.annotations)
 
 
-def _annotated(kind: str, meta: Metadata) -> _Annotated:
-    return _Annotated(annotations=relevant(meta.annotations), kind=kind)
+def _annotated(kind: str, meta: Metadata) -> _SteeredObject:
+    """Return only the kind and peerd's annotations of an object, so that its other changes cause no work."""
+    return _SteeredObject(annotations=relevant(meta.annotations), kind=kind)
 
 
 def _cluster_of_link(_key: str, link: Gateway) -> Iterable[tuple[str, int]]:
+    """Return the cluster id in the label of a link's Gateway, with the count 1."""
     return ((link.metadata.labels.get(keys.CLUSTER, ""), 1),)
 
 
 def _cluster_of_peer(_key: str, view: PeerView) -> Iterable[tuple[str, int]]:
+    """Return the cluster id that a connected peer reports, with the count 1."""
     return () if view.info is None else ((view.info.cluster, 1),)

@@ -1,4 +1,4 @@
-"""Connects the collections that decide where the calls of global names go. The rules are in decision.py."""
+"""Connects the collections that decide where the calls of hostnames go. The rules are in decision.py."""
 
 from collections.abc import Callable
 
@@ -13,12 +13,15 @@ from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
 from peerd.derive.routing.steering_policies import SteeringPolicies
 from peerd.derive.routing.traffic_distribution import Preferences
-from peerd.derive.routing.unusual_routes import overruled_routes
+from peerd.derive.routing.unusual_routes import override_routes
 from peerd.derive.routing.waypoint_failover import StandIns
 
 
 class RoutingTables:
-    """*istiod_has_ours* says whether an istiod would give a global name our own endpoints of a service."""
+    """Holds the collections of routing that all modes share: steering, routes, remote endpoints and draining.
+
+    *istiod_has_ours* says whether an istiod would give a global name the local endpoints of a service.
+    """
 
     def __init__(
         self,
@@ -44,5 +47,5 @@ class RoutingTables:
         self.conflicts = PolicyConflicts(engine, given.global_services)
         self.stand_ins = stand_ins = StandIns(engine, given, routing, self.for_machines, calling_back)
         self.remote = RemoteEndpoints(engine, given, routing=routing, stand_ins=stand_ins, hop=hop.links)
-        self.overruled = overruled_routes(engine, given.global_services, stand_ins.routes)
+        self.override_routes = override_routes(engine, given.global_services, stand_ins.routes)
         self.drained = DrainedExports(engine, given, exports, routing)

@@ -1,7 +1,8 @@
-"""Which endpoints a traffic distribution prefers in `--mode=addon`.
+"""Decides which endpoints a traffic distribution, such as PreferClose, prefers (`--mode=addon`).
 
-istiod gives an endpoint behind a gateway no locality, and knows neither PreferNetwork nor PreferRegion. All
-callers get the same endpoints, so our nodes stand for them: their regions, and their zone if they have one.
+istiod gives an endpoint behind a gateway no locality, and knows neither PreferNetwork nor PreferRegion. So
+peerd compares the peers itself. All callers get the same endpoints, so the local nodes stand for them: their
+regions, and their zone if they have only one.
 """
 
 from collections.abc import Sequence
@@ -28,7 +29,7 @@ _ELSEWHERE, _SAME_REGION, _SAME_ZONE, _SAME_NETWORK = range(4)
 
 
 class Preference(Record, frozen=True):
-    """The traffic distribution of one name."""
+    """The traffic distribution of one hostname, and the localities of its callers."""
 
     levels: int = 0  # how many of network, region and zone the proxies compare themselves
     scopes: tuple[Scope, ...] = ()  # what peerd compares, by leaving peers out
@@ -38,11 +39,12 @@ class Preference(Record, frozen=True):
 
     @property
     def callers(self) -> tuple[Locality, ...]:
+        """The localities of the proxies that choose an endpoint; an empty one if that does not matter."""
         return (self.levels > 1 and (self.waypoints or self.zones)) or (Locality(),)
 
 
 class Preferences:
-    """Reads traffic distributions."""
+    """Reads the traffic distribution of each hostname. `zones` has the zones of the local nodes."""
 
     def __init__(self, engine: Engine, given: GivenNames, exports: Summaries) -> None:
         self._names = given.global_services
@@ -53,6 +55,7 @@ class Preferences:
         self.zones = engine.index("places of callers", zones, lambda _key, _zone: (ONLY,))
 
     def annotated(self, ctx: Context, own: ServiceInfo) -> str:
+        """Return the traffic distribution in the annotation of a local Service, or else of its Namespace."""
         namespace = ctx.get(self._namespaces, own.object.namespace)
         return DISTRIBUTION.read(self._names.protections.metadata_of(ctx, own), namespace)
 
@@ -64,7 +67,10 @@ class Preferences:
     def of(
         self, ctx: Context, name: GlobalName, own: ServiceInfo | None, plan: SteeringPlan | None
     ) -> Preference:
-        """*own* is our Service, if *name* is its ordinary name. Annotations that steer replace our part."""
+        """Return a hostname's traffic distribution, split into what proxies apply and what peerd applies.
+
+        *own* is the local Service, if *name* is its ordinary name. A steering *plan* replaces peerd's part.
+        """
         if own is None:
             own, scopes = self._names.own_service(ctx, name), _scopes(self._names.distribution(ctx, name))
             # Its ServiceEntry has PreferClose or Any. With a peer on our network, ztunnels take no detour.
@@ -81,47 +87,51 @@ class Preferences:
             scopes = ()
         waypoints = waypoints_of(own) if own and levels else ()
         services = (key for to in waypoints for key in self._exports.waypoint_services(ctx, to))
-        places = tuple(pods.locality for key in services for pods in self._exports.endpoints(ctx, key))
-        return shared(Preference(levels, scopes, ctx.find(self.zones, ONLY), places))
+        localities = tuple(pods.locality for key in services for pods in self._exports.endpoints(ctx, key))
+        return shared(Preference(levels, scopes, ctx.find(self.zones, ONLY), localities))
 
 
-def level_of(place: Locality, caller: Locality) -> int:
+def matching_levels(locality: Locality, caller: Locality) -> int:
     """Return how many of network, region and zone an endpoint on our network has in common with a caller."""
-    return 1 if place.region != caller.region else 2 + (place.zone == caller.zone)
+    return 1 if locality.region != caller.region else 2 + (locality.zone == caller.zone)
 
 
 def lower_priority_than_local(peers: Sequence[Import], preference: Preference) -> set[str]:
-    """Return the links that are farther than our own Pods."""
-    ours = (
+    """Return the links of the peers that are farther from the callers than the local Pods are."""
+    local_closeness = (
         _SAME_NETWORK
         if Scope.NETWORK in preference.scopes
         else _SAME_REGION
         if preference.zones
         else _ELSEWHERE
     )
-    return {to.origin.peer for to in peers if _closeness(to, preference) < ours}
+    return {to.origin.peer for to in peers if _closeness(to, preference) < local_closeness}
 
 
 def lower_priority_peers(peers: Sequence[Import], preference: Preference) -> dict[str, int]:
-    """Return the closeness of each link whose calls a nearer peer can take."""
+    """Return the links of the peers whose calls a nearer peer can take, each with its closeness."""
     ranked = [(_closeness(to, preference), to) for to in peers if preference.scopes]
     return {
         far.origin.peer: closeness
         for closeness, far in ranked
-        if any(other > closeness and _replaces(near, far) for other, near in ranked)
+        if any(other > closeness and _can_replace(near, far) for other, near in ranked)
     }
 
 
 def clusters_in_zone_conflict(peers: Sequence[Import], preference: Preference) -> set[str]:
-    """Return the clusters that share all calls, although the callers of some zone would choose otherwise."""
+    """Return the nearest clusters, if callers in different local zones would prefer different peers.
+
+    All callers get the same endpoints, so these clusters share all calls. Without a conflict the set is
+    empty.
+    """
     if len(preference.zones) <= 1 or Scope.REGION not in preference.scopes:
         return set()
     peers = [to for to in peers if not (preference.levels and to.is_direct)]
-    behind = lower_priority_peers(peers, preference).keys()
-    nearest = [to for to in peers if to.origin.peer not in behind and is_usable(to)]
+    lower_priority = lower_priority_peers(peers, preference).keys()
+    nearest = [to for to in peers if to.origin.peer not in lower_priority and is_usable(to)]
     for there in (replace(preference, zones=(zone,)) for zone in preference.zones):
         if (
-            lower_priority_peers(peers, there).keys() != behind
+            lower_priority_peers(peers, there).keys() != lower_priority
             or len({_closeness(to, there) for to in nearest}) > 1
         ):
             return {to.origin.cluster for to in nearest}
@@ -129,39 +139,54 @@ def clusters_in_zone_conflict(peers: Sequence[Import], preference: Preference) -
 
 
 def localities_of(to: Import) -> set[Locality]:
+    """Return the localities in which a peer has ready Pods of a service."""
     ready = (pods for pods in (*to.service.capacity, *to.service.sidecars) if pods.healthy)
     return {fill_locality(pods.locality, to.origin.locality) for pods in ready}
 
 
-def _zone_of(_node: str, place: Locality) -> list[tuple[tuple[str, str], int]]:
-    return [((place.region, place.zone), 1)] if place.region else []
+def _zone_of(_node: str, locality: Locality) -> list[tuple[tuple[str, str], int]]:
+    """Return a node's region and zone with the count 1, or nothing if it has no region."""
+    return [((locality.region, locality.zone), 1)] if locality.region else []
 
 
 def _scopes(distribution: str) -> tuple[Scope, ...]:
+    """Return what a traffic distribution compares, in order: for example network, region and zone."""
     return (global_load_balancing(distribution) or LoadBalancing()).routing_preference
 
 
 def _closeness(to: Import, preference: Preference) -> int:
+    """Return how near a peer's Pods are to the callers: elsewhere, same region, same zone or same network.
+
+    A higher number is nearer. Only what the traffic distribution compares counts.
+    """
     scopes, callers = preference.scopes, preference.zones
     if to.is_direct and Scope.NETWORK in scopes:
         return _SAME_NETWORK
-    places = localities_of(to)
-    if Scope.ZONE in scopes and any([Locality(at.region, at.zone)] == list(callers) for at in places):
+    localities = localities_of(to)
+    if Scope.ZONE in scopes and any([Locality(at.region, at.zone)] == list(callers) for at in localities):
         return _SAME_ZONE
-    is_near = Scope.REGION in scopes and {at.region for at in places} & {at.region for at in callers}
+    is_near = Scope.REGION in scopes and {at.region for at in localities} & {at.region for at in callers}
     return _SAME_REGION if is_near else _ELSEWHERE
 
 
 def fits_mirror(to: Import) -> bool:
+    """Return whether a mirror can hold a peer's service.
+
+    Behind a gateway, the service needs at least one identity, and no more than the limit.
+    """
     return to.is_direct or 0 < len(to.service.identities) <= SELECTED_ACCOUNTS.value
 
 
 def is_usable(to: Import) -> bool:
+    """Return whether a peer has a ready endpoint of a service, and a mirror can hold that service."""
     return bool(count_healthy(to.service.capacity)) and fits_mirror(to)
 
 
-def _replaces(near: Import, far: Import) -> bool:
-    """No port and no kind of caller may lose its last path."""
+def _can_replace(near: Import, far: Import) -> bool:
+    """Return whether the peer *near* can take all calls of the peer *far*.
+
+    No port and no kind of caller may lose its last path.
+    """
     return (
         is_usable(near)
         and near.has_ports(far.service.ports)

@@ -1,6 +1,6 @@
-"""The routes that need an explanation, for status, metrics and pages.
+"""Collects the routes that need an explanation, for status, metrics and pages.
 
-Nearly all clusters simply serve their names, so only the other routes are stored.
+Nearly all clusters simply serve their hostnames, so only the other routes are stored.
 """
 
 from collections.abc import Iterable
@@ -18,10 +18,11 @@ RoutesByName = Collection[str, tuple[ClusterRoute, ...]]
 _Routes = dict[tuple[str, str], ClusterRoute]  # by the name's resource name and the link
 
 
-def overruled_routes(engine: Engine, names: GlobalServices, stand_ins: RoutesByName) -> RoutesByName:
-    """Return the routes of the names that are closed, or whose calls cannot take our waypoint."""
+def override_routes(engine: Engine, names: GlobalServices, stand_ins: RoutesByName) -> RoutesByName:
+    """Return the collection of routes for hostnames that are closed, or that skip the local waypoint."""
 
     def closed(ctx: Context, key: str, _closed: object) -> tuple[ClusterRoute, ...] | None:
+        """Return the route CLOSED for each cluster that defines a closed hostname."""
         definitions = ctx.find(names.definitions, key)
         return tuple(ClusterRoute(to.cluster, to.peer, Route(Reason.CLOSED, 0)) for to in definitions) or None
 
@@ -32,9 +33,12 @@ def overruled_routes(engine: Engine, names: GlobalServices, stand_ins: RoutesByN
 def routes_of_imports(
     engine: Engine, names: GlobalServices, routing: Routing, imports: Collection[tuple[str, str], Import]
 ) -> Collection[tuple[str, str], ClusterRoute]:
+    """Return the collection of the routes of those *imports* that do not simply serve their hostnames."""
+
     def unusual(ctx: Context, _key: tuple[str, str], imported: Import) -> _Routes:
+        """Return an import's route for each of its hostnames that it does not simply serve."""
         origin, local = imported.origin, ctx.same(names.taken_over)
-        find = routing.route if ctx.same(routing.steered) else routing.unsteered
+        find = routing.route if ctx.same(routing.steered) else routing.unsteered_route
         return {
             (key, origin.peer): ClusterRoute(origin.cluster, origin.peer, route)
             for key in (*names.global_keys(ctx, imported), *(() if local is None else (local.key,)))
@@ -48,7 +52,7 @@ def routes_of_imports(
 def unusual_routes(
     engine: Engine, names: GlobalServices, routing: Routing, overruled: RoutesByName
 ) -> Collection[tuple[str, str], ClusterRoute]:
-    """Return those of the modes without mirrors. There, most imports need no closer look."""
+    """Return the collection of all routes that need an explanation, in the modes without mirrors."""
     imports = engine.filter("unusual imports", (names.imports,), _is_unusual)
     return engine.union(
         "unusual routes",
@@ -59,22 +63,28 @@ def unusual_routes(
 
 
 def by_link(_ctx: Context, key: str, routes: Iterable[ClusterRoute]) -> _Routes:
+    """Return the routes of one hostname, each under the hostname and its link."""
     return {(key, to.peer): to for to in routes}
 
 
 def affected_by_links(
     engine: Engine, routes: Collection[tuple[str, str], ClusterRoute]
 ) -> Collection[str, Affected]:
+    """Return the collection that counts for each link the hostnames whose calls have moved away or fail."""
     effects = engine.aggregate("effects of links", (routes,), _effects)
     return engine.derive("names that links affect", effects, _affected)
 
 
 def _of_plan(_ctx: Context, key: str, plan: SteeringPlan) -> _Routes:
-    """The plan of a stand-in is shown under the name that it replaces."""
+    """Return the routes of a steering plan by hostname and link.
+
+    The plan of a stand-in gives none, because it is shown under the hostname that it replaces.
+    """
     return {} if is_stand_in(key) else {(key, peer): each for peer, each in plan.routes.items()}
 
 
 def _is_unusual(imported: Import) -> bool:
+    """Return whether an import is unhealthy, drained, refused, closed or without a ready endpoint."""
     return (
         imported.health is not Health.GOOD
         or imported.origin.share != WHOLE
@@ -84,10 +94,11 @@ def _is_unusual(imported: Import) -> bool:
 
 
 def _effects(_key: tuple[str, str], each: ClusterRoute) -> Iterable[tuple[str, int]]:
-    """Each affected name is one record of the link's sum, and each failing name adds 1 to the amount."""
+    """Return a route's link with 1 if its calls fail, with 0 if they have moved, and otherwise nothing."""
     effect = each.route.effect
     return ((each.peer, int(effect is Effect.FAILING)),) if each.peer and effect is not Effect.NONE else ()
 
 
 def _affected(_ctx: Context, _peer: str, total: Total) -> Affected:
+    """Return how many hostnames of a link have moved and how many fail, from the sum of `_effects`."""
     return Affected(moved=total.records - total.amount, failing=total.amount)

@@ -1,8 +1,8 @@
-"""While our waypoint of a name is down or has no Pods behind it, calls go to other clusters' waypoints.
+"""Sends a hostname's calls to other clusters' waypoints while the local one is down or has no Pods to call.
 
-The name then gets another waypoint: a Service whose endpoints are the peers that have a waypoint for the
-name. ztunnel calls a waypoint on another network through that network's gateway. The name has a waypoint at
-every moment, so no call reaches a Pod directly (decision D60).
+The hostname then gets a stand-in as its waypoint: a Service whose endpoints are the peers that have a
+waypoint for it. ztunnel calls a waypoint on another network through that network's gateway. The hostname has
+a waypoint at every moment, so no call reaches a Pod directly (decision D60).
 """
 
 import msgspec
@@ -20,10 +20,11 @@ _PORTS = (Port(HBONE_PORT, HBONE_PORT),)
 
 
 class StandIns:
-    """`routes` has the names that skip our waypoint, and `services` has what replaces their Services.
+    """Keeps the `routes` of hostnames that skip the local waypoint, and the `services` that replace theirs.
 
     *for_machines* has other versions of some global Services (outside.py). Beside an istiod there are no
-    stand-ins, because istiod serves the names. *calling_back* has the links whose waypoint calls our Pods.
+    stand-in Services, because istiod serves the hostnames. *calling_back* has the links whose waypoint calls
+    the local Pods.
     """
 
     def __init__(
@@ -45,22 +46,24 @@ class StandIns:
             (given.global_services.local_wire, given.global_services.wire),
             lambda service: service.has_waypoint,
         )
-        down = engine.derive("names whose waypoint is down", with_waypoint, self._down)
+        down = engine.derive("names whose waypoint is down", with_waypoint, self._if_waypoint_is_skipped)
         self.services = engine.derive_many("stand-ins for waypoints", down, self._services)
         self.routes = engine.derive("routes around our waypoints", down, self._routes)
 
     def of(self, ctx: Context, key: str) -> ServicePorts | None:
-        """Return what a peer with a waypoint serves in place of the name *key*, while there is a stand-in."""
+        """Return the stand-in Service that peers' waypoints serve for the hostname *key*, or None."""
         stand_in = stand_in_key(key)
         return None if ctx.get(self.services, stand_in) is None else ServicePorts(stand_in, _PORTS)
 
-    def _down(self, ctx: Context, key: str, service: Service) -> Service | None:
+    def _if_waypoint_is_skipped(self, ctx: Context, key: str, service: Service) -> Service | None:
+        """Return the Service if its calls must go to peers' waypoints in place of the local one, or None."""
         name = ctx.get(self._global_services.names, key)
         if name is None:
             return None
         return service if self._routing.skips_waypoint(ctx, f"{name.namespace}/{name.name}", key) else None
 
     def _services(self, ctx: Context, key: str, service: Service) -> dict[str, Service]:
+        """Return a stand-in Service for the peers' waypoints, and the hostname's Service, which uses it."""
         stand_in = stand_in_key(key)
         if self._beside_istiod or not self._routing.ranks.has(ctx, stand_in):
             return {}
@@ -81,9 +84,12 @@ class StandIns:
         }
 
     def _routes(self, ctx: Context, key: str, down: Service) -> tuple[ClusterRoute, ...]:
-        """All calls of this name need a waypoint, so only the peers that have one can get them."""
+        """Return each cluster's route for a hostname whose local waypoint is skipped.
+
+        All its calls need a waypoint, so only the peers that have one can get them.
+        """
         service, stand_in = f"{down.namespace}/{down.name}", self.of(ctx, key)
-        of_waypoint = self._routing.of_waypoint(ctx, service, key)
+        of_waypoint = self._routing.waypoint_routes(ctx, service, key)
         calling_back = (self._calling_back and ctx.get(self._calling_back, service)) or ()
         routes = []
         for imported in self._global_services.imports_of(ctx, key):
@@ -101,5 +107,5 @@ class StandIns:
                 route = Route(Reason.NO_ENDPOINTS, 0)
             routes.append(ClusterRoute(imported.origin.cluster, link, route))
         is_last = stand_in is None and not any(to.route.is_called for to in routes)
-        own = Route(self._routing.own(ctx, service, key), 0, last=is_last)
+        own = Route(self._routing.local_state(ctx, service, key), 0, last=is_last)
         return ClusterRoute(self._cluster, "", own), *routes

@@ -34,7 +34,10 @@ _BITS = 8  # of a large weight
 
 
 class Weights:
-    """`copies` are Workloads by uid. `services` replace the Services of the names that are weighted."""
+    """Applies steering weights where peerd serves the ztunnels.
+
+    `copies` are the weighted Workloads, by uid. `services` replace the Services of the weighted hostnames.
+    """
 
     def __init__(
         self,
@@ -49,7 +52,7 @@ class Weights:
         self.usual = services
         self.plans = engine.filter("weighted plans", (plans,), lambda plan: plan.weighted)
         self._endpoints = engine.index_parts(
-            "endpoints of steered names", workloads, _names_of, self._by_name, wanted=plans
+            "endpoints of steered names", workloads, _hostnames_of, self._by_name, wanted=plans
         )
         self.services = engine.derive("weighted services", self.plans, self._service, joined=(services,))
         self.copies = engine.derive_many("weighted copies", self.services, self._copies, joined=(self.plans,))
@@ -63,13 +66,19 @@ class Weights:
         return clusters
 
     def _by_name(self, workload: Workload) -> dict[str, Workload]:
-        """Return what each name holds of a Workload. That of a peer stays whole, for its WorkloadEntry."""
+        """Split a Workload into one record for each hostname that it serves.
+
+        A peer's Workload stays whole in each, because its WorkloadEntry needs all its hostnames.
+        """
         if workload.cluster_id == self._cluster:
             return by_service(workload)
         return {entry.service: workload for entry in workload.services}
 
     def _service(self, ctx: Context, _key: str, _plan: SteeringPlan) -> Service | None:
-        """Ztunnel applies a preference before the weights, so the Service must have none."""
+        """Return the Service of a weighted hostname without its locality preference.
+
+        ztunnel would apply the preference before the weights.
+        """
         service = ctx.same(self.usual)
         balancing = None if service is None else service.load_balancing
         if service is None or balancing is None or balancing.mode is not Mode.FAILOVER:
@@ -78,6 +87,7 @@ class Weights:
         return msgspec.structs.replace(service, load_balancing=None if rest == LoadBalancing() else rest)
 
     def _copies(self, ctx: Context, key: str, service: Service) -> dict[str, Workload]:
+        """Return a weighted copy of each endpoint of a hostname, so that each cluster gets its fraction."""
         plan = ctx.same(self.plans)
         if plan is None:
             return {}
@@ -95,7 +105,7 @@ class Weights:
         return {copy.uid: copy for copy in copies}
 
     def _copy(self, workload: Workload, key: str, weight: int) -> Workload:
-        """Return a Workload that ztunnel can only choose as an endpoint of the name *key*.
+        """Return a copy of a Workload with this *weight*, which serves only the hostname *key*.
 
         ztunnel finds the Workload of a caller or callee by name and node, or by address. It must never find
         the copy.
@@ -113,7 +123,7 @@ class Weights:
 
 
 def weight_of(imported: Import, route: Route) -> int:
-    """Return a peer's weight in an Envoy: its part of a steered name, or else that of its ready endpoints."""
+    """Return a peer's weight in an Envoy: by its steered fraction, or else by its ready endpoints."""
     if route.part is None:
         return route.weight(count_healthy(imported.service.capacity))
     return round(ALL_PEERS * route.part)
@@ -122,7 +132,10 @@ def weight_of(imported: Import, route: Route) -> int:
 def split_weight(
     total: float, workloads: Sequence[Workload], *, exact: bool = False
 ) -> list[tuple[Workload, int]]:
-    """Share the weight *total* among *workloads*, in proportion to their usual weights. Some may get 0."""
+    """Divide the weight *total* among *workloads*, in proportion to their own weights. Some may get 0.
+
+    With *exact*, the results add up to *total*. Otherwise large ones are rounded, so that they rarely change.
+    """
     usual = [workload.weight for workload in workloads]
     if not sum(usual):
         return []
@@ -139,5 +152,6 @@ def split_weight(
     return list(zip(workloads, weights, strict=True))
 
 
-def _names_of(_uid: str, workload: Workload) -> Iterable[str]:
+def _hostnames_of(_uid: str, workload: Workload) -> Iterable[str]:
+    """Return the `<namespace>/<host>` of each Service that a Workload serves."""
     return [entry.service for entry in workload.services]
