@@ -107,7 +107,12 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     type=Names(),
     help="The contexts that keep their remote secrets for now.",
 )
-@click.option("--force", is_flag=True, help="Remove remote secrets even if some callers lose endpoints.")
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Remove remote secrets even if some callers lose endpoints, and link clusters of different IP"
+    " families.",
+)
 @click.option(
     "--internal-load-balancer/--no-internal-load-balancer",
     "internal",

@@ -29,6 +29,11 @@ def is_loopback(address: bytes | None) -> bool:
     return address is not None and ipaddress.ip_address(address).is_loopback
 
 
+def ip_family(text: str) -> str:
+    """Return the family of an IP address, as Kubernetes names it."""
+    return "IPv6" if ":" in text else "IPv4"
+
+
 def ip_text(address: bytes) -> str:
     """Raises ValueError if *address* does not have 4 or 16 bytes."""
     if len(address) == 4:

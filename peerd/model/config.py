@@ -13,6 +13,7 @@ from peerd.model.endpoint_ranges import ENDPOINT_RANGE
 from peerd.model.mode import RunMode
 from peerd.model.record import Record
 
+ENVOY_IMAGE = "docker.io/envoyproxy/envoy:distroless-v1.40.2"
 GLOBAL_NAMES = ("on", "asked", "off")
 
 
@@ -298,7 +299,7 @@ class ServeConfig(Record, frozen=True):
         Setting(
             "IMAGE", "The image of an unmodified Envoy for the gateways, 1.36 or newer.", form=forms.IMAGE
         ),
-    ] = "docker.io/envoyproxy/envoy:distroless-v1.40.2"
+    ] = ENVOY_IMAGE
     http_addr: Annotated[
         str,
         Setting(

@@ -11,6 +11,8 @@ Version = tuple[int, ...]
 
 SUPPORTED = (1, 30)
 RELEASES_PAGE = "docs/platform/istio-releases.md"
+_FIRST_AMBIENT = (1, 18)
+_VERSION_LABELS = ("app.kubernetes.io/version", "helm.sh/chart", "operator.istio.io/version")
 _ADDON = (RunMode.ADDON,)
 
 
@@ -127,6 +129,15 @@ def version_of_image(image: str) -> Version:
     """Return Istio's version from a tag, or none. A tag such as `2026.3` is somebody else's number."""
     version = numbers(image.partition("@")[0].rpartition("/")[2].partition(":")[2])
     return version if version[:1] == SUPPORTED[:1] else ()
+
+
+def version_of_program(image: str, labels: Mapping[str, str]) -> Version:
+    """Return Istio's version from a tag, or else from the labels that Istio's charts and istioctl write.
+
+    A number before the first release with ambient mode is somebody else's, or the 1.0.0 of Istio's source.
+    """
+    labelled = (numbers(labels.get(key, "")) for key in _VERSION_LABELS)
+    return version_of_image(image) or next((each for each in labelled if _FIRST_AMBIENT <= each < (2,)), ())
 
 
 def dotted(version: Version) -> str:

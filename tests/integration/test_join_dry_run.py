@@ -10,6 +10,7 @@ from peerd.operate.clusters import open_clusters
 from peerd.operate.plan.executor import dry_run
 from peerd.operate.plan.steps import Step, Write, delete, patch
 from tests.support.apiserver.client import ApiFailure
+from tests.support.apiserver.webhook import adding_keys
 from tests.support.fakes.running_istio import SYSTEM, recorded, root_pem, self_signed, tree_of
 from tests.support.helm import CHARTS, helm
 from tests.support.helm.build import built
@@ -55,11 +56,11 @@ async def add_istio(api_server, tmp_path):
     return write_kubeconfig(tmp_path / "config", {"east": api_server})
 
 
-def forbid(admin, *resources):
+def forbid(admin, *resources, unless="false"):
     rule = {"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["CREATE"], "resources": resources}
     policy = {
         "matchConstraints": {"resourceRules": [rule]},
-        "validations": [{"expression": "false", "message": "needs a cost center"}],
+        "validations": [{"expression": unless, "message": "needs a cost center"}],
     }
     binding = {"policyName": "costs", "validationActions": ["Deny"]}
     for kind, spec in (("ValidatingAdmissionPolicy", policy), ("ValidatingAdmissionPolicyBinding", binding)):
@@ -89,6 +90,44 @@ async def test_a_refusal_of_a_late_step_comes_before_the_first_change(new_api_se
     assert "apply ProxyConfig istio-system/peerd-join" in errors
     assert "refuses release peerd" in errors
     assert state() == before
+
+
+async def test_what_follows_from_the_releases_is_tried_too(new_api_server, tmp_path):
+    """No chart has the Pods, the gateway's objects, or the Secret and the ConfigMap that peerd writes."""
+    api_server = new_api_server(with_policies=True)
+    config, admin = await add_istio(api_server, tmp_path), api_server.admin
+    strict = {"pod-security.kubernetes.io/enforce": "restricted"}
+    admin.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM, "labels": strict}})
+    added = {"labels": {"cost-center": "42"}}
+    with adding_keys(admin, tmp_path, added):
+        await peerd(*JOIN, "--dry-run", config=config)
+        added["labels"]["istio.io/rev"] = "default"
+        errors = (await peerd(*JOIN, config=config, code=1)).stderr
+        assert "a webhook adds the label istio.io/rev to Secret istio-system/peerd-mirrors" in errors
+
+    def is_enforced():
+        tree = tree_of("v1", "ConfigMap", "peerd-imports")
+        try:
+            admin.request("POST", f"{admin.path(tree, collection=True)}?dryRun=All", tree)
+        except ApiFailure as error:
+            return "cost center" in str(error)
+
+    later = "^(peerd-mirrors|peerd-imports|istio-eastwest)$"
+    unless = f"request.kind.kind != 'Pod' && !object.metadata.name.matches('{later}')"
+    forbid(admin, "pods", "services", "secrets", "configmaps", unless=unless)
+    await until(is_enforced, pause=0.2)
+    before = admin.items("v1", "Secret", SYSTEM)
+    errors = (await peerd(*JOIN, config=config, code=1)).stderr
+    precheck = (await peerd("check", "--precheck", "--context=east", config=config, code=1)).stdout
+    for what in (
+        "the Pods of Deployment istio-system/peerd;",
+        "the Pods of Deployment istio-system/istio-eastwest;",
+        "Service istio-system/istio-eastwest,",
+        "Secret istio-system/peerd-mirrors,",
+        "ConfigMap istio-system/peerd-imports,",
+    ):
+        assert (f"would refuse {what}" in errors, f"would refuse {what}" in precheck) == (True, True), what
+    assert admin.items("v1", "Secret", SYSTEM) == before
 
 
 async def test_no_kind_of_write_is_stored_by_a_dry_run(api_server, tmp_path):

@@ -6,7 +6,7 @@ from itertools import filterfalse
 from peerd.derive import labels
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import Istiod, IstiodFlags
-from peerd.model.istio_faults import version_of_image
+from peerd.model.istio_faults import version_of_program
 from peerd.model.keys import REVISION
 from peerd.model.kube.core import DeployedContainer, Deployment
 from peerd.model.mode import RunMode
@@ -15,6 +15,8 @@ from peerd.model.record import Record
 
 APP = "app"
 ISTIOD = "istiod"
+COMPLIANCE_POLICY, WITHOUT_TLS_1_3 = "COMPLIANCE_POLICY", "fips-140-2"
+ONLY_TLS_1_2 = "waypoints and ingress gateways speak only TLS 1.2, which the gateways of peers refuse"
 
 _SELECT_ENTRIES = "PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES"
 _CONTAINER = "discovery"
@@ -133,7 +135,7 @@ def _describe(deployment: Deployment, mode: RunMode) -> Istiod:
     images = {container.name: container.image for container in containers}
     return Istiod(
         revision=deployment.metadata.labels.get(REVISION) or "default",
-        version=version_of_image(images.get(_CONTAINER, "")),
+        version=version_of_program(images.get(_CONTAINER, ""), deployment.metadata.labels),
         has_flags=_flags_of(deployment, mode).safe,
         selects_entries=all(_value(each, _SELECT_ENTRIES) not in _BOOLEANS[False] for each in containers),
         has_shared_mesh=any(_value(each, "SHARED_MESH_CONFIG") != "" for each in containers),
@@ -153,6 +155,10 @@ def _flags_of(deployment: Deployment, mode: RunMode) -> IstiodFlags:
         if problem and is_known:
             field = f"spec.template.spec.containers[{_CONTAINER}].env[{flag.name}]"
             warnings.append(IstiodProblem.IstiodFlagUnsuitable(where, field, problem, flag.effect))
+    if mode.istiod_is_multi_network and _value(container, COMPLIANCE_POLICY) == WITHOUT_TLS_1_3:
+        field = f"spec.template.spec.containers[{_CONTAINER}].env[{COMPLIANCE_POLICY}]"
+        problem = f"{COMPLIANCE_POLICY} is {WITHOUT_TLS_1_3}; it must be fips-140-3, or not set"
+        warnings.append(IstiodProblem.IstiodFlagUnsuitable(where, field, problem, ONLY_TLS_1_2))
     return IstiodFlags(True, warnings=tuple(warnings))
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from peerd.explain.unready import why_unready
 from peerd.model import keys
 from peerd.model.diagnostic import Level
-from peerd.model.istio_faults import Version
+from peerd.model.istio_faults import Version, dotted, version_of_image
 from peerd.model.printable import columns, some
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.resource import AUTHORIZATION
@@ -131,10 +131,15 @@ def _lacks(here: ClusterFacts) -> Iterator[Finding]:
 
 
 def _tags(trees: Iterable[Tree]) -> list[str]:
-    names = {
-        each["image"].partition("@")[0].rpartition("/")[2] for tree in trees for each in containers(tree)
-    }
-    return sorted(filter(None, (name.partition(":")[2] for name in names)))
+    """Return the tags of the images. Where a tag names no release, the labels may."""
+    tags = set()
+    for tree in trees:
+        images = [each["image"] for each in containers(tree)]
+        if version_of(tree) and not version_of_image(images[0]):
+            tags.add(dotted(version_of(tree)))
+        else:
+            tags.update(image.partition("@")[0].rpartition("/")[2].partition(":")[2] for image in images)
+    return sorted(tags - {""})
 
 
 def _pods(here: ClusterFacts, part: str, trees: Iterable[Tree], *, needed: str) -> Line:

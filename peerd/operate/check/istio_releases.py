@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.istio_faults import FAULTS, READY_TOO_EARLY, Fault, Version, dotted, version_of_image
+from peerd.model.istio_faults import FAULTS, READY_TOO_EARLY, Fault, Version, dotted, version_of_program
 from peerd.model.mode import RunMode
 from peerd.model.problems.checks import CheckProblem
 from peerd.model.record import Record
@@ -39,7 +39,9 @@ def image_of(workload: Tree) -> str:
 
 
 def version_of(workload: Tree) -> Version:
-    return version_of_image(image_of(workload))
+    """Return Istio's version in a Pod, Deployment or DaemonSet, or none."""
+    of_pods = workload["spec"].get("template", {}).get("metadata", {}).get("labels") or {}
+    return version_of_program(image_of(workload), of_pods | (workload["metadata"].get("labels") or {}))
 
 
 def support_problems(version: Version) -> Iterator[Diagnostic]:

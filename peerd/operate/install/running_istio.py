@@ -19,6 +19,7 @@ from peerd.kube.resources import (
     DAEMON_SET,
     DEPLOYMENT,
     OPERATOR_CA,
+    POD,
     ROOTS_CONFIG_MAP,
     ROOTS_KEY,
     SECRET,
@@ -26,6 +27,7 @@ from peerd.kube.resources import (
     SERVICE,
 )
 from peerd.model import keys
+from peerd.model.address import ip_family
 from peerd.model.documents import UnreadableFileError, read_settings, write_yaml
 from peerd.model.istio_faults import Version
 from peerd.model.kube.core import ConfigMap
@@ -38,10 +40,11 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.install.releases import with_defaults
 from peerd.operate.namespaces import OPTION, component_namespaces
 from peerd.operate.times import seconds_of
-from peerd.operate.trees import NAMESPACE, Tree, key_of, label
+from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of, label
 
 DEFAULT_CLUSTER = "Kubernetes"
 PROXY_NETWORK = "ISTIO_META_NETWORK"
+_USER_RANGE = "openshift.io/sa.scc.uid-range"
 
 
 class NoIstiodError(NotDoneError):
@@ -69,6 +72,8 @@ class Istio(Record, frozen=True):
     has_mesh_networks: bool
     roots_changed: float
     """When `roots` were last written, in Unix seconds."""
+    families: tuple[str, ...] = ()
+    """The IP families of the cluster, or none if they are unknown. A Service gets the first by default."""
 
     @property
     def cluster(self) -> str:
@@ -141,6 +146,11 @@ async def read_istio(cluster: Cluster) -> Istio:
         roots.get("creationTimestamp"),
         *(entry.get("time") for entry in roots.get("managedFields", ())),
     ]
+    platforms = (
+        (values.get("global") or {}).get("platform"),
+        values.get("platform"),
+        variable(istiods[0], "PLATFORM"),
+    )
     return Istio(
         namespace=namespace,
         istiods=tuple(istiods),
@@ -150,12 +160,21 @@ async def read_istio(cluster: Cluster) -> Istio:
         proxy_variables=variables,
         roots=await distributed_roots(cluster, namespace),
         uid=home["metadata"].get("uid", ""),
-        is_openshift=(values.get("global") or {}).get("platform") == "openshift",
+        is_openshift=bool(annotation(home, _USER_RANGE)) or "openshift" in platforms,
         is_discovered=not config.discovery_selectors
         or any(selector.matches(labels) for selector in config.discovery_selectors),
         has_mesh_networks=bool((await settings(f"istio{suffix}", "meshNetworks")).get("networks")),
         roots_changed=max(map(seconds_of, filter(None, writes)), default=0),
+        families=await _families(cluster, namespace, f"istiod{suffix}"),
     )
+
+
+async def _families(cluster: Cluster, namespace: str, name: str) -> tuple[str, ...]:
+    """Return the IP families of istiod's Service, and then those that only its Pods have."""
+    service = await cluster.client.get(SERVICE, namespace, name) or {"spec": {}}
+    pods = await cluster.client.list(POD, namespace, labels="app=istiod")
+    of_pods = (ip_family(each["ip"]) for pod in pods for each in pod.get("status", {}).get("podIPs") or ())
+    return tuple(dict.fromkeys((*service["spec"].get("ipFamilies", ()), *of_pods)))
 
 
 async def _istiods(cluster: Cluster) -> list[Tree]:
@@ -195,7 +214,9 @@ def _mesh_config(cluster: Cluster, mesh: Tree) -> MeshConfig:
     parsed = parse_mesh(msgspec.convert(tree, ConfigMap))
     if parsed.config is None:
         raise NotDoneError(f"{cluster}: the mesh configuration: {parsed.diagnostics[0].message}")
-    return parsed.config
+    # Only the profile `ambient` of Istio's chart writes a rule. istiod has none of its own.
+    rules = parsed.config.service_scope_configs if mesh.get("serviceScopeConfigs") else ()
+    return msgspec.structs.replace(parsed.config, service_scope_configs=rules)
 
 
 async def distributed_roots(cluster: Cluster, namespace: str) -> tuple[x509.Certificate, ...]:

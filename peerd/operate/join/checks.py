@@ -1,9 +1,10 @@
 """What `join` finds in the clusters, whether they can join, and under which names."""
 
-from collections.abc import Iterator, Sequence
-from itertools import combinations, permutations, product
+import re
+import shlex
+from collections.abc import Collection, Iterator, Sequence
+from itertools import chain, combinations, count, permutations, product
 
-from peerd.kube.resources import ROOTS_CONFIG_MAP
 from peerd.model import forms, keys
 from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, asks_alone_for_waypoint, dotted
 from peerd.model.mode import RunMode
@@ -12,11 +13,13 @@ from peerd.operate.check.facts import variable
 from peerd.operate.check.istio_releases import advice, support_warnings, version_of
 from peerd.operate.install import versions
 from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
-from peerd.operate.join import istiod, roots
+from peerd.operate.join import families, istiod, mesh_settings, roots
 from peerd.operate.join.ingresses import unlabelled_ingresses
 from peerd.operate.join.replacement import global_services
 from peerd.operate.join.site import CardPeer, Other, Plan, Site, manager_of
 from peerd.operate.trees import Tree, key_of
+
+_NAME_LENGTH = 40  # of a suggested name, which becomes part of other names
 
 
 def findings(site: Site) -> Iterator[str]:
@@ -51,11 +54,22 @@ async def istio_faults(site: Site) -> list[str]:
     return lines + advice(istio.istiods, RunMode.ADDON)
 
 
-def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer]) -> None:
+async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer]) -> bool:
+    """Return whether planning can go on, which then finds the other obstacles too.
+
+    It cannot while the command may mistake one cluster for another, or peerd runs in another mode.
+    """
     for site in sites:
         _check(plan, site)
-        _check_mesh(plan, site)
+        await mesh_settings.check(plan, site)
         _name(plan, site, sites)
+    for site, peer in (*combinations(sites, 2), *product(sites, files)):
+        _check_trust_domains(plan, site, peer)
+    await families.choose(sites)
+    harmless = len(plan.problems)
+    for site in sites:
+        if site.peerd and (mode := argument(site.peerd, "--mode")) != RunMode.ADDON:
+            plan.refuse(site, f"peerd runs there in mode {mode}; link it with `peerd multicluster link`")
     for site, other in combinations(sites, 2):
         _check_pair(plan, site, other)
     for site, other in permutations(sites, 2):
@@ -66,18 +80,20 @@ def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer])
     names = sorted({site.name for site in sites} | {file.name for file in files})
     for name in sorted({name for site in sites for name in site.options.replace}.difference(names)):
         plan.problems.append(f"--replace {name}: is none of the clusters of this command: {', '.join(names)}")
+    if len(plan.problems) > harmless:
+        plan.notes = ["the other checks need a plan, so they run only when these errors are corrected"]
+    return len(plan.problems) == harmless
 
 
 def _check(plan: Plan, site: Site) -> None:
     istio = site.istio
-    if site.peerd and (mode := argument(site.peerd, "--mode")) != RunMode.ADDON:
-        plan.refuse(site, f"peerd runs there in mode {mode}; link it with `peerd multicluster link`")
     if not istio.ztunnels:
         plan.refuse(site, "it has no ztunnel; install Istio's ambient mode first")
     for tree in (*istio.istiods, *istio.ztunnels):
         if not (version := _version(tree)):
             plan.notes.append(
-                f"{site}: the image of {key_of(tree)} has no version; check that it is supported"
+                f"{site}: the image of {key_of(tree)} has no version, and no label names one;"
+                " check that it is supported"
             )
         elif problem := next(versions.istio_warnings(version, RunMode.ADDON), ""):
             plan.refuse(site, f"{key_of(tree)}: {problem}")
@@ -90,49 +106,39 @@ def _check(plan: Plan, site: Site) -> None:
             )
 
 
-def _check_mesh(plan: Plan, site: Site) -> None:
-    """Look for settings of istiod that peerd does not follow."""
-    istio = site.istio
-    if shared := variable(istio.istiods[0], "SHARED_MESH_CONFIG"):
-        plan.notes.append(
-            f"{site}: peerd does not read ConfigMap {shared}; if that has serviceScopeConfigs or"
-            " discoverySelectors, move them to istiod's meshConfig"
-        )
-    if not istio.is_discovered:
-        plan.notes.append(
-            f"{site}: meshConfig.discoverySelectors leave out {istio.namespace}, so istiod SEES NO LINK"
-            " there; label that Namespace so that they match it"
-        )
-    if istio.has_mesh_networks:
-        plan.notes.append(
-            f"{site}: peerd does not read global.meshNetworks; remove the networks of linked clusters there,"
-            " or Envoys may use other gateways for them"
-        )
-    if (
-        bundle := variable(istio.istiods[0], "PILOT_CA_CERT_CONFIGMAP") or ROOTS_CONFIG_MAP
-    ) != ROOTS_CONFIG_MAP:
-        plan.refuse(
-            site,
-            f"istiod writes its roots to ConfigMap {bundle}, but peerd reads {ROOTS_CONFIG_MAP}; remove"
-            " global.trustBundleName",
-        )
-
-
 def _name(plan: Plan, site: Site, sites: Sequence[Site]) -> None:
     """Choose the names that peers see. Istio keeps its own: after a change, ztunnels get no certificates."""
     journal, istio, context = site.journal, site.istio, site.cluster.context
     is_new = not journal.name
-    taken = {DEFAULT_CLUSTER, *(other.istio.cluster for other in sites if other is not site)}
     if site.peerd and is_new:
         journal.name, journal.network = (argument(site.peerd, each) for each in ("--cluster-id", "--network"))
     asked = site.options.names.get(context)
-    journal.name = journal.name or asked or (context if istio.cluster in taken else istio.cluster)
+    journal.name = journal.name or asked or default_name(site, sites)
     journal.network = istio.network or journal.network or istiod.envoy_network(site) or f"{site.name}-net"
     if asked and asked != site.name:
         plan.refuse(site, f"--name: it has joined as {site.name}; to rename it, run `peerd leave` first")
     elif not all(forms.fits(forms.NETWORK, each) for each in (site.name, journal.network)):
-        fix = f"rename the context, or give `peerd join` the flag --name {context}=NAME"
+        name = name_from(context, [other.name for other in sites])
+        flag = shlex.join(("--name", f"{context}={name}"))
+        fix = f"rename the context, or give `peerd join` a name that stays for good, as with `{flag}`"
         plan.refuse(site, f"{site.name} cannot be a cluster's name; {fix}")
+        if is_new and not site.peerd:  # planning goes on, and its objects need a name
+            journal.name, journal.network = name, istio.network or istiod.envoy_network(site) or f"{name}-net"
+
+
+def default_name(site: Site, sites: Sequence[Site]) -> str:
+    """Return the name that a cluster gets without `--name`. It may not be valid."""
+    taken = {DEFAULT_CLUSTER, *(other.istio.cluster for other in sites if other is not site)}
+    return site.name or (site.cluster.context if site.istio.cluster in taken else site.istio.cluster)
+
+
+def name_from(context: str, taken: Collection[str]) -> str:
+    """Return a cluster's name for a context as the tools of clouds, OpenShift and kubeadm write it."""
+    if found := re.fullmatch(r"[^/]+/([^/]+):\d+/.+", context):  # oc login: PROJECT/SERVER:PORT/USER
+        context = found[1].removeprefix("api-")
+    last = re.split("[/@]", context.strip("/@"))[-1]
+    stem = re.sub("[^a-z0-9]+", "-", last.lower())[-_NAME_LENGTH:].strip("-") or "cluster"
+    return next(name for name in chain([stem], (f"{stem}-{each}" for each in count(2))) if name not in taken)
 
 
 def _recognize(plan: Plan, site: Site, other: Site) -> None:
@@ -174,6 +180,10 @@ def _check_pair(plan: Plan, site: Site, other: Other) -> None:
         plan.refuse(site, f"it is the same cluster as {other}; name it once")
     elif site.name == other.name:
         plan.refuse(site, f"it has the same name as {other}, {site.name}; choose another with --name")
+
+
+def _check_trust_domains(plan: Plan, site: Site, other: Other) -> None:
+    theirs = other.istio if isinstance(other, Site) else other.card
     if site.istio.trust_domain != theirs.trust_domain:
         plan.refuse(
             site,

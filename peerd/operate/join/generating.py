@@ -25,8 +25,7 @@ from peerd.operate.plan.steps import Write
 async def plan_files(sites: Sequence[Site], files: Sequence[CardPeer], charts: str) -> Plan:
     """A link appears only when both of its clusters are ready for calls. So one generates twice."""
     plan = Plan()
-    check_and_name(plan, sites, files)
-    if plan.problems:
+    if not await check_and_name(plan, sites, files):
         return plan
     everybody: list[Other] = [*sites, *files]
     links = await pairs.read_links(sites)

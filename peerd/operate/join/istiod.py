@@ -81,10 +81,15 @@ def wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
 
 
 def _values(manager: str, flags: Mapping[str, str | None]) -> str:
-    tree: Tree = {"env": dict(flags)}
+    env: Tree = {"env": dict(flags)}
+    return where_to_add(manager, {"pilot": env} if manager.lower().startswith("istio") else env)
+
+
+def where_to_add(manager: str, tree: Tree) -> str:
+    """Return the end of a sentence that shows values of istiod, and says where its *manager* takes them."""
     place = "the values of the chart istiod" + (f" in {manager}" if manager else "")
     if manager.lower().startswith("istio"):  # istioctl, or an operator's IstioRevision
-        tree, place = {"spec": {"values": {"pilot": tree}}}, f"the resource that {manager} is made from"
+        tree, place = {"spec": {"values": tree}}, f"the resource that {manager} is made from"
         place = "your IstioOperator file" if manager == "istioctl" else place
     return f"this to {place}:\n{write_yaml([tree], marked=False).rstrip()}"
 

@@ -14,6 +14,7 @@ from peerd.operate.describe import describe
 from peerd.operate.errors import NotDoneError
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.install.running_istio import argument
+from peerd.operate.join import families
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.operate.links import Link, find_links, problem_of, read_side
 from peerd.operate.overview import read_overview
@@ -91,6 +92,7 @@ async def plan_link(plan: Plan, site: Site, other: Other, details: Sequence[str]
         again = pin_command(site, other)
         plan.notes.append(f"{site}: its link to {other} was deleted; `{again}` makes it again")
         return False
+    await families.check_link(plan, site, other)
     # Here that namespace may be a tenant's, so only the operator can allow links in it.
     if other.gateway_namespace not in trusted_namespaces(site):
         plan.refuse(

@@ -17,6 +17,7 @@ from peerd.operate.join import (
     images,
     istiod,
     linking,
+    mesh_settings,
     mirrors,
     pairs,
     reach,
@@ -56,10 +57,9 @@ async def _plan(
 ) -> Plan:
     """First let the clusters trust each other, then link them, and only then remove remote secrets."""
     plan, joining = Plan(), set(filter(images.is_joining, sites))
-    check_and_name(plan, sites, files)
+    if not await check_and_name(plan, sites, files):
+        return plan
     values.inherit(plan, sites)
-    if plan.problems:
-        return Plan(problems=plan.problems)
     pairs.keep_unlinked(plan, sites, unlinked)
     wanted = [(site, other) for other, site in permutations(sites, 2) if (site, other) not in unlinked]
     await _plan_istiods(plan, sites, files, unlinked)
@@ -131,6 +131,8 @@ async def _next_steps(plan: Plan, sites: Sequence[Site], files: Sequence[CardPee
     status = f"`{peerd_command('status', map(str, sites), *options)}` says whether the mesh is well"
     if not _adds_links(sites) or any([await global_services(site) for site in sites]):
         return [status]
+    if not mesh_settings.label_shares(sites):
+        return ["label a Service in each cluster as meshConfig.serviceScopeConfigs asks", status]
     label = f"{first.tools.kubectl} --namespace NAMESPACE label service NAME {sharing_label(RunMode.ADDON)}"
     return [f"label a Service in each cluster, as with `{label}`, and call it by its ordinary name", status]
 

@@ -40,7 +40,7 @@ async def _obstacles(site: Site, istiod: Tree, after: Values | None) -> AsyncIte
     # A webhook may give the Pods a proxy, as on AKS.
     for pod in (template, *filter(is_ready, await pods_of(site, istiod))):
         container = pod.get("spec", template["spec"])["containers"][0]
-        for text in _of_variables(await _variables(site, container), host):
+        for text in _of_variables(await variables_of(site, container), host):
             yield text
     if template["spec"].get("hostNetwork"):
         if not own_url and template["spec"].get("dnsPolicy") not in {"ClusterFirstWithHostNet", "None"}:
@@ -81,7 +81,7 @@ def _exempts(entry: str, host: str) -> bool:
     return entry == "*" or domain == host or host.endswith("." + domain.removeprefix("*.").removeprefix("."))
 
 
-async def _variables(site: Site, container: Tree) -> dict[str, str]:
+async def variables_of(site: Site, container: Tree) -> dict[str, str]:
     """Return a container's variables, also those from ConfigMaps and Secrets."""
     variables: dict[str, str] = {}
     for source in container.get("envFrom") or ():

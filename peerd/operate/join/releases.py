@@ -15,7 +15,7 @@ from peerd.operate.install import fit, readiness, script
 from peerd.operate.install.install_file import GATEWAY_API, InstallFile, InvalidInstallFileError
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import Values, releases, with_defaults
-from peerd.operate.join import access, choices, choosing, entrance, images, values
+from peerd.operate.join import access, choices, choosing, entrance, images, later_objects, values
 from peerd.operate.join.live import Live, read_objects
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import NAMES
@@ -141,8 +141,9 @@ def _values_of(planned: tuple[Release, ...]) -> Values:
 
 
 def _upgrades(site: Site, wanted: InstallFile, planned: tuple[Release, ...]) -> list[Upgrade]:
+    later = partial(later_objects.refusals, site, _values_of(planned))
     return [
-        Upgrade(site.tools, release, script.chart(wanted, release), has_all_values=True)
+        Upgrade(site.tools, release, script.chart(wanted, release), has_all_values=True, try_later=later)
         for release in planned
     ]
 
@@ -163,7 +164,9 @@ def _report(plan: Plan, site: Site, option: str, check: Callable[[], str]) -> No
 
 
 def _found(site: Site) -> Values:
-    return {"peerd": {"clusterDomain": site.istio.domain, "settings": {"ca-cluster-id": site.istio.cluster}}}
+    found = {"peerd": {"clusterDomain": site.istio.domain, "settings": {"ca-cluster-id": site.istio.cluster}}}
+    families = [site.gateway_family] if site.gateway_family else None
+    return values.with_value(found, (*values.GATEWAY, "service", "spec", "ipFamilies"), families)
 
 
 def _choose_values(site: Site, live: Values) -> tuple[Values, Values]:

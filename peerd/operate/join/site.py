@@ -74,6 +74,8 @@ class Site:
     """Those for the whole mesh, the oldest first."""
     remote_secrets: list[Tree]
     """Those with credentials of other clusters, so not that of peerd's mirrors."""
+    gateway_family: str = ""
+    """The IP family of its gateway, if the other clusters need another one than the default."""
 
     def __str__(self) -> str:
         return self.cluster.context

@@ -7,11 +7,12 @@ from collections.abc import Callable, Iterable, Sequence
 
 from peerd.kube.base import NOT_FOUND, ApiError
 from peerd.kube.client import KubeClient
+from peerd.model.documents import read_yaml
 from peerd.operate.errors import FINDINGS, NotDoneError, explain, refusals_of
 from peerd.operate.plan import shell, tools
 from peerd.operate.plan.steps import MANAGER, Action, Later, Pause, Shell, Step, Try, Upgrade, Wait, Write
 
-_REFUSAL = re.compile("denied (the )?request|is forbidden")
+REFUSAL = re.compile("denied (the )?request|is forbidden|failed calling webhook")
 
 
 async def dry_run(steps: Iterable[Step]) -> list[str]:
@@ -32,27 +33,32 @@ async def _try(action: Action) -> list[str]:
             except ApiError as error:
                 return [] if error.status == NOT_FOUND else [explain(error)]
         case Upgrade():
-            return await asyncio.to_thread(_try_release, action)
+            return await _try_release(action)
         case Later(like=inner) | Try(actions=inner, goes_on=False):
             return [refusal for part in inner for refusal in await _try(part)]
     return []
 
 
-def _try_release(action: Upgrade) -> list[str]:
+async def _try_release(action: Upgrade) -> list[str]:
     """Send a release's objects through admission, which Helm's own dry run does not do.
 
     Only refusals count. Other errors may come from fields that Helm would remove, and an apply keeps.
     """
     render = shell.preamble([action]) + shell.helm_upgrade(action, " --dry-run=server --output json")
     apply = f"{action.tools.kubectl} apply --server-side --force-conflicts --dry-run=server --filename -"
+    manifest, refusals = "", []
     try:
-        printed = tools.run(render).strip().rpartition("\n")[2]  # a pull from a registry prints lines too
-        tools.run(apply, given=json.loads(printed).get("manifest", ""))
+        printed = await asyncio.to_thread(tools.run, render)
+        # A pull from a registry prints lines too.
+        manifest = json.loads(printed.strip().rpartition("\n")[2]).get("manifest", "")
+        await asyncio.to_thread(tools.run, apply, given=manifest)
     except (NotDoneError, json.JSONDecodeError) as error:
-        if _REFUSAL.search(str(error)):
+        if REFUSAL.search(str(error)):
             name = action.release.name
-            return [f"the API server refuses release {name}; change its values, or this rule:\n{error}"]
-    return []
+            refusals = [f"the API server refuses release {name}; change its values, or this rule:\n{error}"]
+    if action.try_later:
+        refusals += await action.try_later(list(filter(None, read_yaml(manifest.encode(), strict=False))))
+    return refusals
 
 
 async def carry_out(step: Step, say: Callable[[str], None], patience: float, refused: int = FINDINGS) -> None:

@@ -58,6 +58,8 @@ class Upgrade(Record, frozen=True):
     takes_ownership: bool = False
     has_all_values: bool = False
     """Otherwise the installed release keeps the values that `release` lacks."""
+    try_later: Callable[[Sequence[Tree]], Awaitable[list[str]]] | None = None
+    """For a dry run: takes the release's objects, and returns the refusals of those that follow from them."""
 
 
 class Shell(Record, frozen=True):

@@ -126,3 +126,18 @@ def test_a_missing_flag_for_ingress_is_reported_but_takes_no_endpoints_away():
     (problem,) = check_flags(flags, RunMode.SPLIT).values()
     assert flags.safe
     assert problem.field.endswith("env[AMBIENT_ENABLE_MULTI_NETWORK_INGRESS]")
+
+
+@pytest.mark.parametrize(("policy", "problems"), [("fips-140-2", 1), ("fips-140-3", 0), ("pqc", 0)])
+def test_a_compliance_policy_without_tls_1_3_is_reported(policy, problems):
+    needed = ({"name": MULTI_NETWORK + end, "value": "true"} for end in ("", "_INGRESS"))
+    flags = read(deployment(*needed, {"name": "COMPLIANCE_POLICY", "value": policy}), mode=RunMode.ADDON)
+    assert flags.safe
+    assert [each.field.endswith("env[COMPLIANCE_POLICY]") for each in flags.warnings] == [True] * problems
+
+
+def test_the_release_behind_a_digest_comes_from_the_labels():
+    tree = deployment(
+        {"name": MULTI_NETWORK, "value": "true"}, labels={"app.kubernetes.io/version": "1.32.2"}
+    )
+    assert [each.version for each in read(tree, mode=RunMode.ADDON).istiods] == [(1, 32, 2)]
