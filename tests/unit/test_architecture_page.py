@@ -1,4 +1,4 @@
-"""docs/internals/architecture.md mentions only files and functions that exist."""
+"""docs/internals/architecture.md and the rules of routing mention only files and functions that exist."""
 
 import ast
 import re
@@ -24,3 +24,17 @@ def test_every_path_on_the_page_exists():
     assert named
     assert STAGES
     assert {path for path in named if not (ROOT / path).exists()} == set()
+
+
+def test_each_rule_of_routing_names_a_function_of_that_package():
+    page = (ROOT / "docs/reference/routing.md").read_text("utf-8").partition("### ")[0]
+    cells = re.findall(r"^\| \d+ \|.*\| ([^|]*) \|$", page, re.MULTILINE)
+    defined = set()
+    for path in (ROOT / "peerd/derive/routing").glob("*.py"):
+        for node in ast.parse(path.read_text("utf-8")).body:
+            if isinstance(node, ast.ClassDef):
+                defined |= {f"{node.name}.{getattr(member, 'name', '')}" for member in node.body}
+            elif isinstance(node, ast.FunctionDef):
+                defined.add(node.name)
+    assert cells
+    assert {name.strip("`") for cell in cells for name in cell.split(", ")} <= defined
