@@ -12,6 +12,7 @@ from peerd.operate.check import report
 from tests.support.rigs.check_faults import AFTER_RESTART, FAULTS, TOGETHER, flat_network, host_names
 from tests.support.rigs.checked_pair import CheckedPair
 from tests.support.rigs.operated import peerd
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -108,10 +109,12 @@ async def test_a_user_with_few_rights_gets_no_errors(pair):
 
 
 async def test_status_gives_a_verdict_to_a_user_who_may_only_read(pair):
-    await pair.until_fine()
-    done = await peerd("status", "--context", "viewer", config=pair.kubeconfig, code=None)
-    assert (done.exit_code, "The mesh is well" in done.output) == (0, True), done.output
-    assert "Not checked there" in done.output
+    async def is_well():
+        done = await peerd("status", "--context", "viewer", config=pair.kubeconfig, code=None)
+        assert (done.exit_code, "The mesh is well" in done.output) == (0, True), done.output
+        return done.output
+
+    assert "Not checked there" in await until(is_well, seconds=90, pause=1.0, retry=AssertionError)
     done = await peerd("status", "--context", "reader", config=pair.kubeconfig, code=None)
     assert (done.exit_code, "neither peerd's Pods nor its Lease" in done.output) == (3, True), done.output
 
