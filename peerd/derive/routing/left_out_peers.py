@@ -125,7 +125,7 @@ class LeftOutPeers:
         cluster, service = imported.origin.cluster, imported.service
         if not imported.origin.same_names:
             cause = "is in another segment, where this name means another service"
-            return _LeftOutPeer(cluster, cause, f"call {service.global_host}")
+            return _LeftOutPeer(cluster, cause, f"call {service.global_host}, or run its Pods here")
         reason = imported.refusal or (Reason.NO_GATEWAY if rank_of(imported) is None else None)
         if imported.is_closed(scoped.info.key):
             reason = Reason.CLOSED

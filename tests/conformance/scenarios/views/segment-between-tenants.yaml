@@ -119,4 +119,5 @@ east's own fail, and the other tenant does not stand in:
         ports: '80'
     told:
       Service/shop/reviews:
-      - no running Pod matches the selector app=reviews
+      - 'it has no endpoints here, and the ready Pods in west get none of its calls: west is in another segment,
+        where this name means another service'
