@@ -67,10 +67,10 @@ def has_fault(istiod: Tree, fault: Fault) -> bool:
     return fault.affects(version_of(istiod))
 
 
-def advice(istiods: Sequence[Tree], mode: RunMode) -> list[str]:
+def advice(istiods: Sequence[Tree], mode: RunMode, among: Sequence[Fault] = FAULTS) -> list[str]:
     """Return the faults of all these Deployments, each with its remedy."""
     return [
         f"{fault.text}: {fault.remedy}"
-        for fault in FAULTS
+        for fault in among
         if fault.remedy and mode in fault.modes and any(has_fault(istiod, fault) for istiod in istiods)
     ]

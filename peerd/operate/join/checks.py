@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import chain, combinations, count, permutations, product
 
 from peerd.model import forms, keys
-from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, asks_alone_for_waypoint, dotted
+from peerd.model.istio_faults import INGRESS_SKIPS_WAYPOINT, READY_TOO_EARLY, asks_alone_for_waypoint, dotted
 from peerd.model.mode import RunMode
 from peerd.operate.card_links import how_to_allow
 from peerd.operate.check.facts import variable
@@ -51,7 +51,8 @@ async def istio_faults(site: Site) -> list[str]:
             f"Service {key}: ingress gateways may skip its waypoint; {INGRESS_SKIPS_WAYPOINT.remedy}"
             for key in sorted(await global_services(site, asks_alone_for_waypoint))
         ]
-    return lines + advice(istio.istiods, RunMode.ADDON)
+    # peerd and the plan deal with the other faults, so those ask nothing of the user now.
+    return lines + advice(istio.istiods, RunMode.ADDON, among=(INGRESS_SKIPS_WAYPOINT, READY_TOO_EARLY))
 
 
 async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer]) -> bool:

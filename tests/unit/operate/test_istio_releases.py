@@ -42,11 +42,11 @@ def running(*images):
 @pytest.mark.parametrize(
     ("version", "expected"),
     [
-        ("1.30.3", {"ended", "insecure", "waypoint", "wake", "early", "secret"}),
-        ("1.30.5", {"ended", "insecure", "deaf", "secret"}),
-        ("1.30.10", {"ended", "secret"}),
-        ("1.31.1", {"insecure", "deaf", "secret"}),
-        ("1.31.6", {"secret"}),
+        ("1.30.3", {"ended", "insecure", "waypoint", "early"}),
+        ("1.30.5", {"ended", "insecure", "deaf"}),
+        ("1.30.10", {"ended"}),
+        ("1.31.1", {"insecure", "deaf"}),
+        ("1.31.6", set()),
         ("1.32.0", {"insecure"}),
         ("1.40.0", {"newer"}),
     ],
@@ -83,7 +83,7 @@ def test_advice_that_has_been_followed_is_not_repeated(meshes):
         tree = each.get("Deployment", "istiod")
         tree["spec"]["template"]["spec"]["containers"][0]["readinessProbe"] = {"successThreshold": 5}
         each.api.put(tree | {"apiVersion": "apps/v1", "kind": "Deployment"})
-    assert warnings(succeed(meshes, f"{JOIN} --dry-run")) & {"early", "wake"} == {"wake"}
+    assert warnings(succeed(meshes, f"{JOIN} --dry-run")) & {"early", "waypoint"} == {"waypoint"}
 
 
 def test_a_restart_warns_of_a_retired_registry(meshes):
