@@ -151,8 +151,8 @@ _TEXTS = {
 }
 WORKLOADS_FIX = "check the Pods and ztunnels of {cluster}, and that its gateway may reach their port 15008"
 SCOPE_RULE_FIX = (
-    "ask the platform team to run `peerd join` again, or to add a rule with the scope GLOBAL for Services"
-    " with the label istio.io/global=true"
+    "ask the platform team to add a rule to meshConfig.serviceScopeConfigs, with the scope GLOBAL for the"
+    " Services that have the label istio.io/global=true"
 )
 REFUSALS = frozenset({Reason.UNTRUSTED, Reason.RENEWING, Reason.OTHER_CA})
 """The reasons why a cluster would refuse our certificates (trust_domains.py)."""
