@@ -15,6 +15,7 @@ from tests.support.fakes.running_istio import SYSTEM, recorded, root_pem, self_s
 from tests.support.helm import CHARTS, helm
 from tests.support.helm.build import built
 from tests.support.rigs.documented import run_in_bash
+from tests.support.rigs.newcomer import again
 from tests.support.rigs.operated import peerd, write_kubeconfig
 from tests.support.waiting import until
 
@@ -128,6 +129,19 @@ async def test_what_follows_from_the_releases_is_tried_too(new_api_server, tmp_p
     ):
         assert (f"would refuse {what}" in errors, f"would refuse {what}" in precheck) == (True, True), what
     assert admin.items("v1", "Secret", SYSTEM) == before
+
+
+async def test_a_quota_without_load_balancers_leads_to_node_ports(new_api_server, tmp_path):
+    api_server = new_api_server()
+    config, admin = await add_istio(api_server, tmp_path), api_server.admin
+    none = {"services.loadbalancers": "0"}
+    quota = admin.create(tree_of("v1", "ResourceQuota", "none") | {"spec": {"hard": none}})
+    status = {"status": {"hard": none, "used": none}}
+    admin.request("PUT", admin.path(quota, subresource="status"), quota | status)
+    errors = (await peerd(*JOIN, config=config, code=1)).stderr
+    assert again("join", errors) == "join --node-ports east"
+    precheck = await peerd("check", "--precheck", "--only=join", "--context=east", config=config)
+    assert "--set-istiod-flags --node-ports east" in precheck.stdout
 
 
 async def test_no_kind_of_write_is_stored_by_a_dry_run(api_server, tmp_path):

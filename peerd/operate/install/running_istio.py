@@ -215,7 +215,7 @@ def _mesh_config(cluster: Cluster, mesh: Tree) -> MeshConfig:
     if parsed.config is None:
         raise NotDoneError(f"{cluster}: the mesh configuration: {parsed.diagnostics[0].message}")
     # Only the profile `ambient` of Istio's chart writes a rule. istiod has none of its own.
-    rules = parsed.config.service_scope_configs if mesh.get("serviceScopeConfigs") else ()
+    rules = () if parsed.lacks_scope_rules else parsed.config.service_scope_configs
     return msgspec.structs.replace(parsed.config, service_scope_configs=rules)
 
 

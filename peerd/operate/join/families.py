@@ -43,7 +43,7 @@ async def check_link(plan: Plan, site: Site, other: Other) -> None:
         plan.refuse(
             site,
             f"{text}; give that gateway an {own[0]} address (docs/start/compatibility.md#ip-families)."
-            " If your network translates between the families, add --force",
+            " If your network translates between the families, give `peerd join` the flag --force",
         )
 
 

@@ -15,7 +15,18 @@ from peerd.kube.resources import GATEWAY, OPERATOR_CA, ROOTS_KEY
 from peerd.model.keys import ISSUER
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError
-from peerd.operate.join import card_peers, istiod, linking, mirrors, pairs, reach, releases, restarts, roots
+from peerd.operate.join import (
+    card_peers,
+    families,
+    istiod,
+    linking,
+    mirrors,
+    pairs,
+    reach,
+    releases,
+    restarts,
+    roots,
+)
 from peerd.operate.join.checks import check_and_name
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.operate.link import plan_pin
@@ -52,7 +63,9 @@ async def plan_files(sites: Sequence[Site], files: Sequence[CardPeer], charts: s
         for other in peers[site]:
             if other.name in linked:  # an error must stop the command, or the tool would delete the link
                 await _plan_link(plan, site, other)
-            elif obstacle := await _try_link(plan, site, other, unready):
+                continue
+            await families.check_link(plan, site, other)
+            if obstacle := await _try_link(plan, site, other, unready):
                 plan.add(site, f"Generate this file again for the link to {other}. First, {obstacle}", "")
     return plan
 

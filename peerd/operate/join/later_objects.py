@@ -33,6 +33,7 @@ from peerd.operate.join.values import map_at
 from peerd.operate.plan.executor import REFUSAL
 from peerd.operate.trees import Tree, key_of
 
+BALANCER_QUOTA = "requested: services.loadbalancers"
 _TOO_EARLY = re.compile("error looking up service account|status unknown for quota|match these scopes")
 """These refusals end by themselves, or with the chart's ResourceQuota for its priority class."""
 _OF_ISTIO = re.compile(r"(^|\.)istio(\.io)?/")
@@ -140,7 +141,7 @@ class _Trial:
     def _note(self, error: ApiError, what: str, fix: str) -> None:
         """Keep a refusal of admission. The user's own lack of a right says nothing about peerd."""
         text = str(error)
-        if "services.loadbalancers" in text:
+        if BALANCER_QUOTA in text:
             fix = f"raise that quota, or run the command again with `--node-ports {self._site}`"
         if REFUSAL.search(text) and not refused_right(text) and not _TOO_EARLY.search(text):
             self.refusals.append(f"the API server would refuse {what}; {fix}:\n{text}")

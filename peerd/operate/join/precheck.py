@@ -17,6 +17,7 @@ from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError, explain
 from peerd.operate.join import checks, istiod
 from peerd.operate.join.ingresses import unlabelled_ingresses
+from peerd.operate.join.later_objects import BALANCER_QUOTA
 from peerd.operate.join.plans import plan_join
 from peerd.operate.join.site import Options, Site, read_site
 from peerd.operate.plan.executor import dry_run
@@ -46,8 +47,11 @@ async def with_join(mesh: Mesh, clusters: Sequence[Cluster], kubeconfig: str) ->
         findings += await _try_plan(sites, problems) if sites else ()
     except _ERRORS as error:
         problems.append(f"{explain(error)}; the checks after this one did not run")
-    flags = (shlex.join(("--name", f"{context}={name}")) for context, name in names.items())
-    command = " ".join((mesh.join_command, *flags))
+    words = [word for context, name in names.items() for word in ("--name", f"{context}={name}")]
+    if contexts := _without_balancers(sites, problems):
+        findings.append(Finding(Level.INFO, f"{contexts}: a quota allows no load balancer for the gateway"))
+        words += "--node-ports", contexts
+    command = f"{mesh.join_command} {shlex.join(words)}".rstrip()
     verdict = [*map(_refusal, problems)] or [Finding(Level.INFO, f"next: {command}")]
     installed = (finding for site in sites for finding in _installed(site))
     return replace(mesh, joining=(*installed, *findings, *verdict))
@@ -66,6 +70,15 @@ async def _try_plan(sites: Sequence[Site], problems: list[str]) -> list[Finding]
         if not site.peerd
         for problem in await unlabelled_ingresses(site)
     ]
+
+
+def _without_balancers(sites: Sequence[Site], problems: list[str]) -> str:
+    """Take the refusals of load balancers out of *problems*, as a flag ends them. Return their contexts."""
+    refusals = [problem for problem in problems if BALANCER_QUOTA in problem]
+    problems[:] = (problem for problem in problems if BALANCER_QUOTA not in problem)
+    return ",".join(
+        str(site) for site in sites if any(each.startswith(f"{site.cluster}: ") for each in refusals)
+    )
 
 
 def _give_names(sites: Sequence[Site]) -> dict[str, str]:

@@ -185,9 +185,10 @@ def test_a_dual_stack_gateway_gets_the_family_of_its_callers(meshes, ours, their
     assert [spec.get("ipFamilies") for spec in specs] == [None, chosen]
 
 
-def test_clusters_of_different_families_join_if_the_network_translates(meshes):
+def test_clusters_of_different_families_join_if_the_network_translates(meshes, tmp_path):
     add(meshes, "east")
     add(meshes, "west", with_families("IPv6"))
+    assert "only IPv6" in refusal(meshes, f"{JOIN} --generate --dir {tmp_path}")
     assert "calls need a translation" in succeed(meshes, f"{JOIN} --force")
 
 
