@@ -60,7 +60,7 @@ def test_check_finds_what_join_would_refuse(meshes):
 
 def test_the_help_shows_the_commands_of_the_readme():
     def examples(*words):
-        lines = CliRunner().invoke(main, [*words, "--help"]).output.splitlines()
+        lines = CliRunner().invoke(main, [*words, "--help"]).output.partition("Options:")[2].splitlines()
         return [line.partition("#")[0].strip() for line in lines if re.match(r" +(peerd |kubectl --)", line)]
 
     assert examples()[:4] == [*readme("peerd"), *readme("kubectl")[:2]]
