@@ -5,7 +5,7 @@ from fractions import Fraction
 
 from peerd.explain import waypoint
 from peerd.explain.clusters import unseen
-from peerd.explain.facts import Share, Tree, dig
+from peerd.explain.facts import Share, Tree, condition, dig
 from peerd.explain.hostnames import object_of
 from peerd.explain.name import CALL_ORDINARY_NAME, closed, misjudged, not_offered
 from peerd.explain.records import own_port
@@ -22,6 +22,7 @@ from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.paths import EXPOSE
 from peerd.model.record import Record
 from peerd.model.routing import REFUSALS, SCOPE_RULE_FIX, Reason
+from peerd.publish.service_conditions import REACHABLE
 
 # How much a cause tells, from most to least.
 _CLEAR, _UNSEEN, _UNLABELLED, _VAGUE, _VAGUE_HERE = range(5)
@@ -63,6 +64,8 @@ def causes(
         or _inside(cluster, others.get(cluster), service, port, home)
         for cluster in (*peers, *exporters)
     ]
+    if left_out := _peers_left_out(service, home):
+        ranked.append((_CLEAR, _no_path(home.cluster, left_out)))
     if cause := stays_here(service, home, others.values()):
         ranked.append((_UNLABELLED, _no_path(home.cluster, cause)))
     for cluster, far in others.items():
@@ -72,16 +75,25 @@ def causes(
             ranked.append((_CLEAR, _no_path(cluster, cause)))
         elif cause := not_shared(*object_of(service), far):
             ranked.append((_UNLABELLED, _no_path(cluster, cause)))
-    ranked += [
-        (_UNSEEN, failure(problem).at(StepKind.CLUSTERS, home.cluster, Fraction()))
-        for problem in home.served.problems_of("/".join(("Service", *object_of(service))))
-        if problem.code == ReachProblem.PeersLeftOut.code
-    ]
     is_ours = any(not each.link for each in home.served.shares) or home.service_object(service) is not None
     if is_ours or not ranked:
         missing = why_missing(service, port, home, from_afar=False)
         ranked.append((_VAGUE_HERE if missing.vague else _CLEAR, missing.step(home, Fraction())))
     return [step for _, step in sorted(ranked, key=lambda each: each[0])]
+
+
+def _peers_left_out(service: Service, home: View) -> Cause | None:
+    """Return why the ready Pods of peers get no calls, as peerd or else the Service's status says it."""
+    kind, (namespace, name) = ReachProblem.PeersLeftOut, object_of(service)
+    what = f"Service {namespace}/{name} in {home.cluster}"
+    for problem in home.served.problems_of(f"Service/{namespace}/{name}"):
+        if problem.code == kind.code:
+            return f"{what}: {problem.message}", problem.fix
+    reachable = condition(home.service_object(service), REACHABLE)
+    if not home.from_objects or reachable.get("reason") != kind.reason:
+        return None
+    message, _, fix = reachable["message"].rpartition(" [")[0].partition("; ")
+    return f"{what}: {message}", fix
 
 
 def _no_path(cluster: str, cause: Cause) -> Step:

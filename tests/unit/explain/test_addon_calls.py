@@ -197,3 +197,17 @@ def test_a_mesh_configuration_without_scope_rules_is_the_verdict():
     assert "has no serviceScopeConfigs" in mesh.explain(ORDINARY).verdict
     mesh.clusters["east"].apply([put("Pod", OURS)])
     assert "has no serviceScopeConfigs" in str(mesh.explain(ORDINARY))
+
+
+@pytest.mark.parametrize("developer", [False, True])
+@pytest.mark.parametrize("contexts", [False, True])
+def test_a_peer_whose_waypoint_is_not_imported_is_the_verdict(contexts, developer):
+    mesh = mesh_of([PLAIN], without_names=["east"])
+    identity = "spiffe://cluster.local/ns/istio-system/sa/wp"
+    exports = mesh.clusters["west"].exports
+    exports["shop/reviews"] = replace(
+        exports["shop/reviews"], identities=(identity,), waypoint="istio-system/wp"
+    )
+    mesh.clusters["east"].pull("west", mesh.clusters["west"])
+    verdict = mesh.explain(ORDINARY, contexts=contexts, developer=developer).verdict
+    assert "waypoint istio-system/wp, and the namespace istio-system is not imported" in verdict
