@@ -103,7 +103,9 @@ def merged(report: Report, *, only_problems: bool) -> Report:
     everywhere = groups.pop(tuple(range(len(clusters))), [])
     for group, results in groups.items():
         names = [clusters[at].name for at in group]
-        sections.append(Section(some(names), f"Clusters: {', '.join(names)}", tuple(results), is_cluster=False))
+        sections.append(
+            Section(some(names), f"Clusters: {', '.join(names)}", tuple(results), is_cluster=False)
+        )
     everywhere += (each for section in report.sections if not section.is_cluster for each in section.results)
     if everywhere:
         sections.append(Section("all", _ALL, tuple(everywhere), is_cluster=False))
