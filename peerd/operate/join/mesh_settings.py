@@ -30,9 +30,10 @@ async def check(plan: Plan, site: Site) -> None:
             notes.append(obstacle)
         else:
             plan.refuse(site, obstacle)
-    if not site.peerd:
+    is_first_run = not (site.peerd and site.journal_version)
+    if is_first_run:
         notes += _unusual_rules(site)
-    if not site.peerd and not variables.get(_BAGGAGE):
+    if is_first_run and not variables.get(_BAGGAGE):
         notes.append(
             "in the metrics of waypoints, and so in Kiali's graph, the workloads of other networks are"
             f' "unknown"; to name them, give istiod the flag {_BAGGAGE}=true'
