@@ -17,7 +17,7 @@ from peerd.derive.names.global_names import PREFER_REGION, GlobalName, global_lo
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.names.sharing_advice import how_to_share
+from peerd.derive.names.sharing_advice import how_to_share, label_obstacle
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.tables import RoutingTables
@@ -156,6 +156,11 @@ class AddonLimits:
         info = scoped.info
         if scoped.reach.takeover and not self._scope.is_global(ctx, info):
             fix = how_to_share(RunMode.ADDON, scoped.diagnostics)
+            if label_obstacle(scoped.diagnostics) is None:
+                fix += (
+                    ", or ask the platform team for istiod's rules for takeovers"
+                    " (docs/reference/names.md#takeovers-next-to-istiod)"
+                )
             yield AddonProblem.NotGlobalToIstiod(info.where, TAKEOVER.field, info.service.hostname, fix)
 
     def _of_ordinary_name(self, ctx: Context, info: ServiceInfo) -> Iterator[Diagnostic]:

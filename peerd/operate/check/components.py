@@ -38,10 +38,26 @@ def licence(_here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     yield only(Level.INFO, "peerd needs none")
 
 
+def _has_only_sidecars(here: ClusterFacts) -> bool:
+    """Return whether an istiod runs without ztunnels, and no Namespace asks for one."""
+    daemons = (tree["spec"]["template"] for tree in here.objects.get("daemon sets", ()))
+    modes = {label(tree, keys.DATAPLANE_MODE) for tree in here.objects.get("namespaces", ())}
+    return (
+        bool(here.objects.get("istiod deployments"))
+        and here.objects.get("ztunnel pods") == ()
+        and not here.elsewhere("ztunnel pods")
+        and not any(label(template, "app") == "ztunnel" for template in daemons)
+        and "ambient" not in modes
+    )
+
+
 def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
     """Check that DNS capture is on. Without it, global names do not resolve."""
     if not here.has_global_names:
         yield only(Level.INFO, "global names are off, so only shared headless Services need DNS capture")
+        return
+    if _has_only_sidecars(here):
+        yield only(Level.INFO, "Pods with a sidecar resolve global names only with ISTIO_META_DNS_CAPTURE")
         return
     maps = here.items("istio-cni configuration")
     if not maps:
@@ -61,7 +77,8 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
 
 def pods(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     before_join = {"peerd": "" if mesh.precheck else mesh.join_command} if here.awaits_join else {}
-    for part, needed in (_PROGRAMS | before_join).items():
+    optional = {"ztunnel": ""} if _has_only_sidecars(here) else {}
+    for part, needed in (_PROGRAMS | before_join | optional).items():
         trees = here.items(f"{part} pods")
         if trees or needed:
             yield _pods(here, part, trees, needed=needed + here.elsewhere(f"{part} pods"))

@@ -74,6 +74,7 @@ class Istio(Record, frozen=True):
     """When `roots` were last written, in Unix seconds."""
     families: tuple[str, ...] = ()
     """The IP families of the cluster, or none if they are unknown. A Service gets the first by default."""
+    ca_of_sidecars: str = ""
 
     @property
     def cluster(self) -> str:
@@ -102,11 +103,14 @@ class Istio(Record, frozen=True):
 
     @property
     def ca_address(self) -> str:
-        """The address of the ztunnels' CA, or "" if that is their istiod."""
-        for tree in self.ztunnels:
-            if (address := variable(tree, "CA_ADDRESS") or "") != variable(tree, "XDS_ADDRESS"):
-                return "" if address.startswith(("istiod.", "istiod-")) else address
-        return ""
+        """The address of the CA of the ztunnels, or else of the sidecars; "" if that is their istiod."""
+        others = (
+            variable(tree, "CA_ADDRESS") or ""
+            for tree in self.ztunnels
+            if variable(tree, "CA_ADDRESS") != variable(tree, "XDS_ADDRESS")
+        )
+        address = next(others, "") if self.ztunnels else self.ca_of_sidecars
+        return "" if address.startswith(("istiod.", "istiod-")) else address
 
 
 async def read_istio(cluster: Cluster) -> Istio:
@@ -166,6 +170,7 @@ async def read_istio(cluster: Cluster) -> Istio:
         has_mesh_networks=bool((await settings(f"istio{suffix}", "meshNetworks")).get("networks")),
         roots_changed=max(map(seconds_of, filter(None, writes)), default=0),
         families=await _families(cluster, namespace, f"istiod{suffix}"),
+        ca_of_sidecars=(values.get("global") or {}).get("caAddress") or "",
     )
 
 

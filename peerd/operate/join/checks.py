@@ -13,7 +13,7 @@ from peerd.operate.check.facts import variable
 from peerd.operate.check.istio_releases import advice, support_warnings, version_of
 from peerd.operate.install import versions
 from peerd.operate.install.running_istio import DEFAULT_CLUSTER, argument
-from peerd.operate.join import families, istiod, mesh_settings, roots
+from peerd.operate.join import families, istiod, mesh_settings, roots, sidecars
 from peerd.operate.join.ingresses import unlabelled_ingresses
 from peerd.operate.join.replacement import global_services
 from peerd.operate.join.site import CardPeer, Other, Plan, Site, manager_of
@@ -62,6 +62,7 @@ async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[Card
     """
     for site in sites:
         _check(plan, site)
+        await sidecars.check(plan, site)
         await mesh_settings.check(plan, site)
         _name(plan, site, sites)
     for site, peer in (*combinations(sites, 2), *product(sites, files)):
@@ -88,8 +89,6 @@ async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[Card
 
 def _check(plan: Plan, site: Site) -> None:
     istio = site.istio
-    if not istio.ztunnels:
-        plan.refuse(site, "it has no ztunnel; install Istio's ambient mode first")
     for tree in (*istio.istiods, *istio.ztunnels):
         if not (version := _version(tree)):
             plan.notes.append(

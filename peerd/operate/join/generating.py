@@ -97,7 +97,8 @@ async def _plan_istio(plan: Plan, site: Site, peers: Sequence[Other]) -> None:
     if flags or "istiod" in stale:
         plan.add(site, "Restart istiod after these changes", await restarts.effect_of_istiod(site, flags))
     if stale:
-        ztunnels = "the ztunnels, " if "ztunnels" in stale else ""
+        proxies = "the ztunnels, " if site.istio.ztunnels else "the Pods with a sidecar, "
+        ztunnels = proxies if "ztunnels" in stale else ""
         plan.add(site, f"Restart {ztunnels}waypoints and ingress gateways", restarts.CLOSES)
 
 

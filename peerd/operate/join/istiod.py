@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from peerd.derive.objects.istiod_flags import flag_problem, needed_flags
+from peerd.derive.objects.istiod_flags import Flag, flag_problem, needed_flags
 from peerd.model.documents import write_yaml
 from peerd.model.kube.core import DeployedContainer
 from peerd.model.mode import RunMode
@@ -17,6 +17,8 @@ from peerd.operate.plan.steps import Write, delete
 from peerd.operate.trees import Tree, key_of
 
 MULTI_NETWORK, INGRESS = "AMBIENT_ENABLE_MULTI_NETWORK", "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS"
+AMBIENT = Flag("PILOT_ENABLE_AMBIENT", needed=True, default=False)
+"""Without it, istiod ignores the other flags and the scope of a Service. It needs no ztunnel."""
 
 Flags = dict[str, dict[str, str | None]]
 """Values by Deployment and flag. None removes a flag."""
@@ -65,7 +67,7 @@ def wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
     """Return the flags that an istiod needs, and why we cannot set them."""
     container = msgspec.convert(next(containers(tree)), DeployedContainer)
     wrong: dict[str, str | None] = {}
-    for flag in needed_flags(RunMode.ADDON):
+    for flag in (*needed_flags(RunMode.ADDON), *([] if site.istio.ztunnels else [AMBIENT])):
         problem, is_known = flag_problem(container, flag)
         if not is_known:
             return {}, f"Deployment {key_of(tree)}: {problem}; set it to {flag.value} in `env`"
@@ -126,7 +128,9 @@ def _former_flags(site: Site) -> Flags:
     changes: Flags = {}
     for tree in site.istio.istiods:
         name = tree["metadata"]["name"]
-        former = site.journal.flags.get(name, {})
+        former = dict(site.journal.flags.get(name, {}))
+        if site.istio.ztunnels:  # they came after `join`, and need this flag
+            former.pop(AMBIENT.name, None)
         if changed := {flag: value for flag, value in former.items() if variable(tree, flag) != value}:
             changes[name] = changed
     return changes

@@ -19,6 +19,7 @@ from peerd.operate.join import (
     replacement,
     restarts,
     roots,
+    takeovers,
 )
 from peerd.operate.join.journal import NAME
 from peerd.operate.join.site import NO_EFFECT, Plan, Site, manager_of
@@ -62,6 +63,8 @@ async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Col
         )
     for site in leaving:
         releases.plan_uninstall(plan, site)
+    for site in leaving:
+        await takeovers.plan_removal(plan, site)
     flags = {}
     for site in sites:
         callers = {name for other, name in names.items() if site.istio.cluster in other.remote_clusters}

@@ -25,6 +25,7 @@ from peerd.operate.join import (
     remote_secrets,
     restarts,
     roots,
+    takeovers,
     values,
 )
 from peerd.operate.join.checks import check_and_name
@@ -152,6 +153,8 @@ async def _plan_istiods(
         await restarts.note_stale(plan, site, others)
         roots.plan_trust(plan, site, others)
         istiod.plan_network(plan, site)
+    for site in sites:
+        await takeovers.plan_rules(plan, site)
     for site in sites:
         await restarts.plan_istiod(plan, site, await istiod.plan_flags(plan, site))
     if len(plan.new_roots) > _FEW_ROOTS:

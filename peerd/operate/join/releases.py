@@ -165,6 +165,8 @@ def _report(plan: Plan, site: Site, option: str, check: Callable[[], str]) -> No
 
 def _found(site: Site) -> Values:
     found = {"peerd": {"clusterDomain": site.istio.domain, "settings": {"ca-cluster-id": site.istio.cluster}}}
+    if not site.istio.ztunnels:  # other clusters reach its Pods only through the port for sidecars
+        found = values.with_value(found, (*values.GATEWAY, "sidecars"), value=True)
     families = [site.gateway_family] if site.gateway_family else None
     return values.with_value(found, (*values.GATEWAY, "service", "spec", "ipFamilies"), families)
 

@@ -133,14 +133,22 @@ async def plan_own_gateways(plan: Plan, site: Site, lost: Sequence[str]) -> None
 
 def plan_proxies(plan: Plan, sites: Sequence[Site], *, adds_trust: bool) -> None:
     for site in sites:
-        if "ztunnels" in plan.stale(site) and site.options.restart:
+        if "ztunnels" in plan.stale(site) and site.options.restart and site.istio.ztunnels:
             _plan_ztunnels(plan, site)
+        elif "ztunnels" in plan.stale(site) and site.options.restart:
+            plan.chores.append(
+                f"{site}: restart the Pods with a sidecar{' before you share a Service' * adds_trust}. They"
+                f" keep the former roots until all {renewal(site)}"
+            )
         elif "ztunnels" in plan.stale(site) and adds_trust:
             plan.add(site, f"Wait until all {renewal(site)}", NO_EFFECT, Later(partial(_await_renewal, site)))
     for site in sites:
         if "gateways" in plan.stale(site) or ("ztunnels" in plan.stale(site) and site.options.restart):
             restart = Later(partial(_restart_gateways, site))
-            plan.add(site, "Restart waypoints and ingress gateways", CLOSES, restart, _done(site, "gateways"))
+            done = [_done(site, "gateways")]
+            if site.options.restart and not site.istio.ztunnels:
+                done.append(_done(site, "ztunnels"))  # no other step stands for the sidecars
+            plan.add(site, "Restart waypoints and ingress gateways", CLOSES, restart, *done)
 
 
 def _plan_ztunnels(plan: Plan, site: Site) -> None:

@@ -102,6 +102,21 @@ def expect(cluster, requests, statuses, caller=CLIENT):
         raise
 
 
+def answered_by(cluster, host, expected, caller="one", count=10):
+    """Wait until exactly these bodies, or statuses of errors, come back."""
+    answers = []
+
+    def agrees():
+        answers[:] = ask(cluster, [(host, "/", {})] * count, caller)
+        return {body if status == 200 else status for status, body in answers} == expected
+
+    try:
+        until(agrees, f"{expected} answer {host} in {cluster}", seconds=120)
+    except AssertionError as error:
+        error.add_note(str(set(answers)))
+        raise
+
+
 def tell(cluster, server, path):
     """Call a server from inside its own Pod."""
     return ask(cluster, [("localhost:8080", path, {})], server)[0][1]

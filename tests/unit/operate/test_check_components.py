@@ -88,6 +88,13 @@ def test_a_restart_within_the_hour_is_a_warning():
     assert problems(lines(components.pods, cluster("east", peerd_pods=(restarted(HOURS_AGO),)))) == []
 
 
+@pytest.mark.parametrize(("labels", "errors"), [({}, 0), ({"istio.io/dataplane-mode": "ambient"}, 1)])
+def test_next_to_an_istiod_only_a_namespace_in_ambient_needs_a_ztunnel(labels, errors):
+    namespaces = ({"metadata": {"name": "shop", "labels": labels}},)
+    here = cluster("east", ztunnel_pods=(), daemon_sets=(), namespaces=namespaces, istiod_deployments=({},))
+    assert len(problems(lines(components.pods, here))) == errors
+
+
 @pytest.mark.provokes("NoPods", "NodesWithoutPod")
 def test_a_program_without_pods_and_a_node_without_a_pod_are_errors():
     line, problem = one(lines(components.pods, cluster("east", ztunnel_pods=())))

@@ -41,7 +41,14 @@ def meshes(monkeypatch):
 def test_default_meshes_keep_their_ca_and_their_names(meshes):
     east, _ = apart(meshes)
     assert steps(succeed(meshes, JOIN)) == [
-        *("Create Secret", "Add the root", "Create ProxyConfig", "Restart istiod", "Install peerd"),
+        *(
+            "Create Secret",
+            "Add the root",
+            "Create ProxyConfig",
+            "Add rules",
+            "Restart istiod",
+            "Install peerd",
+        ),
         *("Restart the ztunnels", "Restart waypoints", "Link to", "Wait until"),
     ]
     assert east.trusted == root_pem("east", "west")
