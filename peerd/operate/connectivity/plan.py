@@ -4,13 +4,14 @@ import re
 from collections.abc import Iterator, Sequence
 from itertools import permutations
 
-from peerd.kube.resources import resource_of
+from peerd.kube.resources import POD, resource_of
 from peerd.model.federation import DEFAULT_DOMAIN
 from peerd.model.keys import SEGMENT
 from peerd.model.kube import kinds
 from peerd.model.record import Record
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import running_replicas
+from peerd.operate.errors import NotDoneError
 from peerd.operate.links import Side, read_side
 from peerd.operate.trees import NAMESPACE, Tree, label
 
@@ -90,6 +91,11 @@ class Direction(Record, frozen=True):
 async def read_member(cluster: Cluster, number: int) -> Member:
     """Raises the same errors as `read_side`."""
     side = await read_side(cluster)
+    if side.overview.mode.has_mirrors and not await cluster.client.list(POD, labels="app=ztunnel"):
+        raise NotDoneError(
+            f"{cluster}: it has no ztunnel, which the Pods of this test need; leave it out, and run"
+            " `peerd check` for its links"
+        )
     replicas = tuple(each.tree for each in await running_replicas(cluster))
     return Member(side, number, await _domain(cluster, side.overview.system_namespace), replicas)
 
