@@ -141,7 +141,7 @@ async def test_a_quota_without_load_balancers_leads_to_node_ports(new_api_server
     errors = (await peerd(*JOIN, config=config, code=1)).stderr
     assert again("join", errors) == "join --node-ports east"
     precheck = await peerd("check", "--precheck", "--only=join", "--context=east", config=config)
-    assert "--set-istiod-flags --node-ports east" in precheck.stdout
+    assert re.search("next: peerd join .* --node-ports east\n", precheck.stdout)
 
 
 async def test_no_kind_of_write_is_stored_by_a_dry_run(api_server, tmp_path):
