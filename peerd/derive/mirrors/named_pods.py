@@ -47,7 +47,8 @@ class NamedPods:
 
     def __init__(self, engine: Engine, given: Given, wanted: Collection[tuple[str, str], NamedPod]) -> None:
         self._cluster = given.settings.cluster_id
-        self._local_names = given.inputs.pod_names
+        self._local_pods = given.inputs.pods
+        self._local_names = given.inputs.pod_names  # has a StatefulSet's Pod even before it has an address
         by_name = engine.index("Pods that ask for a real name", wanted, lambda _key, named: (named.key,))
         self.table = engine.derive("Pods with their real name", by_name, self._merge)
         self.objects = engine.derive("mirrored Pods with their real name", self.table, _pod_of)
@@ -55,10 +56,12 @@ class NamedPods:
     def _merge(self, ctx: Context, key: MirrorKey, wanted: Sequence[NamedPod]) -> NamedPod | None:
         """Return one Pod with the ports of all Services that ask for this name.
 
-        Return None if a local Pod has that DNS name, so that it keeps resolving to the local Pod alone.
+        Return None if a local Pod has that name. It must keep resolving to the local Pod alone, and istiod
+        would drop that Pod from the ServiceEntries that select it.
         """
         _, _, namespace, name = key
-        if ctx.get(self._local_names, pod_uid(self._cluster, namespace, name)) is not None:
+        local = pod_uid(self._cluster, namespace, name)
+        if ctx.get(self._local_pods, local) is not None or ctx.get(self._local_names, local) is not None:
             return None
         first = wanted[0]
         ports = dict(port for named in wanted if named.uid == first.uid for port in named.pod.ports)

@@ -61,9 +61,10 @@ def test_a_pod_that_is_not_ready_has_its_name_only_if_the_service_publishes_it(p
     assert members(mesh) == [("broker-0", "10.2.0.1")] * publishes
 
 
-def test_a_local_pod_keeps_its_name_for_itself():
+@pytest.mark.parametrize("spec", [{}, {"hostname": "broker-0", "subdomain": "brokers"}])
+def test_a_local_pod_keeps_its_name_for_itself(spec):
     tree = kube_objects.pod("broker-0", "broker", "10.1.7.1")
-    tree["spec"] |= {"hostname": "broker-0", "subdomain": "brokers"}
+    tree["spec"] |= spec
     found = members(mesh_of(shared("brokers"), east=[put("Pod", tree)]))
     assert [address for name, address in found if name == "broker-0"] == ["10.1.7.1"]
     assert len(found) == 2
