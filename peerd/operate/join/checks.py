@@ -65,8 +65,10 @@ async def check_and_name(plan: Plan, sites: Sequence[Site], files: Sequence[Card
         await sidecars.check(plan, site)
         await mesh_settings.check(plan, site)
         _name(plan, site, sites)
-    for site, peer in (*combinations(sites, 2), *product(sites, files)):
-        _check_trust_domains(plan, site, peer)
+    for site, other in combinations(sites, 2):
+        _check_trust_domains(plan, site, other)
+    for site, file in product(sites, files):
+        _check_trust_domains(plan, site, file)
     await families.choose(sites)
     harmless = len(plan.problems)
     for site in sites:
