@@ -40,10 +40,8 @@ async def plan_rules(plan: Plan, site: Site) -> None:
     if trees and await _opens_nothing(site):
         effect = f"Services with {keys.TAKEOVER} get the endpoints of peers; no further Service is exported"
         title = f"Add rules for {keys.TAKEOVER} to {_names(trees)}"
-        plan.add(site, title, effect, *_writes(site, trees, with_rules))
-        plan.chores.append(
-            f"{site}: if you use {keys.TAKEOVER}, add its rules to istiod's values too ({_GUIDE})"
-        )
+        later = f"If you use that label, add them to istiod's values too ({_GUIDE})"
+        plan.add(site, f"{title}\n{later}", effect, *_writes(site, trees, with_rules))
 
 
 async def plan_removal(plan: Plan, site: Site) -> None:
