@@ -2,6 +2,7 @@
 
 import pytest
 
+from peerd.derive.routing.assignment import MESH_LOCALITY_RULE
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders.kube_objects import kube_object
 from tests.support.rigs.addon import GUARDED, ORDINARY, for_envoys, for_ztunnels, mesh_of, ours
@@ -109,6 +110,8 @@ def test_envoys_call_directly_if_the_mesh_distributes_requests_by_locality():
     setting = config_map("localityLbSetting: {distribute: [{from: '*', to: {west/*: 70, north/*: 30}}]}")
     mesh = mesh_of(ours(), *hop_of_addon(), setting)
     assert (set(mesh.of_envoys()), codes(mesh)) == (set(PEERS), {("own", "HopNotForEnvoys")})
+    (problem,) = (each for each in mesh.east.diagnostics.values() if each.code == "HopNotForEnvoys")
+    assert f"{MESH_LOCALITY_RULE} chooses among the clusters" in problem.message
 
 
 @pytest.mark.provokes("HopServiceUnusable")

@@ -161,6 +161,11 @@ def test_a_name_that_only_allows_less_stays_open_with_a_warning(objects):
     assert (ways(east, west), codes(west)) == ({True}, ["AllowMissesName"])
 
 
+def test_an_allow_at_the_waypoint_does_not_make_up_for_a_deny_that_the_name_would_skip():
+    east, west = clusters(policy(TO_WAYPOINT, action="ALLOW", name="all", paths=["/*"]), policy(TO_SERVICE))
+    assert (ways(east, west), codes(west)) == ({False}, ["PolicyMissesName"])
+
+
 def test_the_hosts_of_a_sidecars_policy_close_the_names_of_service_and_cluster():
     named = reviews(behind="none", annotations={"peering.peerd.io/cluster-names": "true"})
     _, west = clusters(named, SIDECAR, policy(hosts=[ORDINARY]))

@@ -15,6 +15,7 @@ from tests.support.builders.attached import (
     policy,
     route,
     to,
+    waypoint,
 )
 from tests.support.builders.kube_objects import service
 from tests.support.rigs.addon import peer_mirrors
@@ -176,6 +177,21 @@ def test_an_authorizer_of_the_same_name_is_another_authorizer():
     assert "AuthorizerHidesCallers" in west.codes(SERVICE)
     write(west, reviews(**{"policy-gaps": "allow"}))
     assert gateway(west) == "passes"
+
+
+def test_an_envoy_filter_that_asks_an_authorizer_counts_as_one():
+    patch = {"applyTo": "HTTP_FILTER", "patch": {"value": {"name": "envoy.filters.http.ext_authz"}}}
+    asking = attached("EnvoyFilter", targetRefs=[TO_WAYPOINT], configPatches=[patch])
+    _, west = linked([asking], [asking])
+    assert gateway(west) == "enters"
+    assert "AuthorizerAskedAgain" in west.codes(SERVICE)
+
+
+def test_a_waypoint_with_another_identity_than_ours_does_not_pass():
+    renamed = waypoint()[2]
+    renamed["spec"]["serviceAccountName"] = "other"
+    east, west = linked(east=[renamed])
+    assert (calls_peer(east), gateway(west)) == (False, "enters")
 
 
 @pytest.mark.provokes("SessionsNotSticky")
