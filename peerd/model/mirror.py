@@ -4,7 +4,7 @@ from collections.abc import Hashable
 
 from xxhash import xxh32_intdigest
 
-from peerd.model.address import Locality, ip_text
+from peerd.model.address import IPFamilies, Locality, ip_text
 from peerd.model.record import Record
 
 MIRROR_SECRET = "peerd-mirrors"  # noqa: S105 (a name)
@@ -82,6 +82,7 @@ class MirrorService(Record, frozen=True):
     ports: tuple[MirrorPort, ...]
     export_to: str = ""
     entries: _Pairs = ()  # the labels of our WorkloadEntries, if it selects those instead
+    ip_families: IPFamilies = IPFamilies.AUTOMATIC  # not served, because istiod uses the local Service's
 
 
 class MirrorPod(Record, frozen=True):

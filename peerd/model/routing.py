@@ -59,6 +59,7 @@ class ProbedAddress(Record, frozen=True):
     health: Health
     # Set if the host is a name that also leads to worse addresses. Calls must then go to these IPs only.
     ips: tuple[str, ...] = ()
+    families: tuple[str, ...] = ()  # "IPv4" and "IPv6", as far as a host name resolves to them
 
 
 class Probed(Record, frozen=True):

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator
 
 from peerd.derive.imports.health import address_text
-from peerd.model.address import Workload
+from peerd.model.address import Workload, parse_ip
 from peerd.model.federation import Answers, HostPort, NetworkGateway
 from peerd.model.gateway_history import host_port
 from peerd.model.routing import Health, Probed, ProbedAddress, ProbedLink
@@ -45,7 +45,9 @@ class Address:
         is_mixed = any(each.health not in {None, health} for each in self.records.values())
         ips = sorted(ip for ip, each in self.records.items() if each.health is health)
         is_better = health is not Health.FAILING and (is_mixed or bool(self.unresolved))
-        return ProbedAddress(address_text(self.gateway), health, tuple(ips) if is_better else ())
+        resolved = self.records if parse_ip(self.gateway.value) is None else ()
+        families = tuple(sorted({"IPv6" if ":" in ip else "IPv4" for ip in resolved}))
+        return ProbedAddress(address_text(self.gateway), health, tuple(ips) if is_better else (), families)
 
     def failures(self) -> Iterator[str]:
         text = address_text(self.gateway)

@@ -13,6 +13,7 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.imported_services import import_key
 from peerd.derive.incremental.engine import Collection, Context, Engine, Total
 from peerd.derive.mirrors.identities import may_get_calls
+from peerd.derive.mirrors.ip_families import with_callable_addresses
 from peerd.derive.mirrors.sizes import exceeds_mirror, pod_bytes
 from peerd.derive.problems import keyed
 from peerd.derive.routing.assignment import MirroredAssignment, MirrorTarget
@@ -72,9 +73,8 @@ class AddressablePods:
         for entry in imported.services if imported and is_owner else ():
             name = ctx.get(self._names, import_key(link, entry.service))
             if name is not None and name.target.namespace == workload.namespace:
-                family = name.family.single
-                addresses = (family.choose(workload.addresses),) if family else workload.addresses
-                pod = replace(workload, addresses=addresses, services=(replace(entry, ports=()),))
+                pod = with_callable_addresses(workload, name.target.service.ip_families, name.family)
+                pod = replace(pod, services=(replace(entry, ports=()),))
                 pods[name.key, workload.uid] = AddressablePod(link, name.target, pod)
         return pods
 

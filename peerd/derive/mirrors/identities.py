@@ -6,11 +6,15 @@ slices have no port of the Service. So istiod takes the accounts of its Pods, bu
 """
 
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
+from peerd.derive.mirrors.sizes import cap_for_identities, identity_bytes
 from peerd.derive.names.generated_names import mirrored_name
+from peerd.derive.problems import keyed
 from peerd.derive.routing.assignment import LoadAssignment, MirrorTarget, PeerAssignment
 from peerd.derive.routing.traffic_distribution import fits_mirror
 from peerd.model import keys
 from peerd.model.address import Locality
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.mirror import (
     IDENTITIES,
@@ -24,14 +28,26 @@ from peerd.model.mirror import (
     unused_address_for,
 )
 from peerd.model.private_networks import PrivateNetwork
-from peerd.model.record import shared
+from peerd.model.problems.addon import AddonProblem
+from peerd.model.record import Record, shared
 from peerd.model.routing import REFUSALS, Reason
 
 _NETWORK = f"{PrivateNetwork.IDENTITIES}all"
 _LABELS = ((keys.TUNNEL, "http"),)  # as in placeholder_pods.py
 _FORBIDDEN = REFUSALS | {Reason.OTHER_POLICIES, Reason.WHOLE_PRINCIPAL}
 
-_Accepted = tuple[MirrorTarget, tuple[str, ...]]
+
+class _WantedIdentities(Record, frozen=True):
+    """A Service, and the identities with which the peer behind each link may serve it."""
+
+    target: MirrorTarget
+    by_link: dict[str, tuple[str, ...]]
+    omitted_links: tuple[str, ...] = ()  # their identities do not fit into the mirror
+
+    @property
+    def identities(self) -> list[str]:
+        """The identities of all these peers, sorted, and each once."""
+        return sorted({identity for identities in self.by_link.values() for identity in identities})
 
 
 def may_get_calls(key: str, peer: PeerAssignment) -> bool:
@@ -55,25 +71,61 @@ class IdentityMirror:
     def __init__(
         self, engine: Engine, assignments: Collection[str, LoadAssignment], links: Collection[str, Mirror]
     ) -> None:
-        accepted = engine.derive("identities of peers", assignments, _accepted)
+        wanted = engine.derive("identities of peers", assignments, _wanted)
+        sums = engine.aggregate("sizes of identities", (wanted,), _size)
+        totals = engine.index("all sizes of identities", sums, lambda _size_class, _total: (ONLY,))
+        self._cap = engine.derive("cap on identities", totals, cap_for_identities)
+        accepted = engine.derive("identities that fit", wanted, self._within_limit)
+        omitted = engine.distinct("links without identities", (accepted,), lambda each: each.omitted_links)
+        self.diagnostics = engine.derive_many("identities that do not fit", omitted, _report)
         self.objects = engine.derive_many("objects for identities", accepted, _objects)
         in_use = engine.distinct("any link with a mirror", (links,), lambda _: [IDENTITIES])
         self.network = engine.derive("network of identities", in_use, lambda _ctx, _key, _any: _NETWORK)
 
+    def _within_limit(self, ctx: Context, _key: str, wanted: _WantedIdentities) -> _WantedIdentities:
+        """Return a hostname's identities without the peers that have most, until they fit its byte limit.
 
-def _accepted(_ctx: Context, key: str, assignment: LoadAssignment) -> _Accepted | None:
+        Proxies still get the identities of such a peer from its own mirror, while it gets calls.
+        """
+        cap = ctx.get(self._cap, ONLY)
+        if cap is None or identity_bytes(wanted.target, wanted.identities) <= cap:
+            return wanted
+        kept, omitted, listed = {}, [], set[str]()
+        for link, identities in sorted(wanted.by_link.items(), key=lambda item: (len(item[1]), item[0])):
+            if (size := identity_bytes(wanted.target, set(identities) - listed)) <= cap:
+                kept[link], cap = identities, cap - size
+                listed.update(identities)
+            else:
+                omitted.append(link)
+        return _WantedIdentities(wanted.target, kept, tuple(omitted))
+
+
+def _wanted(_ctx: Context, key: str, assignment: LoadAssignment) -> _WantedIdentities | None:
     """Return a hostname's Service and the identities that may serve it behind peers' gateways, or None."""
     peers = (peer for peer in assignment.peers if not peer.is_direct and may_get_calls(key, peer))
-    identities = tuple(sorted({identity for peer in peers for identity in peer.identities}))
-    return (assignment.name.target, identities) if assignment.name.target and identities else None
+    by_link = {peer.link: peer.identities for peer in peers if peer.identities}
+    return _WantedIdentities(assignment.name.target, by_link) if assignment.name.target and by_link else None
 
 
-def _objects(_ctx: Context, _key: str, accepted: _Accepted) -> dict[MirrorKey, Mirrored]:
+def _size(_key: str, wanted: _WantedIdentities) -> list[tuple[int, int]]:
+    """Return the size class and the bytes that a hostname needs in the identity mirror, to be summed."""
+    size = identity_bytes(wanted.target, wanted.identities)
+    return [(size.bit_length(), size)]
+
+
+def _report(_ctx: Context, link: str, _record: object) -> dict[str, Diagnostic]:
+    """Return the warning that the identity mirror lacks some identities of a link's peer."""
+    return keyed([AddonProblem.IdentityMirrorIsFull(f"Gateway/{link}", "(imports)")])
+
+
+def _objects(_ctx: Context, _key: str, accepted: _WantedIdentities) -> dict[MirrorKey, Mirrored]:
     """Return one Service of the identity mirror, with a Pod for each identity and their EndpointSlice.
 
     The slice has no port of the Service, so Envoys accept these identities but get no endpoint.
     """
-    target, identities = accepted
+    target, identities = accepted.target, accepted.identities
+    if not identities:
+        return {}
     for_ztunnels = (
         not target.has_waypoint
     )  # placeholder_pods.py says why they must get no Pod behind a waypoint

@@ -52,13 +52,16 @@ class MirrorContents:
         spreading: Spreading,
         *,
         same_network_pods: Collection[tuple[str, str], Workload],
+        missing_families: Collection[str, str],
     ) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
         self._direct = given.global_services.flat_endpoints
         self._flags = given.inputs.istiod
         self._spreads = spreading.table
-        self.networks = networks = MirrorNetworks(engine, given, tables, assignments, spreading.networks)
+        self.networks = networks = MirrorNetworks(
+            engine, given, tables, assignments, spreading.networks, missing_families=missing_families
+        )
         mirrored_assignments = engine.derive_many("portions", assignments, mirrored_assignments_of)
         addressable = AddressablePods(engine, given, mirrored_assignments, same_network_pods)
         same_network = SameNetworkPods(engine, given, mirrored_assignments, addressable.table)
@@ -86,7 +89,7 @@ class MirrorContents:
             "entries for gateways on our network", mirrored_assignments, gateway_entries
         )
         missing = engine.derive_many("peers without such entries", assignments, missing_entries)
-        self.diagnostics = missing, networks.diagnostics, addressable.diagnostics
+        self.diagnostics = missing, networks.diagnostics, addressable.diagnostics, identities.diagnostics
 
     def _objects(self, ctx: Context, _key: tuple[str, str], mirrored: MirroredAssignment) -> _Objects:
         """Return one Service of a peer's mirror and, for a peer behind a gateway, its placeholder Pods."""

@@ -138,6 +138,8 @@ class MirrorNetworks:
         tables: RoutingTables,
         assignments: Collection[str, LoadAssignment],
         spread: Collection[SpreadNetwork, SpreadNetwork],
+        *,
+        missing_families: Collection[str, str],
     ) -> None:
         self._mesh = given.mesh
         self._views = given.inputs.views
@@ -162,6 +164,7 @@ class MirrorNetworks:
             self._peer,
             joined=(self._views, gateways.health, gateways.duplicates.displaced, tables.hop.in_use),
         )
+        self._links = links
         self.mirrors = engine.derive("mirrors", links, lambda _c, _k, to: Mirror(to.cluster, to.is_avoided))
         by_cluster = engine.index(
             "links of mirrors", links, lambda _k, to: [to.cluster] if to.cluster else []
@@ -186,6 +189,9 @@ class MirrorNetworks:
             "problems of networks",
             engine.derive_many("networks with several peers", by_network, _check_network),
             engine.derive_many("gateways on other ports", peers, self._check_port),
+            engine.derive_many(
+                "gateways in other IP families", missing_families, self._check_family, joined=(links,)
+            ),
             engine.derive_many("Envoys without the hop", bypassing, self._report_hop_bypass),
         )
 
@@ -241,6 +247,17 @@ class MirrorNetworks:
             return {}
         where = f"Gateway/{peer.link}", "spec.listeners"
         return keyed([AddonProblem.EnvoysDialOtherPort(*where, peer.cluster, min(ports))])
+
+    def _check_family(self, ctx: Context, link: str, family: str) -> dict[str, Diagnostic]:
+        """Return a warning that Envoys cannot use a link's gateway, which lacks their IP *family*.
+
+        They need no such address while they use the local hop, or for Pods on our own network.
+        """
+        peer = ctx.same(self._links)
+        if peer is None or peer.is_flat or (peer.uses_hop and not ctx.get(self._bypassed, ONLY)):
+            return {}
+        where = f"Gateway/{link}", "spec.addresses"
+        return keyed([AddonProblem.GatewayLacksIpFamily(*where, peer.cluster, family)])
 
     def _objects(self, ctx: Context, cluster: str, peer: _PeerNetwork) -> dict[MirrorKey, MirrorGateway]:
         """Return the Gateways of a peer's mirror: one for each of its networks, kind of proxy and port.

@@ -10,6 +10,7 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE_ENTRY
 from peerd.derive.mirrors.addressable_pods import AddressablePod
+from peerd.derive.mirrors.ip_families import with_callable_addresses
 from peerd.derive.mirrors.named_pods import NamedPod, NamedPods, named_pod_key
 from peerd.derive.names.generated_names import mirrored_name, pod_name
 from peerd.derive.routing.assignment import MirroredAssignment, MirrorTarget
@@ -149,12 +150,11 @@ def _service_pods(
 ) -> dict[tuple[str, str], _ServicePod]:
     """Return the Pods of a peer on our network that get a Service's calls, each with its weight."""
     peer, pods = mirrored.peer, mirrored.peer.pods if mirrored.peer.is_direct else ()
-    if family := peer.facts.imported.ip_family.single:
-        pods = tuple(replace(pod, addresses=(family.choose(pod.addresses),)) for pod in pods)
+    families = mirrored.target.service.ip_families, peer.facts.imported.ip_family
     return {
         (key[0], pod.uid): _ServicePod(
             mirrored.target,
-            pod,
+            with_callable_addresses(pod, *families),
             weight,
             peer.envoy.is_eligible,
             bool(peer.status.subset_rule),

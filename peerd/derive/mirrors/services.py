@@ -60,6 +60,7 @@ class MirrorTargets:
             addresses=tuple(ip_text(vip.address) for vip in info.service.addresses),
             ports=ports,
             export_to=ISTIO_EXPORT_TO.text(own.metadata),
+            ip_families=info.service.ip_families,
         )
         return MirrorTarget(name.namespace, name.name, service, has_waypoint=info.service.has_waypoint)
 

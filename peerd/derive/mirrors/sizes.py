@@ -5,7 +5,7 @@ goes first to the Pods without which a hostname would lose calls. Their number d
 no other peer can push them out.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from enum import IntEnum
 
 from msgspec.structs import replace
@@ -50,15 +50,30 @@ _Caps = dict[_PodPurpose, int]
 class MirrorSizes:
     """Derives `assignments`: the *wanted* load assignments, cut to the limits of each mirror."""
 
-    def __init__(self, engine: Engine, wanted: Collection[str, LoadAssignment]) -> None:
-        mirrored_assignments = engine.derive_many("wanted portions", wanted, mirrored_assignments_of)
+    def __init__(
+        self, engine: Engine, wanted: Collection[str, LoadAssignment], called_by_envoys: Collection[str, bool]
+    ) -> None:
+        self._called_by_envoys = called_by_envoys
+        joined = (called_by_envoys,)
+        mirrored_assignments = engine.derive_many("wanted portions", wanted, self._by_peer, joined=joined)
         sums = engine.aggregate("sums of sizes", (mirrored_assignments,), _sizes)
         groups = engine.derive("sizes", sums, lambda _ctx, group, total: (group, total))
         by_link = engine.index("sizes by link", groups, lambda group, _size: (group[0],))
         self._caps = engine.derive("caps of large mirrors", by_link, _caps)
         self._has_large = engine.distinct("whether any mirror is large", (self._caps,), lambda _: [ONLY])
-        self.assignments = engine.derive("deliveries that fit", wanted, self._within_limit)
+        self.assignments = engine.derive("deliveries that fit", wanted, self._within_limit, joined=joined)
         self.diagnostics = engine.derive_many("large mirrors", self._caps, _report)
+
+    def _by_peer(
+        self, ctx: Context, key: str, wanted: LoadAssignment
+    ) -> dict[tuple[str, str], tuple[MirroredAssignment, bool]]:
+        """Split a hostname's assignment by mirrored peer, and add whether its requests may be spread."""
+        may_spread = self._may_spread(ctx, wanted)
+        return {key: (each, may_spread) for key, each in mirrored_assignments_of(ctx, key, wanted).items()}
+
+    def _may_spread(self, ctx: Context, wanted: LoadAssignment) -> bool:
+        """Return whether spreading.py may add a Pod to this hostname's mirrors. A global name has entries."""
+        return wanted.name.is_ordinary and ctx.same(self._called_by_envoys) is not None
 
     def _within_limit(self, ctx: Context, _key: str, wanted: LoadAssignment) -> LoadAssignment:
         """Return a hostname's assignment, computed again with fewer Pods if a mirror is over its limit."""
@@ -67,11 +82,15 @@ class MirrorSizes:
         caps = {peer.link: ctx.get(self._caps, peer.link) for peer in wanted.peers if peer.is_mirrored}
         if (target := wanted.name.target) is None or not any(caps.values()):
             return wanted
-        facts = [peer.facts for peer in wanted.peers]
-        return assign_load(wanted.name, facts, lambda peer: _fit(target, peer, caps[peer.link]))
+        facts, may_spread = [peer.facts for peer in wanted.peers], self._may_spread(ctx, wanted)
+        return assign_load(
+            wanted.name, facts, lambda peer: _fit(target, peer, caps[peer.link], may_spread=may_spread)
+        )
 
 
-def _fit(target: MirrorTarget, peer: PeerAssignment, caps: _Caps | None) -> PeerAssignment:
+def _fit(
+    target: MirrorTarget, peer: PeerAssignment, caps: _Caps | None, *, may_spread: bool
+) -> PeerAssignment:
     """Return *peer* with its Pods, identities and weights cut to *caps*, the bytes that one Service may have.
 
     A peer behind a gateway whose identities do not all fit gets no calls.
@@ -81,14 +100,14 @@ def _fit(target: MirrorTarget, peer: PeerAssignment, caps: _Caps | None) -> Peer
     pod_size = _bytes_per_pod(target, peer)
     needed, retry_identities, extra = (
         min(pods, caps[purpose] // pod_size) if purpose in caps else pods
-        for purpose, pods in zip(_PURPOSES, _pod_counts(peer), strict=True)
+        for purpose, pods in zip(_PURPOSES, _pod_counts(peer, may_spread=may_spread), strict=True)
     )
     if len(peer.hop.retry_identities) > retry_identities:
         peer = replace(peer, hop=replace(peer.hop, retry_identities=()))
     if peer.is_direct:
         peer = replace(peer, pods=peer.pods[:needed])
     if (
-        _pod_counts(peer)[_PodPurpose.NEEDED] > needed
+        _pod_counts(peer, may_spread=may_spread)[_PodPurpose.NEEDED] > needed
     ):  # with some identities missing, calls would fail at random
         peer = replace(peer, weight=0, has_room=False, hop=replace(peer.hop, balances=False))
         return peer.with_envoy(weight=0, sidecar_weight=0)
@@ -98,15 +117,18 @@ def _fit(target: MirrorTarget, peer: PeerAssignment, caps: _Caps | None) -> Peer
     return peer.with_envoy(weight=min(most, peer.envoy.weight), sidecar_weight=sidecars)
 
 
-def _pod_counts(peer: PeerAssignment) -> tuple[int, int, int]:
+def _pod_counts(peer: PeerAssignment, *, may_spread: bool) -> tuple[int, int, int]:
     """Return how many mirrored Pods one Service of a peer needs for each `_PodPurpose`.
 
-    A further address in an EndpointSlice counts as a Pod.
+    A further address in an EndpointSlice counts as a Pod. With *may_spread*, Envoys need one more Pod.
     """
     for_sidecars = 1 + len(peer.envoy.sidecar_pods) if peer.envoy.sidecar_pods and not peer.is_direct else 0
+    for_envoys = peer.envoy.may_pass_peer_routes + (
+        may_spread and peer.envoy.is_eligible and not peer.is_direct
+    )
     extra = max(0, peer.envoy.weight - peer.min_pods) + max(0, peer.envoy.sidecar_weight - 1)
     return (
-        peer.min_pods - len(peer.hop.retry_identities) + for_sidecars + peer.envoy.may_pass_peer_routes,
+        peer.min_pods - len(peer.hop.retry_identities) + for_sidecars + for_envoys,
         len(peer.hop.retry_identities),
         extra,
     )
@@ -152,11 +174,14 @@ def _text_bytes(pod: Workload) -> int:
     )
 
 
-def _sizes(_key: tuple[str, str], mirrored: MirroredAssignment) -> list[tuple[_Group, int]]:
+def _sizes(_key: tuple[str, str], wanted: tuple[MirroredAssignment, bool]) -> list[tuple[_Group, int]]:
     """Return the bytes that one Service needs in a peer's mirror, by link, purpose and size class."""
+    mirrored, may_spread = wanted
     peer, pod_size = mirrored.peer, _bytes_per_pod(mirrored.target, mirrored.peer)
     sizes = (
-        (purpose, pods * pod_size) for purpose, pods in zip(_PURPOSES, _pod_counts(peer), strict=True) if pods
+        (purpose, pods * pod_size)
+        for purpose, pods in zip(_PURPOSES, _pod_counts(peer, may_spread=may_spread), strict=True)
+        if pods
     )
     return [((peer.link, purpose, size.bit_length()), size) for purpose, size in sizes]
 
@@ -170,13 +195,33 @@ def _caps(_ctx: Context, _link: str, groups: Sequence[tuple[_Group, Total]]) -> 
     for purpose in _PodPurpose:
         totals = [total for group, total in groups if group[1] is purpose]
         budget = min(left, MIRROR_BYTES.value // _RETRY_PART) if purpose is _PodPurpose.RETRY else left
-        size = sum(total.amount for total in totals)
-        cap = 1 << size.bit_length()
-        while size > budget:
-            caps[purpose] = cap = cap // 2
-            size = sum(min(total.amount, cap * total.records) for total in totals)
+        cap, size = _largest_cap(totals, budget)
+        if cap is not None:
+            caps[purpose] = cap
         left -= size
     return caps or None
+
+
+def _largest_cap(totals: Sequence[Total], budget: int) -> tuple[int | None, int]:
+    """Return the most bytes for each Service with which all fit into *budget*, and the bytes that they take.
+
+    The cap is None if they fit without one. Each of *totals* sums up the Services of one size class.
+    """
+    size, cap = sum(total.amount for total in totals), None
+    while size > budget:
+        cap = (1 << size.bit_length() if cap is None else cap) // 2
+        size = sum(min(total.amount, cap * total.records) for total in totals)
+    return cap, size
+
+
+def cap_for_identities(_ctx: Context, _key: str, totals: Sequence[Total]) -> int | None:
+    """Return the most bytes that each Service may have in the identity mirror, or None if all fit."""
+    return _largest_cap(totals, MIRROR_BYTES.value)[0]
+
+
+def identity_bytes(target: MirrorTarget, identities: Iterable[str]) -> int:
+    """Return an upper bound for the bytes that the Pods of these *identities* take in the identity mirror."""
+    return sum(_pod_bytes_with(target, 3 * len(identity)) for identity in identities)
 
 
 def _report(_ctx: Context, link: str, caps: _Caps) -> dict[str, Diagnostic]:

@@ -15,7 +15,6 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 from xxhash import xxh32_hexdigest
 
-from peerd.derive.attachments.envoy_calls import EnvoyCalls
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import TrafficObject, distributed_to
 from peerd.derive.combined.given_names import GivenNames
@@ -101,11 +100,13 @@ class Spreading:
         self,
         engine: Engine,
         given: GivenNames,
-        envoys: EnvoyCalls,
+        called_by_envoys: Collection[str, bool],
         assignments: Collection[str, LoadAssignment],
     ) -> None:
-        self._given, self._envoys = given, envoys
-        demands = engine.derive_many("demands for gateway endpoints", assignments, self._demands)
+        self._given, self._called_by_envoys = given, called_by_envoys
+        demands = engine.derive_many(
+            "demands for gateway endpoints", assignments, self._demands, joined=(called_by_envoys,)
+        )
         counts = engine.aggregate(
             "counts of demands", (demands,), lambda _key, to: [((to.is_failover, to.most, to.ports), 1)]
         )
@@ -126,7 +127,7 @@ class Spreading:
         """Return how many gateway endpoints each peer needs for one hostname, if an Envoy may call it."""
         name, host = assignment.name, key.partition("/")[2]
         peers = [peer for peer in assignment.peers if _envoys_call_gateway(name, peer)]
-        if not peers or not (name.has_waypoint or name.traffic_rules or self._is_routed(ctx, name, host)):
+        if not peers or not ctx.same(self._called_by_envoys):
             return {}
         settings = self._settings(ctx, name, host)
         targets = {peer.link: (peer.ready_pods, _generation([peer])) for peer in peers}
@@ -159,11 +160,6 @@ class Spreading:
             detects_outliers=any(rule.detects_outliers for rule in rules),
             owner="" if traffic.renews_connections(ctx, namespace, host) else self._owner(ctx, name),
         )
-
-    def _is_routed(self, ctx: Context, name: NameFacts, host: str) -> bool:
-        """Return whether a route or another object leads Envoys to *host*."""
-        backends = self._given.global_services.traffic.backends
-        return name.has_entries or ctx.get(backends, host) is not None or self._envoys.is_named(ctx, host)
 
     def _owner(self, ctx: Context, name: NameFacts) -> str:
         """Return where to report a problem: on the Service, or on its Namespace if only peers have it."""

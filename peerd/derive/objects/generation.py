@@ -14,6 +14,8 @@ from peerd.derive.global_entries.waypoint_loops import WaypointLoops
 from peerd.derive.global_entries.workload_entries import RemoteWorkloadEntries
 from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.mirrors.bridge_ports import check_bridge_ports
+from peerd.derive.mirrors.envoy_names import names_called_by_envoys
+from peerd.derive.mirrors.ip_families import check_gateway_families
 from peerd.derive.mirrors.mirrors import MirrorContents
 from peerd.derive.mirrors.services import MirrorTargets
 from peerd.derive.mirrors.sizes import MirrorSizes
@@ -72,11 +74,18 @@ class Generation:
         of_peers = (tables.remote.wire, self._flat, sidecars.table)
         targets = MirrorTargets(engine, given, detours.by_name).table
         wanted = LoadAssignments(engine, given, tables, targets, of_peers)
-        sizes = MirrorSizes(engine, wanted.table)
+        called_by_envoys = names_called_by_envoys(engine, given, wanted.envoys, wanted.table)
+        sizes = MirrorSizes(engine, wanted.table, called_by_envoys)
         assignments = sizes.assignments
-        spreading = Spreading(engine, given, wanted.envoys, assignments)
+        spreading = Spreading(engine, given, called_by_envoys, assignments)
         mirrors = MirrorContents(
-            engine, given, tables, assignments, spreading, same_network_pods=same_network_pods
+            engine,
+            given,
+            tables,
+            assignments,
+            spreading,
+            same_network_pods=same_network_pods,
+            missing_families=wanted.families.missing,
         )
         peers = PeerGatewayEndpoints(
             engine, given, assignments, mirrors.networks.switched_off, spreading.table
@@ -94,6 +103,7 @@ class Generation:
         self.diagnostics += [*limits.diagnostics, sizes.diagnostics, *mirrors.diagnostics]
         self.diagnostics += [
             spreading.diagnostics,
+            check_gateway_families(engine, given, assignments, called_by_envoys),
             OtherIngresses(engine, given, tables.exports).diagnostics,
             StandbyLoad(engine, given, tables, assignments).diagnostics,
         ]

@@ -104,6 +104,7 @@ class PeerServiceFacts(Record, frozen=True):
     sync_gap: Reason | None  # set while some or all istiods do not use the peer's mirror
     can_use_hop: bool  # the hop knows it, and only its health, a drain or steering could keep calls from it
     uses_hop: bool  # the calls to this peer go through the hop now
+    missing_family: str = ""  # the only IP family of some Envoy, if the peer's gateway has no such address
 
 
 class EntryAssignment(Record, frozen=True):
@@ -189,6 +190,12 @@ class PeerAssignment(Record, frozen=True):
     def ready_pods(self) -> int:
         """The number of ready Pods that the peer announces, whether it gets calls or not."""
         return count_healthy(self.facts.imported.service.capacity)
+
+    @property
+    def envoys_lack_family(self) -> str:
+        """The IP family for want of which istiod gives Envoys no endpoint for the peer's gateway, or ""."""
+        goes_through_hop = self.facts.can_use_hop and self.facts.uses_hop and not self.hop.bypass_reason
+        return "" if self.is_direct or goes_through_hop else self.facts.missing_family
 
     @property
     def identities(self) -> tuple[str, ...]:

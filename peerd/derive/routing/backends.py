@@ -89,7 +89,11 @@ class Backends:
         for peer in assignment.peers:
             where, route = (peer.cluster, peer.facts.imported.origin.network), assignment.route(peer.link)
             works = peer.route.effect is not Effect.FAILING and peer.facts.sync_gap is not Reason.NOT_TAKEN
-            if works and any(area.has(place, *where) for place in peer.envoy_localities):
+            if (
+                works
+                and not peer.envoys_lack_family
+                and any(area.has(place, *where) for place in peer.envoy_localities)
+            ):
                 return None
             if any(area.has(place, *where) for place in localities_of(peer.facts.imported)):
                 lost[peer.cluster] = Route(Reason.LEFT_OUT) if route.reason is Reason.SERVING else route

@@ -26,6 +26,7 @@ from peerd.model.address import Locality, NetworkAddress, Port, ServicePorts, Wo
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
 from peerd.model.kube.meta import oldest_first
+from peerd.model.mesh import API_SERVER
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record, shared
 from peerd.model.routing import WHOLE, Route
@@ -55,6 +56,7 @@ class FlatEndpoints:
     def __init__(self, engine: Engine, given: GivenWorkloads, routing: Routing) -> None:
         self._global_services = given.global_services
         self._gateways = given.gateways
+        self._local_services = given.inputs.services
         self._routing = routing
         self._created = engine.derive(
             "ages of links",
@@ -149,12 +151,24 @@ class FlatEndpoints:
             # node of a local Pod (§3.1).
             name=uid,
             node="",
+            addresses=self._local_family_first(ctx, workload.addresses),
             network_gateway=self._gateways.into(ctx, workload.network),  # like all workloads of this network
             services=shared(tuple(sorted(services, key=lambda joined: joined.service))),
             locality=None if locality == Locality() else shared(locality),
             capacity=capacity,
         )
         return ClaimedEndpoint(workload, claimant)
+
+    def _local_family_first(self, ctx: Context, addresses: tuple[bytes, ...]) -> tuple[bytes, ...]:
+        """Sort a dual-stack Pod's addresses so that the first is of the IP family that all local Pods have.
+
+        Probes and WorkloadEntries use only the first, and this cluster may lack the other family.
+        """
+        api_server = ctx.get(self._local_services, API_SERVER) if len(addresses) > 1 else None
+        if api_server is None:
+            return addresses
+        size = 16 if ":" in api_server.spec.cluster_ip else 4
+        return tuple(sorted(addresses, key=lambda address: len(address) != size))
 
     def _imported_service(self, ctx: Context, peer: str, entry: ServicePorts) -> _FlatService | None:
         """Return the import from *peer* that an endpoint's *entry* names, or None if there is none."""

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from peerd.derive.attachments.envoy_calls import EnvoyCalls
 from peerd.derive.attachments.routes import distributed_to
 from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.imports.gateway_families import GatewayFamilies
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -55,6 +56,7 @@ class LoadAssignments:
         self._given, self._tables, self._targets = given, tables, targets
         self._scope = IstiodScope(given)
         self.envoys = EnvoyCalls(engine, given)
+        self.families = GatewayFamilies(engine, given, given.gateways)
         self._mirror_sync = MirrorSync(engine, given.inputs)
         self._endpoints = engine.index_parts(
             "workloads of peers by name", workloads, _hostnames_if_ready, by_service
@@ -98,7 +100,8 @@ class LoadAssignments:
                 )
                 uses_hop = ctx.get(tables.hop.in_use, origin.peer) is not None
             pods = tuple(endpoints[origin.cluster])
-            peers.append(PeerServiceFacts(to, route, if_healthy, pods, gap, can_use_hop, uses_hop))
+            family = self.families.missing_at(ctx, origin.peer)
+            peers.append(PeerServiceFacts(to, route, if_healthy, pods, gap, can_use_hop, uses_hop, family))
         return assign_load(name, peers)
 
     def _name_facts(self, ctx: Context, key: str, name: GlobalName) -> NameFacts | None:

@@ -1,5 +1,7 @@
 """Decides which links, services and endpoints of peers get health probes (decision D60)."""
 
+from msgspec.structs import replace
+
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.health import LinkHealth
 from peerd.derive.imports.imported_services import Import
@@ -93,11 +95,11 @@ class ProbeTargets:
     def _endpoint(self, ctx: Context, _key: _Key, workload: Workload) -> Workload | None:
         """Return a same-network endpoint as its peer sent it, if it is ready and accepts HBONE, or None."""
         is_ready = workload.status is WorkloadStatus.HEALTHY and bool(workload.addresses)
-        return (
-            ctx.same(self._received)
-            if is_ready and workload.tunnel_protocol is TunnelProtocol.HBONE
-            else None
-        )
+        received = ctx.same(self._received)
+        if received is None or not is_ready or workload.tunnel_protocol is not TunnelProtocol.HBONE:
+            return None
+        # Probes dial the first address, which must be of this cluster's IP family.
+        return replace(received, addresses=workload.addresses) if len(workload.addresses) > 1 else received
 
 
 def _names_suspects(view: PeerView | None) -> bool:

@@ -41,7 +41,7 @@ from peerd.derive.routing.traffic_distribution import (
 )
 from peerd.derive.routing.weights import ALL_PEERS, split_weight, weight_of
 from peerd.limits import MIRROR_WEIGHT, SELECTED_ACCOUNTS, SPREAD_ENDPOINTS
-from peerd.model.address import Locality, Workload
+from peerd.model.address import IPFamilies, Locality, Workload
 from peerd.model.bridge import Way
 from peerd.model.federation import count_healthy
 from peerd.model.identity import parse_spiffe_id
@@ -107,6 +107,7 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
     is_usable = fits_mirror(to)
     endpoints = facts.endpoints if is_usable and (is_mirrored or not name.is_ordinary) else ()
     pods = tuple(pod for pod in endpoints if not pod.sidecar and bool(pod.addresses) == is_direct)
+    pods = _in_family_of_service(name, pods) if is_direct else pods
     admits_envoys = not name.is_cluster_local and to.admits_envoys(behind_our_waypoint=name.has_waypoint)
     would_disable_mtls = name.needs_sidecars and admits_envoys and _lacks_sidecars(name, to, pods)
     only_stands_by = not facts.route.share and facts.route.reason in _STILL_WORKS
@@ -129,6 +130,16 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
         ),
         status=AssignmentStatus(would_disable_mtls=would_disable_mtls),
     )
+
+
+def _in_family_of_service(name: NameFacts, pods: tuple[Workload, ...]) -> tuple[Workload, ...]:
+    """Return the Pods on our network that have an address in the local Service's IP family, if it has one.
+
+    ztunnels would choose the others too, and fail these calls. A waypoint is not bound to that family.
+    """
+    family = name.target.service.ip_families if name.target and not name.has_waypoint else None
+    size = {IPFamilies.IPV4_ONLY: 4, IPFamilies.IPV6_ONLY: 16}.get(family) if family else None
+    return tuple(pod for pod in pods if size in map(len, pod.addresses)) if size else pods
 
 
 def _unusable_ports(name: NameFacts, to: Import) -> ZtunnelAssignment:
@@ -464,6 +475,8 @@ def _effective_weight(name: NameFacts, peer: PeerAssignment) -> int:
     if not name.istiod_has_flags or (name.has_waypoint and not peer.envoy.is_eligible):
         return 0
     if _is_out_of_scope(name, peer):
+        return 0
+    if name.has_waypoint and peer.envoys_lack_family:
         return 0
     if name.has_waypoint:
         return peer.envoy.entry.weight if peer.envoy.entry and not peer.hop.balances else peer.weight

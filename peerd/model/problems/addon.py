@@ -39,6 +39,11 @@ class AddonProblem(Area):
         " network get no calls, nor does a service with more accounts than that behind a gateway",
         MirrorTooLarge.fix,
     )
+    IdentityMirrorIsFull = Warn[()](
+        "the mirror peerd-identities is full, and lacks this peer's service accounts for the largest"
+        " services. Calls that move to this peer may fail for a moment, until proxies accept its identities",
+        "give each service the same few accounts in all clusters, or import fewer namespaces",
+    )
     IdlePodsNotMirrored = Warn[()](
         "the peer has more Pods on our network than its mirror holds, so ztunnels know only those that get"
         " calls. They dial the addresses of the others in plain text, which STRICT mutual TLS refuses",
@@ -81,6 +86,16 @@ class AddonProblem(Area):
         "direct calls of waypoints and ingress gateways to {cluster} fail: istiod makes them dial port 15008"
         " of its gateway, not {port}",
         "let the peer's gateway use port 15008, or use the local hop",
+    )
+    GatewayLacksIpFamily = Warn[str, str](
+        "waypoints, ingress gateways and sidecars get no endpoint in {cluster}: they have only {family}, and"
+        " its gateway has no working address of that IP family",
+        "give the peer's load balancer such an address, and add it to this link; or use the local hop",
+    )
+    EnvoysLackIpFamily = Error[str, str, str](
+        "waypoints, ingress gateways and sidecars cannot call {host} in {cluster}: they have only {family},"
+        " and its gateway has no working address of that IP family",
+        "ask the platform team to give that gateway such an address, or to turn on the local hop",
     )
     IngressMaySkipWaypoint = Warn[str, str](
         "ingress gateways can skip the waypoint and its policies: an istiod up to {release} forgets this"

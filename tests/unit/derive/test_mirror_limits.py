@@ -6,8 +6,11 @@ from peerd.derive.mirrors import sizes
 from peerd.limits import MIRROR_BYTES, MIRROR_PODS
 from peerd.mirror.manifests import manifest
 from peerd.mirror.store import stored
+from peerd.model.changes import PortOverrideChange
+from peerd.model.mirror import IDENTITIES, PortOverride
+from tests.support.builders.attached import route_to
 from tests.support.rigs.addon import BY_RULE, HTTP, Addon
-from tests.support.rigs.clusters import node, pod, service
+from tests.support.rigs.clusters import node, pod, put, service
 from tests.support.rigs.hop import choices, hop_of_addon
 from tests.support.rigs.routing import change
 
@@ -79,9 +82,31 @@ def test_a_peer_keeps_its_accounts_when_another_peer_drives_up_its_weight():
     change(mesh, "north", *with_own_accounts(18, subnet=5))
     idle = [pod(f"web-{n}", "web", f"10.4.1.{n + 1}", account=f"b{n}", ready=False) for n in range(15)]
     change(mesh, "west", *idle)
-    assert mesh.east.codes(NORTH) == ["MirrorTooLarge"]
+    assert mesh.east.codes(NORTH) == ["IdentityMirrorIsFull", "MirrorTooLarge"]
     assert "north" in mesh.percent("s0.shop.svc.cluster.local")
     assert {record.account for record in pods_in(mesh, "north").values()} >= {f"a{n}" for n in range(18)}
+
+
+@pytest.mark.provokes("IdentityMirrorIsFull")
+def test_the_identity_mirror_has_a_limit_and_leaves_out_the_peer_with_most_accounts():
+    mesh = mesh_of()
+    change(mesh, "north", *with_own_accounts(12, subnet=5))
+    change(mesh, "west", *(pod(f"web-{n}", "web", f"10.4.1.{n + 1}", account=f"b{n}") for n in range(20)))
+    accounts = {record.account for record in pods_in(mesh, IDENTITIES).values()}
+    assert len(pods_in(mesh, IDENTITIES)) <= PODS
+    assert accounts == {"web", "small", *(f"a{n}" for n in range(12))}
+    assert "IdentityMirrorIsFull" in mesh.east.codes(WEST)
+    assert "IdentityMirrorIsFull" not in mesh.east.codes(NORTH)
+    assert set(mesh.percent("s0.shop.svc.cluster.local")) == {"west", "north"}
+
+
+def test_the_pod_that_spreads_requests_counts_too():
+    """West's accounts alone need 97 Pods."""
+    routes = [put("HTTPRoute", route_to(f"s{n}.shop.svc.cluster.local")) for n in range(4)]
+    mesh = mesh_of(*routes, PortOverrideChange(PortOverride()))
+    change(mesh, "west", *with_own_accounts(23))
+    assert len(pods_in(mesh, "west")) <= PODS
+    assert "MirrorIsFull" in mesh.east.codes(WEST)
 
 
 @everywhere

@@ -59,8 +59,13 @@ async def replica(monkeypatch):
 @pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is missing")
 async def test_client_go_takes_the_kubeconfig_although_it_has_no_context(replica, tmp_path):
     (file := tmp_path / "config").write_bytes((await replica("a")).config)
-    command = ["kubectl", f"--kubeconfig={file}", "get", "--raw=/west/west/api/v1/pods"]
-    listed = json.loads(await asyncio.to_thread(subprocess.check_output, command))
+    # Some releases of kubectl put the path of the server before a raw path, and others do not.
+    command = ["kubectl", f"--kubeconfig={file}", "get", "--raw"]
+    answers = [
+        await asyncio.to_thread(subprocess.run, [*command, f"{prefix}/api/v1/pods"], capture_output=True)
+        for prefix in ("", "/west/west")
+    ]
+    (listed,) = (json.loads(answer.stdout) for answer in answers if answer.returncode == 0)
     assert [item["metadata"]["name"] for item in listed["items"]] == ["a"]
 
 

@@ -96,7 +96,7 @@ async def test_a_gateway_that_starts_late_counts_at_its_first_answer(rig):
 async def test_each_address_of_a_host_name_is_probed(rig):
     rig.names["gw.example.org"] = [A, B]
     await rig.watch(path("gw.example.org"))
-    whole, part = (ProbedAddress("gw.example.org:15008", Health.GOOD, ips) for ips in ((), (A,)))
+    whole, part = (ProbedAddress("gw.example.org:15008", Health.GOOD, ips, ("IPv4",)) for ips in ((), (A,)))
     assert rig.results.probed().addresses == (whole,)
     rig.answers[B] = VANISH
     assert await rig.seconds_until(lambda: rig.results.probed().addresses == (part,)) < 5

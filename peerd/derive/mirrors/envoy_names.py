@@ -1,0 +1,23 @@
+"""Finds the hostnames to which a waypoint or an ingress gateway is known to send requests."""
+
+from peerd.derive.attachments.envoy_calls import EnvoyCalls
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.routing.assignment import LoadAssignment
+
+
+def names_called_by_envoys(
+    engine: Engine, given: GivenNames, envoys: EnvoyCalls, assignments: Collection[str, LoadAssignment]
+) -> Collection[str, bool]:
+    """Return the hostnames with a peer behind a gateway that have a waypoint, a route or a rule."""
+
+    def is_called(ctx: Context, key: str, assignment: LoadAssignment) -> bool | None:
+        """Return True if a waypoint, a route or another object leads Envoys to this hostname."""
+        name, host = assignment.name, key.partition("/")[2]
+        if all(peer.is_direct for peer in assignment.peers):
+            return None
+        if name.has_waypoint or name.traffic_rules or name.has_entries or envoys.is_named(ctx, host):
+            return True
+        return ctx.get(given.global_services.traffic.backends, host) is not None or None
+
+    return engine.derive("names that Envoys call", assignments, is_called)
