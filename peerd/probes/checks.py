@@ -6,12 +6,16 @@ STABLE_SECONDS = (15.0, 30.0, 45.0)
 """How long a failed path must answer before it gets calls again. Each relapse takes the next value."""
 FORGIVEN_SECONDS = 300.0
 """A failure is no relapse if the path has been good for this long."""
+NO_ANSWER = "no answer in time"  # one text, so that status is not written again for the next check
+STALLED = "it answers again, but the proxies' open connections to it may still hang"
+_SHORT_SILENCE = 9.0  # seconds between two answers; up to here, TCP retransmits soon enough for a new call
+_ZTUNNEL_PING_SECONDS = 30.0  # ztunnel closes a pooled connection that has been silent for this long
 
 
 class Checks:
     """The checks of one IP address, service or group. `health` is None until a check has ended."""
 
-    __slots__ = ("_relapses", "answered_at", "failure", "health", "since")
+    __slots__ = ("_relapses", "_returned_at", "answered_at", "failure", "health", "since")
 
     def __init__(self) -> None:
         self.health: Health | None = None
@@ -19,6 +23,7 @@ class Checks:
         self.answered_at: float | None = None
         self.since = 0.0  # when `health` last changed
         self._relapses = 0
+        self._returned_at: float | None = None  # the first answer since the last failed check
 
     @property
     def answers(self) -> bool:
@@ -28,9 +33,16 @@ class Checks:
         """Let the next answer count at once."""
         self._relapses = 0
 
-    def note(self, failure: str, now: float) -> None:
-        """Record the result of a check. *failure* is empty if there was an answer."""
+    def note(self, failure: str, now: float, *, is_pooled: bool = False) -> None:
+        """Record the result of a check. *failure* is empty if there was an answer.
+
+        *is_pooled* says that proxies keep connections on this path, which a silence leaves hanging.
+        """
         health = self.health
+        returned_at = now if self._returned_at is None else self._returned_at
+        self._returned_at = None if failure else returned_at
+        if not failure and is_pooled and now < self._stalled_until(returned_at):
+            failure = STALLED
         if failure:
             if health is Health.GOOD:
                 self._relapses = self._relapses + 1 if now - self.since < FORGIVEN_SECONDS else 1
@@ -39,10 +51,22 @@ class Checks:
             health = Health.GOOD  # it has never failed after it answered, so it need not wait
         elif health is Health.FAILING:
             health = Health.RECOVERING
-        elif now - self.since >= STABLE_SECONDS[min(self._relapses, len(STABLE_SECONDS)) - 1]:
+        elif now - returned_at >= STABLE_SECONDS[min(self._relapses, len(STABLE_SECONDS)) - 1]:
             health = Health.GOOD
         if health is not self.health:
             self.health, self.since = health, now
         self.failure = failure
         if not failure:
             self.answered_at = now
+
+    def _stalled_until(self, returned_at: float) -> float:
+        """Return the time until which connections from before a silence may hang, with any new call in them.
+
+        TCP doubles its pause between retransmissions, so they can hang as long again as the silence lasted.
+        """
+        if self.answered_at is None or self.failure not in {NO_ANSWER, STALLED}:
+            return returned_at
+        silence = returned_at - self.answered_at
+        if silence <= _SHORT_SILENCE:
+            return returned_at
+        return min(returned_at + silence, self.answered_at + _ZTUNNEL_PING_SECONDS)

@@ -8,9 +8,8 @@ from typing import Any, Protocol
 from peerd.limits import PROBED_ADDRESSES, PROBES, Limit, hit
 from peerd.model.clock import Clock
 from peerd.model.retry import TokenBucket
-from peerd.probes.checks import Checks
+from peerd.probes.checks import NO_ANSWER, Checks
 
-_NO_ANSWER = "no answer in time"  # one text, so that status is not written again for the next check
 _AFTER_FAILURE = 0.2
 _STEP = 0.25  # seconds; a longer pause of our own process counts about this much against a path
 _JITTER = 0.05  # seconds by which a step may end late although peerd ran
@@ -55,7 +54,7 @@ async def check_or_knock(
     try:
         await asyncio.wait([whole], timeout=_BEFORE_KNOCKS)
         if not whole.done() and await check(knocked, _KNOCKS) and not whole.done():
-            return _NO_ANSWER
+            return NO_ANSWER
         return await whole
     finally:
         whole.cancel()
@@ -87,7 +86,7 @@ async def _run(attempt: Attempt, waits: Sequence[float]) -> tuple[str, float]:
     finally:
         for task in running:
             task.cancel()
-    return failure or _NO_ANSWER, lost
+    return failure or NO_ANSWER, lost
 
 
 class Rate:

@@ -131,7 +131,7 @@ class LinkResults:
     def note(self, address: Address, record: Checks, failure: str, *, began: float, now: float) -> None:
         """Record a check of one of the gateway's IP addresses."""
         was_failing = address.health is Health.FAILING
-        record.note(failure, now)
+        record.note(failure, now, is_pooled=True)
         if address.health is Health.GOOD:
             address.replaced = False
         elif failure and was_failing:

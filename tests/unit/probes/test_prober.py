@@ -83,6 +83,22 @@ async def test_each_relapse_takes_longer_to_forgive_but_never_a_minute(rig):
     assert waits == pytest.approx([15, 30, 45, 45, 15], abs=1.1)
 
 
+@pytest.mark.parametrize(
+    ("fault", "outage", "wait"),
+    [(VANISH, 4, 0), (VANISH, 10, 10), (VANISH, 20, 10), (VANISH, 35, 0), (REFUSE, 20, 0)],
+)
+@with_rig
+async def test_after_a_silence_calls_return_when_pooled_connections_no_longer_hang(rig, fault, outage, wait):
+    """A real ztunnel reset new calls 1 s after a cut of 20 s, as the ping of an old connection timed out."""
+    await rig.watch(path())
+    rig.answers[A] = fault
+    await asyncio.sleep(outage)
+    del rig.answers[A]
+    returned = await rig.seconds_until(lambda: rig.path is Path.RECOVERING)
+    assert wait - 1 <= returned <= (15 if wait else 0) + 4  # a check that has begun takes up to 3.5 s
+    assert returned + await rig.seconds_until(lambda: rig.path is Path.REACHED) <= 15 + 4
+
+
 @with_rig
 async def test_a_gateway_that_starts_late_counts_at_its_first_answer(rig):
     rig.answers[A] = REFUSE
