@@ -69,5 +69,5 @@ class NamedPods:
 
 
 def _pod_of(_ctx: Context, _key: MirrorKey, named: NamedPod) -> MirrorPod:
-    """Return the mirrored Pod that has got a real name."""
+    """Return the mirrored Pod that has the same name as the real Pod in the peer cluster."""
     return named.pod

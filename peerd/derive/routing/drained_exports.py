@@ -35,7 +35,7 @@ class DrainedExports:
     def _offer(self, ctx: Context, key: str, service: FederatedService) -> FederatedService | None:
         """Return an export with the percentage of its endpoints that older peers may use during our drain.
 
-        These peers do not know draining. If no other cluster serves the hostname, they keep all endpoints.
+        These peers do not know draining. In a full drain, they keep all endpoints if no other cluster serves.
         """
         if is_narrow(key):
             return None  # peers build it from the whole service
