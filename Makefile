@@ -117,7 +117,7 @@ else
 endif
 
 # They share one installation. The upgrade makes it, so it comes first. The lost cluster is rebuilt, so it comes last.
-GATE := test_upgrade.py::test_from_the_last_release_and_back test_applications.py test_no_harm.py test_denials.py game_day/test_game_day.py test_lost_cluster.py
+GATE := test_upgrade.py::test_from_the_last_release_and_back test_applications.py test_no_harm.py test_denials.py test_load.py game_day/test_game_day.py test_lost_cluster.py
 # The first seven rounds of this seed have 13 of the 18 kinds of events.
 GATE_SEED := 650646
 gate:  ## what a release must pass: on kind, or with JOIN=a,b,c NEW_IMAGE=… LAST_IMAGE=…
