@@ -1,0 +1,1 @@
+"""Which connections of a call between clusters the NetworkPolicies drop."""

@@ -1,0 +1,74 @@
+"""The NetworkPolicies that keep other clusters from a shared Service."""
+
+from collections.abc import Iterator
+from itertools import islice
+
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.services import ServiceInfo
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.network.ends import OTHER_CLUSTERS, Ends, Group, PeerEnds
+from peerd.derive.network.openings import find_openings
+from peerd.derive.network.rules import Drop, End
+from peerd.limits import NETWORK_POLICY_DROPS
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.exports import ReachProblem
+
+FIELD = "(NetworkPolicies)"
+
+
+def waypoint_pods(ctx: Context, ends: Ends, exports: Summaries, info: ServiceInfo) -> list[Group]:
+    """Return the Pods of a Service's waypoints."""
+    services = (each for to in waypoints_of(info) for each in exports.waypoint_services(ctx, to))
+    return [group for service in services for group in ends.of_service(ctx, service)]
+
+
+class InboundDrops:
+    """`table` has the problems of each service that has any, under `<namespace>/<name>`."""
+
+    def __init__(self, engine: Engine, given: GivenWorkloads, ends: Ends, exports: Summaries) -> None:
+        self._ends, self._exports = ends, exports
+        peers = engine.index("all peers as ends", ends.peers, lambda _key, _peer: (ONLY,))
+        self._flat = engine.derive("Pods of peers on our network", peers, _flat_peers)
+        self._has_grants = engine.derive(
+            "services that the waypoints of peers call directly",
+            exports.table,
+            lambda _ctx, _key, export: bool(export.protection.grants) or None,
+        )
+        self.table = engine.derive(
+            "dropped calls of peers", given.global_services.scoped, self._check, joined=(self._has_grants,)
+        )
+
+    def _check(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:
+        if scoped.definition is None or is_narrow(key) or not self._ends.has_policies(ctx):
+            return None
+        found = find_openings(islice(self._drops(ctx, scoped.info), NETWORK_POLICY_DROPS.value))
+        problems = (to.as_problem(ReachProblem.NetworkPolicyDropsPeers, scoped.info.where, FIELD) for to in found)
+        return tuple(sorted(problems)) or None
+
+    def _drops(self, ctx: Context, info: ServiceInfo) -> Iterator[Drop]:
+        ends = self._ends
+        pods = [ends.of_group(ctx, each) for each in ends.of_service(ctx, info.key) if each.is_ambient]
+        waypoints = [ends.of_group(ctx, each) for each in waypoint_pods(ctx, ends, self._exports, info)]
+        if not ends.of_service(ctx, info.key) and info.selector:
+            return  # no peer calls a Service without Pods
+        flat, are_all_flat = ctx.get(self._flat, ONLY) or ((), False)
+        gateways = ends.gateways(ctx) if waypoints or not are_all_flat else ()
+        entered = waypoints + pods if not waypoints or ctx.same(self._has_grants) else waypoints
+        for gateway, port in gateways if entered else ():
+            yield from ends.drops(ctx, OTHER_CLUSTERS, gateway, port)
+        for sources, destinations in (
+            ([gateway for gateway, _ in gateways], entered),
+            (waypoints or flat, pods),
+        ):
+            for destination in destinations:
+                for source in sources:
+                    yield from ends.drops(ctx, source, destination)
+
+
+def _flat_peers(_ctx: Context, _key: str, peers: tuple[PeerEnds, ...]) -> tuple[tuple[End, ...], bool]:
+    """Return the Pods of the peers on our network, and whether all peers are there."""
+    return tuple(end for peer in peers for end in peer.pods), all(peer.pods for peer in peers)

@@ -1,0 +1,166 @@
+"""Decide whether NetworkPolicies let one TCP connection pass. The status, `explain` and `join` ask here.
+
+Facts may be missing, such as the address behind a host name. So an answer is True, False, or None if it
+depends on what is not known.
+"""
+
+import ipaddress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from enum import StrEnum
+from functools import lru_cache
+
+from peerd.derive.labels import Labels
+from peerd.model.kube.meta import LabelRequirement, LabelSelector
+from peerd.model.kube.networking import IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
+from peerd.model.record import Record
+
+NAMESPACE_NAME = "kubernetes.io/metadata.name"
+"""The label that the API server gives every Namespace."""
+
+PoliciesOf = Callable[[str], Iterable[NetworkPolicy]]
+"""Returns the policies of a namespace."""
+
+
+class Direction(StrEnum):
+    """An entry of `policyTypes`."""
+
+    EGRESS = "Egress"
+    INGRESS = "Ingress"
+
+
+class End(Record, frozen=True, order=True):
+    """One end of a connection: equal Pods of this cluster, or without a namespace, a place outside it."""
+
+    name: str  # for messages
+    namespace: str = ""
+    labels: Labels = ()
+    namespace_labels: Labels | None = None  # None: only the name of the Namespace is known
+    ports: tuple[tuple[str, int], ...] = ()  # the named TCP ports
+    ranges: tuple[str, ...] = ()  # its addresses, or ranges that hold them; empty: they are not known
+    has_more_labels: bool = False  # `labels` are only those that are known
+
+
+class Drop(Record, frozen=True):
+    """A connection that the `policies` of one end do not allow. Unless `is_sure`, one of them may."""
+
+    direction: Direction
+    source: End
+    destination: End
+    port: int
+    policies: tuple[NetworkPolicy, ...]
+    is_sure: bool
+
+    @property
+    def ends(self) -> tuple[End, End]:
+        """The end that the policies select, and the other one."""
+        ends = self.source, self.destination
+        return ends if self.direction is Direction.EGRESS else (ends[1], ends[0])
+
+
+def find_drops(policies_of: PoliciesOf, source: End, destination: End, port: int) -> Iterator[Drop]:
+    """Yield the drop by the source's egress rules, and that by the destination's ingress rules, if any."""
+    for direction, own, other in (
+        (Direction.EGRESS, source, destination),
+        (Direction.INGRESS, destination, source),
+    ):
+        policies = policies_of(own.namespace) if own.namespace else ()
+        selecting = [(each, selects(each, direction, own)) for each in policies]
+        if not (isolating := tuple(each for each, is_selected in selecting if is_selected)):
+            continue
+        candidates = [pair for pair in selecting if pair[1] is not False]
+        answers = {
+            _any(
+                _all((is_selected, _allows(each, direction, other, where, (port, destination))))
+                for each, is_selected in candidates
+            )
+            for where in other.ranges or ("",)
+        }
+        if answers != {True}:
+            yield Drop(direction, source, destination, port, isolating, is_sure=answers == {False})
+
+
+def selects(policy: NetworkPolicy, direction: Direction, pods: End) -> bool | None:
+    """Return whether *policy* restricts a direction of *pods*, which are in its namespace."""
+    spec = policy.spec
+    # The API server fills in this default, but a file may lack it.
+    types = spec.policy_types or (Direction.INGRESS, *([Direction.EGRESS] if spec.egress else []))
+    return direction in types and _matches(spec.pod_selector, pods.labels, has_more=pods.has_more_labels)
+
+
+def _allows(
+    policy: NetworkPolicy, direction: Direction, other: End, where: str, target: tuple[int, End]
+) -> bool | None:
+    """Return whether a rule allows the *other* end in the range *where*, and the port of the *target*."""
+    rules = policy.spec.egress if direction is Direction.EGRESS else policy.spec.ingress
+    return _any(
+        not rule.peers or _any(_is_peer(peer, policy.metadata.namespace, other, where) for peer in rule.peers)
+        for rule in rules
+        if not rule.ports or any(_is_port(entry, *target) for entry in rule.ports)
+    )
+
+
+def _is_port(entry: NetworkPolicyPort, port: int, destination: End) -> bool:
+    """A name stands for a port of the destination's containers, in an egress rule too."""
+    if (entry.protocol or "TCP") != "TCP":
+        return False
+    if isinstance(entry.port, str):
+        return (entry.port, port) in destination.ports
+    return not entry.port or entry.port <= port <= (entry.end_port or entry.port)
+
+
+def _is_peer(peer: NetworkPolicyPeer, home: str, other: End, where: str) -> bool | None:
+    """Selectors match only Pods of this cluster. Without a namespaceSelector, only those of *home*."""
+    if peer.ip_block is not None:
+        return _is_in_block(peer.ip_block, where)
+    if not other.namespace or (peer.namespace_selector is None and peer.pod_selector is None):
+        return False
+    in_namespace: bool | None = other.namespace == home
+    if peer.namespace_selector is not None:
+        labels = (*(other.namespace_labels or ()), (NAMESPACE_NAME, other.namespace))
+        in_namespace = _matches(peer.namespace_selector, labels, has_more=other.namespace_labels is None)
+    pods = peer.pod_selector or LabelSelector()
+    return _all((in_namespace, _matches(pods, other.labels, has_more=other.has_more_labels)))
+
+
+def _matches(selector: LabelSelector, labels: Labels, *, has_more: bool) -> bool | None:
+    known = dict(labels)
+    if not has_more:
+        return selector.matches(known)
+    equal = (LabelRequirement(key, "In", (value,)) for key, value in selector.match_labels.items())
+    return _all(
+        each.matches(known) if each.key in known else None for each in (*equal, *selector.match_expressions)
+    )
+
+
+def _is_in_block(block: IPBlock, where: str) -> bool | None:
+    if not where:
+        return True if block.cidr in {"0.0.0.0/0", "::/0"} and not block.excepted else None
+    excepted = _any(_holds(each, where) for each in block.excepted)
+    return _all((_holds(block.cidr, where), None if excepted is None else not excepted))
+
+
+@lru_cache(maxsize=4096)
+def _holds(outer: str, inner: str) -> bool | None:
+    """Return whether the range *outer* holds all of *inner*, or None if it holds a part."""
+    try:
+        block, place = (ipaddress.ip_network(each, strict=False) for each in (outer, inner))
+    except ValueError:
+        return False
+    if block.version != place.version or not block.overlaps(place):
+        return False
+    return True if block.prefixlen <= place.prefixlen else None
+
+
+def _any(answers: Iterable[bool | None]) -> bool | None:
+    seen = set(answers)
+    return True if True in seen else None if None in seen else False
+
+
+def _all(answers: Iterable[bool | None]) -> bool | None:
+    seen = set(answers)
+    return False if False in seen else None if None in seen else True
+
+
+def ranges_of(addresses: Sequence[bytes]) -> tuple[str, ...]:
+    """Return each of *addresses* as a range, such as `10.0.0.1/32`."""
+    return tuple(str(ipaddress.ip_network(address)) for address in addresses)
