@@ -165,6 +165,9 @@ KUBE_WRITE_S = Limit("kube_write_seconds", 35, "s",
 STATUS_NAMES = Limit("status_names", 20, "names",
     "Further names are counted, but not listed.",
     "The status of a Service lists the clusters that export it.")
+NETWORK_POLICY_DROPS = Limit("network_policy_drops", 32, "connections",
+    "Further ones are reported once these are allowed.",
+    "The status of a Service names the kinds of connections that NetworkPolicies drop, in each direction.")
 STATUS_MESSAGE_CHARACTERS = Limit("status_message_characters", 1_024, "characters",
     "The message is cut.",
     "Applies to one condition or Event. An API server refuses an Event with a longer message.")

@@ -11,6 +11,7 @@ This file connects the collections, in dependency order. The rules are in these 
     workloads/       the workloads of this cluster
     gateways/        what our east-west gateways serve
     exports/         what we offer to peers
+    network/         which calls between clusters the NetworkPolicies drop
     differences/     how clusters differ in the policies of a service
     routing/         where calls go
     mirrors/         what istiod sees of each peer in mode addon
@@ -113,11 +114,11 @@ class World:
         exports = self._export(given)
         tables = self._route(given, exports)
         left_out = LeftOutPeers(self.engine, given, tables.routing.ranks)
-        obstacles = Obstacles(self.engine, given, exports, left_out.explain)
+        obstacles = Obstacles(self.engine, given, exports, left_out.explain, tables.inbound.table)
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics, exports.outside.diagnostics)
-        self._report(exports.behind_waypoints.diagnostics)
-        suspects = self._choose_probes(given)
+        self._report(exports.behind_waypoints.diagnostics, tables.outbound.diagnostics)
+        suspects = self._choose_probes(given, tables)
         offers = suspects.add_to(self.engine, tables.drained.offers)
         if settings.mode.has_mirrors:
             offers = with_endpoint_digests(self.engine, given, exports, suspects.gateway_pods, offers)
@@ -288,13 +289,13 @@ class World:
         self._report(*tables.steering.diagnostics, *tables.routing.diagnostics, tables.conflicts.diagnostics)
         return tables
 
-    def _choose_probes(self, given: GivenWorkloads) -> Suspects:
+    def _choose_probes(self, given: GivenWorkloads, tables: RoutingTables) -> Suspects:
         """Commit what we probe, and return what peers should probe."""
         targets = ProbeTargets(self.engine, given, accepted=self.flat.owned)
         self._commit_as("probed_links", targets.links)
         self._commit_as("probed_services", targets.services)
         self._commit_as("probed_endpoints", targets.endpoints)
-        suspects = Suspects(self.engine, given)
+        suspects = Suspects(self.engine, given, tables.inbound.table)
         self._commit_as("gateway_pods", suspects.gateway_pods)
         return suspects
 

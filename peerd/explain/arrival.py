@@ -6,10 +6,10 @@ from fractions import Fraction
 
 import msgspec
 
-from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.policy.admission import Admission, Connection, admission, applies
 from peerd.derive.policy.istiod_gaps import GAP_CODES
 from peerd.derive.policy.peer_authentication import CONVERTED_PREFIX, STATIC_STRICT
+from peerd.explain import network
 from peerd.explain.caller import Caller
 from peerd.explain.facts import PodPort, Tree, condition, dig
 from peerd.explain.records import Chosen, behind_ztunnel
@@ -17,7 +17,6 @@ from peerd.explain.steps import ASK_OPERATOR, Judgement, Result, Step, StepKind,
 from peerd.explain.view import View
 from peerd.model.address import TunnelProtocol, Workload
 from peerd.model.authorization import Action
-from peerd.model.kube.meta import LabelSelector
 from peerd.model.problems.calls import CallProblem
 
 _Ports = Callable[[Workload], int]
@@ -36,12 +35,13 @@ def arrive(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int
             to_test.setdefault((each.workload_name, port(each)), target)
 
     def port_of(each: Workload) -> Judgement:
-        return _port(view, caller, each, port(each), to_test.get((each.workload_name, port(each))))
+        return _port(view, each, port(each), to_test.get((each.workload_name, port(each))))
 
     steps = list(_grouped(view, StepKind.PODS, chosen, port_of))
     steps[0] = msgspec.structs.replace(steps[0], to_test=tuple(to_test.values()))
     reached = {each: share for each, share in chosen.items() if port_of(each).result is not Result.FAILED}
-    return [*steps, *policy_steps(view, caller, reached, port, called)]
+    drops = network.to_pods(view, caller, StepKind.PODS, chosen, port)
+    return [*drops, *steps, *policy_steps(view, caller, reached, port, called)]
 
 
 def policy_steps(view: View, caller: Caller, chosen: Chosen, port: _Ports, called: int) -> Iterator[Step]:
@@ -68,7 +68,7 @@ def _grouped(
 # -- the port --------------------------------------------------------------------------------------------
 
 
-def _port(view: View, caller: Caller, workload: Workload, port: int, target: PodPort | None) -> Judgement:
+def _port(view: View, workload: Workload, port: int, target: PodPort | None) -> Judgement:
     pod, place = view.pod(workload), f"port {port} of {_PODS}"
     has_ztunnel = behind_ztunnel(workload)
     if has_ztunnel and view.lacks_ztunnel(workload.node):
@@ -77,10 +77,6 @@ def _port(view: View, caller: Caller, workload: Workload, port: int, target: Pod
         return Judgement(Result.UNKNOWN, f"only a call can show whether {place} answers, which is not a Pod")
     if pod is None:
         return Judgement(Result.OK, f"the call goes to {place}")
-    on_wire = HBONE_PORT if has_ztunnel and caller.identity is not None else port
-    if closed := _closed_by(view, pod, on_wire):
-        fix = "open that port" + (", on which calls in the mesh arrive" if on_wire != port else "")
-        return failure(CallProblem.NetworkPolicyCloses.of(listed(closed), on_wire, _PODS, fix), is_sure=False)
     return _program(pod, port, listens=True if target is None else view.objects.listening.get(target))
 
 
@@ -126,25 +122,6 @@ def _is_probed(pod: Tree, port: int) -> bool:
     )
     is_ready = condition(pod, "Ready").get("status") == "True"
     return is_ready and any(_declared(pod).get(each, each) == port for each in probes)
-
-
-def _closed_by(view: View, pod: Tree, port: int) -> list[str]:
-    """Return the NetworkPolicies of a Pod, if none of them opens *port* to anybody."""
-    policies = [
-        policy
-        for policy in view.objects.of("NetworkPolicy", pod["metadata"]["namespace"])
-        if "Ingress" in (dig(policy, "spec", "policyTypes") or ("Ingress",))
-        and msgspec.convert(dig(policy, "spec", "podSelector") or {}, LabelSelector).matches(
-            dig(pod, "metadata", "labels") or {}
-        )
-    ]
-    for rule in (rule for policy in policies for rule in dig(policy, "spec", "ingress") or ()):
-        for entry in rule.get("ports") or ({"port": port},):
-            first = _declared(pod).get(entry.get("port", port), entry.get("port", port))
-            is_tcp = entry.get("protocol", "TCP") == "TCP"
-            if is_tcp and isinstance(first, int) and first <= port <= entry.get("endPort", first):
-                return []
-    return [policy["metadata"]["name"] for policy in policies]
 
 
 # -- policies --------------------------------------------------------------------------------------------

@@ -18,6 +18,7 @@ class Caller(Record, frozen=True):
     workload: Workload
     identity: SpiffeId | None  # None: it is outside the mesh. An empty trust domain is unknown
     address: bytes | None  # as the callee sees it; None: that of a gateway
+    is_dropped: bool = False  # a NetworkPolicy on the way here drops its connection
 
     @classmethod
     def of(cls, workload: Workload, view: View) -> "Caller":

@@ -83,13 +83,23 @@ def _failed_probes(cluster: str, silent: str, home: View) -> Diagnostic | None:
     return None
 
 
+def takes_local_hop(endpoint: Workload, caller: Workload, home: View) -> bool:
+    """Return whether *caller* reaches *endpoint* through the gateway of its own cluster."""
+    return all(home.records.hop(endpoint)) and not _hop_obstacle(caller, home)
+
+
+def _hop_obstacle(caller: Workload, home: View) -> str:
+    if behind_ztunnel(caller):
+        return ""
+    return home.served.hop_obstacle if home.served.mode.has_mirrors else "istiod configures the caller"
+
+
 def _local_hop(endpoint: Workload, caller: Workload, home: View) -> str:
     replicas, behind = home.records.hop(endpoint)
     if not behind:
         return ""
     is_addon = home.served.mode.has_mirrors
-    obstacle = home.served.hop_obstacle if is_addon else "istiod configures the caller"
-    if obstacle and not behind_ztunnel(caller):
+    if obstacle := _hop_obstacle(caller, home):
         return f"; it takes no local hop, because {obstacle}"
     if not replicas:
         lacks = "Service that works" if is_addon else "replica that answers"

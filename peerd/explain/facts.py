@@ -74,6 +74,7 @@ class Served(Record, frozen=True, rename="camel"):
     refused_waypoints: tuple[tuple[str, str, str], ...] = ()  # at our gateway: host, cluster and identity
     closed_ports: tuple[int, ...] = ()  # on these, our gateway leads nobody into the waypoint
     hop_obstacle: str = ""  # in mode addon: why Envoys call this name past the local hop
+    gateways: tuple[str, ...] = ()  # the keys of the cluster's own east-west Gateways
 
     def link(self, cluster: str) -> LinkStatus | None:
         return next((link for link in self.links if link.cluster == cluster), None)
@@ -99,6 +100,7 @@ class Objects(Record, frozen=True):
     ztunnel_nodes: frozenset[str] | None = None  # the nodes with a ready ztunnel; None: unknown
     dns_capture: bool | None = None
     listening: Mapping[PodPort, bool] = {}  # whether a test connection was accepted
+    other_policies: tuple[str, ...] = ()  # installed kinds of network policies that peerd cannot read
 
     def has(self, kind: str, namespace: str) -> bool:
         return (kind, namespace) in self.lists

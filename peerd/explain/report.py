@@ -18,6 +18,10 @@ def text(explanation: Explanation) -> Iterator[str]:
         if step.fix and step is not explanation.decisive:
             yield f"{indent}fix: {step.fix}"
     yield ""
+    for cluster, manifest in dict.fromkeys(
+        (to.cluster, to.manifest) for to in explanation.steps if to.manifest
+    ):
+        yield from (f"# Apply this in {cluster}:", "---", *manifest.splitlines(), "")
     yield from (f"Note: {note}." for note in explanation.notes)
     yield explanation.verdict
 
@@ -43,6 +47,7 @@ def _step(step: Step, *, exact: bool) -> dict[str, Any]:
         "text": step.text,
         "fix": step.fix,
         "code": step.code,
+        "manifest": step.manifest,
         "share": float(step.share) if exact else None,
         "endpoints": step.endpoints,
         "clusters": [

@@ -84,6 +84,7 @@ def collect(
         refused_waypoints=() if service is None else names.refused_waypoints(service),
         closed_ports=names.closed_ports(f"{namespace}/{name}"),
         hop_obstacle="" if service is None else names.hop_obstacle(service.resource_name),
+        gateways=names.own_gateways(),
         nearby=tuple(sorted(nearby)) if service is None else (),
     )
 

@@ -77,6 +77,7 @@ class Step(Record, frozen=True):
     destinations: tuple[Destination, ...] = ()
     to_test: tuple[PodPort, ...] = ()  # test connections to these ports would make the judgement surer
     code: str = ""  # if the cause is a problem of the catalogue
+    manifest: str = ""  # the YAML of an object that lets the call pass, to be applied in `cluster`
 
 
 class Explanation(Record, frozen=True):

@@ -8,7 +8,7 @@ import msgspec
 
 from peerd.derive.attachments.routes import Backend
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.explain import addon, attached, name, waypoint
+from peerd.explain import addon, attached, name, network, waypoint
 from peerd.explain.arrival import arrive, policy_steps
 from peerd.explain.bridge import behind_bridge, bridge_step
 from peerd.explain.caller import Caller, find_caller
@@ -37,6 +37,12 @@ _ALL = Fraction(1)
 
 def explain(call: Call, home: View, others: Sequence[View] = ()) -> Explanation:
     """Follow *call* from the cluster *home*. Knowledge ends at the clusters that are not among *others*."""
+    explanation = _follow(call, home, others)
+    steps = explanation.steps
+    return msgspec.structs.replace(explanation, steps=(*steps, *network.unchecked((home, *others), steps)))
+
+
+def _follow(call: Call, home: View, others: Sequence[View]) -> Explanation:
     caller, first = find_caller(call, home)
     if caller is None:
         return Explanation((first,))
@@ -100,6 +106,7 @@ class _Trace:
             elif pods := waypoint.pods(home, caller.workload, workload.waypoint):
                 text = f"{workload.name} has the waypoint {key_of(workload.waypoint)}"
                 yield home.step(StepKind.WAYPOINT, Result.OK, text, share=share)
+                yield from _to_waypoint_pods(home, caller, by_weight(pods, share))
                 if (yield from self._judge(home, caller, None, pods[0], share)):
                     yield from arrive(
                         home, Caller.of(pods[0], home), {workload: share}, lambda _: self._port, 0
@@ -161,6 +168,7 @@ class _Trace:
         names = tuple(each.name for each in pods)
         text = f"the call goes through {listed(names)}"
         yield Step(StepKind.WAYPOINT, Result.OK, text, "", view.cluster, share, names)
+        yield from (drops := _to_waypoint_pods(view, caller, pods))
         captured = {each: part for each, part in pods.items() if behind_ztunnel(each)}
         for step in policy_steps(view, caller, captured, self._tunnel_port, 0):
             if step.result is not Result.OK:
@@ -168,7 +176,10 @@ class _Trace:
                 share -= step.share if step.result is Result.FAILED else 0
         if not share or not (yield from self._judge(view, caller, service, first, share)):
             return
-        routes, proxy = attached.routes_of(service, view), Caller.of(first, view)
+        routes = attached.routes_of(service, view)
+        proxy = network.after(
+            msgspec.structs.replace(Caller.of(first, view), is_dropped=caller.is_dropped), drops
+        )
         if not routes:
             yield from self._onward(view, proxy, service, share)
             return
@@ -255,6 +266,7 @@ class _Trace:
         home = self._home
         clusters = _by_cluster(chosen, home)
         yield clusters_step(service, self._port, clusters, home)
+        yield from network.avoided(service, home, self._others)
         for cluster, endpoints in clusters.items():
             near = {each: part for each, part in endpoints.items() if each.network == home.served.network}
             if near and cluster == home.cluster:
@@ -262,9 +274,10 @@ class _Trace:
             elif near:
                 yield from self._on_our_network(caller, cluster, near, service)
             if distant := {each: part for each, part in endpoints.items() if each not in near}:
+                yield from (drops := network.to_peer(home, caller, cluster, distant))
                 yield (step := gateway_step(service, self._port, distant, home, caller.workload))
-                if step.result is Result.OK:
-                    yield from self._enter(caller, cluster, service, step.share)
+                rest = self._enter(network.after(caller, drops), cluster, service, step.share)
+                yield from rest if step.result is Result.OK else _only_drops(rest)
 
     def by_status(
         self, caller: Caller, service: Service, status: Routed, share: Fraction, own: Chosen | None = None
@@ -286,12 +299,13 @@ class _Trace:
         if own:
             yield from self._arrive(home, caller, service, by_weight(own, part))
         for cluster in others:
+            yield from (drops := network.to_unknown_gateway(home, caller, cluster, part))
             if status.is_probed:
                 yield Step(StepKind.GATEWAY, Result.OK, "the status reports no fault", "", cluster, part)
             else:
                 text = f"no status that you may read says whether {cluster}'s gateway answers"
                 yield Step(StepKind.GATEWAY, Result.UNKNOWN, text, f"let an operator {CHECK}", cluster, part)
-            yield from self._enter(caller, cluster, service, part)
+            yield from self._enter(network.after(caller, drops), cluster, service, part)
 
     def _may_serve(self, cluster: str, called: Service) -> bool:
         far = self._others.get(cluster)
@@ -317,12 +331,17 @@ class _Trace:
     def _on_our_network(
         self, caller: Caller, cluster: str, chosen: Chosen, service: Service | None
     ) -> Iterator[Step]:
+        yield from (drops := network.to_peer(self._home, caller, cluster, chosen))
         yield (step := gateway_step(service, self._port, chosen, self._home, caller.workload))
-        if step.result is not Result.OK:
-            return
+        rest = self._to_near_pods(network.after(caller, drops), cluster, chosen, service)
+        yield from rest if step.result is Result.OK else _only_drops(rest)
+
+    def _to_near_pods(
+        self, caller: Caller, cluster: str, chosen: Chosen, service: Service | None
+    ) -> Iterator[Step]:
         far = self._others.get(cluster)
         if far is None:
-            yield self._unseen(cluster, step.share)
+            yield self._unseen(cluster, sum(chosen.values(), Fraction()))
             return
         theirs: Chosen = {}
         ports = {}
@@ -362,9 +381,9 @@ class _Trace:
             problem = CallProblem.ClusterNotAdmitted.of(cluster, self._home.cluster, called.hostname)
             yield far.fails(StepKind.GATEWAY, problem, share)
             return
-        yield from self._from_gateway(
-            far, msgspec.structs.replace(caller, address=None), called, service, share
-        )
+        yield from (drops := network.into_gateway(far, caller, share))
+        caller = msgspec.structs.replace(network.after(caller, drops), address=None)
+        yield from self._from_gateway(far, caller, called, service, share)
 
     def _from_gateway(
         self, far: View, caller: Caller, called: Service, service: Service, share: Fraction
@@ -435,6 +454,15 @@ class _Trace:
 
     def _arrive(self, view: View, caller: Caller, service: Service, chosen: Chosen) -> list[Step]:
         return arrive(view, caller, chosen, lambda each: target_port(service, each, self._port), self._port)
+
+
+def _to_waypoint_pods(view: View, caller: Caller, pods: Chosen) -> list[Step]:
+    return network.to_pods(view, caller, StepKind.WAYPOINT, pods, lambda _pod: HBONE_PORT)
+
+
+def _only_drops(steps: Iterator[Step]) -> Iterator[Step]:
+    """Keep the NetworkPolicies behind a failed step, because they may be why its probes fail."""
+    return (msgspec.structs.replace(step, share=Fraction()) for step in steps if step.manifest)
 
 
 def _by_cluster(chosen: Chosen, home: View) -> dict[str, Chosen]:

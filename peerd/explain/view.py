@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from fractions import Fraction
 
+import msgspec
+
 from peerd.derive import labels
 from peerd.explain.facts import Call, Objects, Served, Tree, dig
 from peerd.explain.hostnames import GLOBAL_DOMAINS, object_of
@@ -10,6 +12,7 @@ from peerd.explain.records import Records
 from peerd.explain.steps import Result, Step, StepKind, failure, warning
 from peerd.model.address import Service, Workload
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.kube.networking import NetworkPolicy
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.authorization import decode_policy
 
@@ -32,6 +35,7 @@ class View:
         self.records = Records(
             map(decode_address, served.addresses), map(decode_policy, served.policies), served
         )
+        self._network_policies: dict[str, list[NetworkPolicy]] = {}
         self._pods: Mapping[tuple[str, str], Tree] = {
             (namespace, tree["metadata"]["name"]): tree
             for (kind, namespace), trees in self.objects.lists.items()
@@ -45,6 +49,12 @@ class View:
 
     def pod(self, workload: Workload) -> Tree | None:
         return self._pods.get((workload.namespace, workload.name)) if "//Pod/" in workload.uid else None
+
+    def network_policies(self, namespace: str) -> list[NetworkPolicy]:
+        if namespace not in self._network_policies:
+            trees = self.objects.of("NetworkPolicy", namespace)
+            self._network_policies[namespace] = msgspec.convert(trees, list[NetworkPolicy])
+        return self._network_policies[namespace]
 
     def has_sidecar(self, workload: Workload) -> bool:
         """Only the Pod tells: the record of a sidecar without HBONE is like one outside the mesh."""

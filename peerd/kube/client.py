@@ -1,6 +1,7 @@
 """Read and write single objects of an API server."""
 
 from collections.abc import Container, Mapping, Sequence
+from http import HTTPStatus
 from typing import Any
 
 import msgspec
@@ -32,6 +33,13 @@ class KubeClient:
     async def get(self, resource: Resource, namespace: str, name: str) -> dict[str, Any] | None:
         response = await self._transport.request("GET", resource.path(namespace, name))
         return None if is_absent(response) else _decode(f"get {resource.kind} {name}", response)
+
+    async def plurals(self, api_version: str) -> tuple[str, ...]:
+        """Return the resources that the server has in *api_version*, or none if it does not say."""
+        response = await self._transport.request("GET", f"/apis/{api_version}")
+        if response.status != HTTPStatus.OK:
+            return ()
+        return tuple(each["name"] for each in _decode(f"get {api_version}", response).get("resources") or ())
 
     async def list(
         self,

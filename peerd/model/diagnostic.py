@@ -43,6 +43,7 @@ class Diagnostic(Record, frozen=True, order=True):
     blocks_start: bool = False
     code: str = UNLISTED
     clusters: tuple[str, ...] = ()  # if it concerns only some other clusters
+    manifest: str = ""  # the YAML of an object that solves the problem
 
     @property
     def status_text(self) -> str:

@@ -100,6 +100,7 @@ class Reason(StrEnum):
     NOT_TAKEN = "not-taken"
     PARTLY_TAKEN = "partly-taken"
     NO_SCOPE_RULE = "no-scope-rule"
+    NETWORK_POLICY = "network-policy"
     # These protect policies:
     CLOSED = "closed"
     OTHER_POLICIES = "other-policies"
@@ -145,6 +146,7 @@ _TEXTS = {
     Reason.CLOSED: "gets no calls by this name, because they would skip a policy or find no endpoint",
     Reason.OTHER_POLICIES: "has other policies at its waypoint than we have at ours",
     Reason.WHOLE_PRINCIPAL: "has a policy for a whole principal, which would miss our callers",
+    Reason.NETWORK_POLICY: "stands by, because a NetworkPolicy keeps callers from it",
     Reason.STANDBY: "stands by",
     Reason.NO_WEIGHT: "has no weight",
     Reason.SMALL_SHARE: "gets no calls, because its share is smaller than that of one Pod here",

@@ -19,6 +19,7 @@ from peerd.model import forms
 from peerd.model.kube import kinds
 from peerd.model.kube.attached import ATTACHED_KINDS
 from peerd.model.mode import RunMode
+from peerd.model.printable import some
 from peerd.model.resource import DecodeError
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import PageError, find_replicas, read_page, searched
@@ -42,6 +43,14 @@ _FOR_DERIVATION = [
     resources.SERVICE_EXPORT,
     resource_of(kinds.ENDPOINT_SLICE),
 ]
+_OTHER_POLICIES = {
+    "cilium.io/v2": "CiliumNetworkPolicies",
+    "crd.projectcalico.org/v1": "Calico policies",
+    "projectcalico.org/v3": "Calico policies",
+    "crd.antrea.io/v1beta1": "Antrea policies",
+    "policy.networking.k8s.io/v1alpha1": "AdminNetworkPolicies",
+    "policy.networking.k8s.io/v1alpha2": "ClusterNetworkPolicies",
+}
 _TEST_CONNECTIONS = 8
 _BACKENDS = 8
 
@@ -116,6 +125,11 @@ async def _view(cluster: Cluster, call: Call, notes: list[str]) -> View:
     )
     if call.pod and ("Pod", call.namespace) not in lists:
         await _read(cluster, lists, resources.POD, call.namespace, call.pod)
+    on_the_way = namespaces | ({call.namespace} if call.pod else set())
+    if isinstance(answer, View):
+        on_the_way |= {each.partition("/")[0] for each in answer.served.gateways}
+    await _read_network(cluster, lists, on_the_way, notes)
+    others = await _other_policies(cluster)
     if (
         not isinstance(answer, View)
         or any(e.waypoint for e in answer.records.services.values())
@@ -123,10 +137,38 @@ async def _view(cluster: Cluster, call: Call, notes: list[str]) -> View:
     ):
         await asyncio.gather(*(_read_attached(cluster, lists, each) for each in {*namespaces, root}))
     if not isinstance(answer, View):
-        return derived_view(call, Objects(lists, system), cluster.context)
+        return derived_view(call, Objects(lists, system, other_policies=others), cluster.context)
     nodes, dns = await _components(cluster)
-    view = View(answer.served, Objects(lists, system, nodes, dns), cluster.context)
+    view = View(answer.served, Objects(lists, system, nodes, dns, other_policies=others), cluster.context)
     return await _with_backends(cluster, call, view)
+
+
+async def _read_network(cluster: Cluster, lists: _Lists, namespaces: set[str], notes: list[str]) -> None:
+    """Add the NetworkPolicies of *namespaces*, and the objects that their selectors match."""
+    wanted = resources.NETWORK_POLICY, resources.POD, resources.GATEWAY
+    missing = [(to, each) for each in namespaces for to in wanted if (to.kind, each) not in lists]
+    await asyncio.gather(
+        *(_read(cluster, lists, resource, namespace) for resource, namespace in missing),
+        *(
+            _read(cluster, lists, NAMESPACE, each, each)
+            for each in namespaces
+            if ("Namespace", each) not in lists
+        ),
+    )
+    if hidden := sorted(each for each in namespaces if ("NetworkPolicy", each) not in lists):
+        notes.append(f"in {cluster.context}, you may not list the NetworkPolicies of {some(hidden)}")
+
+
+async def _other_policies(cluster: Cluster) -> tuple[str, ...]:
+    """Return the installed kinds of network policies that peerd cannot read. Every user may ask this."""
+    served = await asyncio.gather(*map(cluster.client.plurals, _OTHER_POLICIES))
+    return tuple(
+        dict.fromkeys(
+            name
+            for name, plurals in zip(_OTHER_POLICIES.values(), served, strict=True)
+            if any(each.endswith("networkpolicies") for each in plurals)
+        )
+    )
 
 
 async def _read_attached(cluster: Cluster, lists: _Lists, namespace: str) -> None:

@@ -19,6 +19,7 @@ from peerd.model.printable import some
 from peerd.model.problems.catalogue import PROBLEMS
 from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.names import ConflictProblem, ServiceExportProblem
+from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.process import ProcessProblem
 from peerd.model.problems.waypoints import ClosedProblem
 from peerd.model.routing import REFUSALS, Effect, Reason
@@ -86,7 +87,7 @@ def service_conditions(
     if any(name.own for name in names):
         conditions += [_conflict(diagnostics), _closed(diagnostics) or _reachable(names, routed)]
     if routed is not None:
-        conditions.append(routed)
+        conditions.append(_with_drops(routed, diagnostics))
     if refused := [each for each in diagnostics if condition_of(each) == TAKEOVER]:
         conditions.append(false(TAKEOVER, "Refused", _text(refused)))
     if left_open := [each for each in diagnostics if each.code == ProcessProblem.NameStillOpen.code]:
@@ -241,6 +242,14 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
         left_out = sorted(each for each in obstacles if each.code == ReachProblem.PeersLeftOut.code)
         return false(ROUTED, reason, _text(left_out) or f"no cluster has a ready endpoint for {name.host}")
     return true(ROUTED, reason, "; ".join([f"calls to {name.host} go to {called}", *causes]))
+
+
+def _with_drops(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
+    """Make `Routed` false while a NetworkPolicy keeps a known caller from a peer."""
+    drops = sorted(filter(NetworkPolicyProblem.has, diagnostics))
+    if routed.status != "True" or not drops:
+        return routed
+    return false(ROUTED, "NetworkPolicy", f"{routed.message}; {drops[0].message}")
 
 
 def _by_routes(name: FederatedName) -> Condition:

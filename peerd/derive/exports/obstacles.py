@@ -8,7 +8,7 @@ from peerd.derive.exports.endpoint_kinds import Outsider
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.refusals import Refusals
 from peerd.derive.exports.summaries import Summaries, waypoints_of
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -38,6 +38,7 @@ class Obstacles:
     """`table` has the obstacles of each service that has any, the worst first, under `<namespace>/<name>`.
 
     *explain_peers* replaces the problem of a service without endpoints, if peers have ready Pods for it.
+    *drops* has the problems that NetworkPolicies cause.
     """
 
     def __init__(
@@ -46,6 +47,7 @@ class Obstacles:
         given: GivenWorkloads,
         summaries: Summaries,
         explain_peers: Callable[[Context, ScopedService, Diagnostic], Diagnostic | None],
+        drops: Collection[str, tuple[Diagnostic, ...]],
     ) -> None:
         scoped = engine.filter("exported services", (given.global_services.scoped,), _is_exported)
         refusals = Refusals(engine, given, scoped)
@@ -58,13 +60,14 @@ class Obstacles:
         self._bridge_refusals = bridge_refusals
         self._sidecar_port = given.info.sidecar_port
         self._explain_peers = explain_peers
+        self._drops = drops
         self._mode = given.settings.mode
         self._services = given.inputs.services
         # Only the rules in `_all` read numbers of endpoints, and so run whenever a Pod changes.
         self._lasting = engine.derive(
             "lasting obstacles", scoped, self._of_kinds, joined=(refusals.table, bridge_refusals)
         )
-        self.table = engine.derive("obstacles", scoped, self._all, joined=(self._lasting,))
+        self.table = engine.derive("obstacles", scoped, self._all, joined=(self._lasting, drops))
         self.diagnostics = (
             engine.derive_many("diagnostics of obstacles", self.table, _problems),
             engine.derive_many("undeclared target ports", scoped, self._undeclared_ports),
@@ -76,6 +79,8 @@ class Obstacles:
             return None
         lasting = ctx.same(self._lasting) or ()
         obstacles = [*self._waypoint(ctx, scoped), *lasting, *self._other_networks(ctx, scoped)]
+        drops = ctx.same(self._drops) or ()
+        obstacles += drops
         has_ports = all(each.code != ReachProblem.NoTargetPort.code for each in lasting)
         if has_ports and not self._summaries.count_endpoints(ctx, scoped.info.key):
             obstacles.append(self._no_endpoint(ctx, scoped))
@@ -194,7 +199,7 @@ class Obstacles:
 
 def _problems(_ctx: Context, _key: str, obstacles: Sequence[Diagnostic]) -> dict[str, Diagnostic]:
     """A Service without Pods is the usual way to call a name of other clusters, and no problem."""
-    return {str(each): each for each in obstacles if each.severity is not Level.INFO}
+    return {str(each) + each.manifest: each for each in obstacles if each.severity is not Level.INFO}
 
 
 def _at_selector(info: ServiceInfo) -> tuple[str, str]:

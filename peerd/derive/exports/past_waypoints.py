@@ -82,7 +82,7 @@ class PastWaypoints:
         self.clusters = engine.derive_many("clusters past waypoints", table, lambda _c, _k, way: way.clusters)
         self.endpoints = engine.derive_many("Pods past waypoints", table, lambda _c, _k, way: way.endpoints)
         self.diagnostics = engine.derive_many("waypoints in series", table, lambda _c, _k, way: way.problems)
-        self._grants = engine.derive_many("grants to waypoints", table, lambda _c, _k, way: way.grants)
+        self.grants = engine.derive_many("grants to waypoints", table, lambda _c, _k, way: way.grants)
         self._digests = engine.derive("digests of routes", names.scoped, self._traffic_digests)
         self.returns = engine.derive_many("ways back from the hop", table, lambda _c, _k, way: way.returns)
         self.last_callers = engine.derive_many(
@@ -94,13 +94,13 @@ class PastWaypoints:
     ) -> Collection[str, FederatedService]:
         """Return *offers* with their grants."""
         return engine.derive(
-            "offers with grants", offers, self._offer, joined=(self._grants, self._digests, self.last_callers)
+            "offers with grants", offers, self._offer, joined=(self.grants, self._digests, self.last_callers)
         )
 
     def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
         if not offer.waypoint:
             return offer
-        grants = ctx.same(self._grants) or ()
+        grants = ctx.same(self.grants) or ()
         told = replace(
             offer.protection,
             spreads=True,

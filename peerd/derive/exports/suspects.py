@@ -1,4 +1,7 @@
-"""Tells peers which of our services to probe: those that our gateways have failed to reach (D60)."""
+"""Tells peers which of our services to probe: those that our gateways have failed to reach (D60).
+
+So are those that a NetworkPolicy closes to peers. Only a probe can tell whether the cluster enforces it.
+"""
 
 from collections.abc import Iterable
 
@@ -10,6 +13,7 @@ from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.model.address import ip_text
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedService
 from peerd.model.gateway_config import STATS_PORT, statistics_name
 from peerd.model.keys import GATEWAY_NAME
@@ -19,7 +23,10 @@ from peerd.model.kube.gateway import Gateway
 class Suspects:
     """`gateway_pods` has the IP addresses to read under `ONLY`, unless calls can also enter unseen."""
 
-    def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
+    def __init__(
+        self, engine: Engine, given: GivenWorkloads, drops: Collection[str, tuple[Diagnostic, ...]]
+    ) -> None:
+        self._drops = drops
         self._failed = given.inputs.failed_hosts
         self._pods = engine.index("ready Pods of gateways", given.inputs.pods, _gateway_of)
         self.gateway_pods = engine.derive("gateway Pods to read", given.info.gateways, self._addresses)
@@ -28,12 +35,12 @@ class Suspects:
         self, engine: Engine, offers: Collection[str, FederatedService]
     ) -> Collection[str, FederatedService]:
         """Return *offers* with `suspect` set."""
-        return engine.derive("offers with suspicions", offers, self._offer)
+        return engine.derive("offers with suspicions", offers, self._offer, joined=(self._drops,))
 
     def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
         hosts = offer.open_hosts(*offer.aliases)
         has_failed = any(ctx.get(self._failed, statistics_name(host)) is not None for host in hosts)
-        return replace(offer, suspect=True) if has_failed else offer
+        return replace(offer, suspect=True) if has_failed or ctx.same(self._drops) is not None else offer
 
     def _addresses(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> tuple[str, ...] | None:
         addresses: list[str] = []

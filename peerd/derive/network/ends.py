@@ -25,8 +25,6 @@ OTHER_CLUSTERS = End("other clusters")
 
 GATEWAY = "the east-west gateway"
 
-_NODE_PREFIXES = {4: 24, 16: 64}  # by the length of an address: the range that a node usually has for Pods
-
 
 class Group(Record, frozen=True, order=True):
     """Equal Pods to which NetworkPolicies apply."""
@@ -61,7 +59,9 @@ class Ends:
         self.policies = engine.index(
             "network policies by namespace", inputs.network_policies, lambda _k, to: [to.metadata.namespace]
         )
-        self._has_any = engine.distinct("whether any policy exists", (inputs.network_policies,), lambda _: [ONLY])
+        self._has_any = engine.distinct(
+            "whether any policy exists", (inputs.network_policies,), lambda _: [ONLY]
+        )
         self._has_any.common = True  # every shared service reads it
         self.groups = engine.distinct("groups of equal Pods", (inputs.pods,), _groups)
         members = engine.derive_many("services of equal Pods", self.groups, self._services)
@@ -69,7 +69,7 @@ class Ends:
         self._gateway_pods = engine.index("Pods of all Gateways", inputs.pods, _gateway_of)
         self._gateways = engine.derive("our gateways as ends", given.info.gateways, self._own_gateways)
         ranges = engine.aggregate("Pod ranges of peers", (inputs.imported_workloads,), _node_ranges)
-        named = engine.derive("names of peers' Pod ranges", ranges, lambda _ctx, key, _total: key[1])
+        named = engine.derive("names of peers' Pod ranges", ranges, _range_text)
         self._ranges = engine.index("Pod ranges by link", named, lambda key, _range: key[:1])
         self.peers = engine.derive("peers as ends", given.gateways.remote, self._peer, joined=(inputs.views,))
 
@@ -144,6 +144,11 @@ def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[str]:
     return [f"{pod.shape.namespace}/{value}" for key, value in pod.shape.labels if key == GATEWAY_NAME]
 
 
-def _node_ranges(key: tuple[str, str], workload: Workload) -> Iterable[tuple[tuple[str, str], int]]:
-    places = ((address, _NODE_PREFIXES[len(address)]) for address in workload.addresses[:1])
-    return [((key[0], str(ipaddress.ip_network(place, strict=False))), 1) for place in places]
+def _node_ranges(key: tuple[str, str], workload: Workload) -> Iterable[tuple[tuple[str, bytes], int]]:
+    """Count a Pod of a peer under the start of its address: the /24 or /64 that its node usually has."""
+    return [((key[0], address[: 3 if len(address) == 4 else 8]), 1) for address in workload.addresses[:1]]
+
+
+def _range_text(_ctx: Context, key: tuple[str, bytes], _total: object) -> str:
+    start = key[1]
+    return str(ipaddress.ip_network((start.ljust(4 if len(start) == 3 else 16, b"\0"), 8 * len(start))))

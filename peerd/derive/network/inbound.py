@@ -5,7 +5,7 @@ from itertools import islice
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries, waypoints_of
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import is_narrow
@@ -29,24 +29,27 @@ def waypoint_pods(ctx: Context, ends: Ends, exports: Summaries, info: ServiceInf
 class InboundDrops:
     """`table` has the problems of each service that has any, under `<namespace>/<name>`."""
 
-    def __init__(self, engine: Engine, given: GivenWorkloads, ends: Ends, exports: Summaries) -> None:
-        self._ends, self._exports = ends, exports
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenWorkloads,
+        ends: Ends,
+        exports: Summaries,
+        grants: Collection[str, tuple[int, ...]] | None,
+    ) -> None:
+        """*grants* has the services whose Pods the waypoints of peers may call past our own waypoint."""
+        self._ends, self._exports, self._grants = ends, exports, grants
         peers = engine.index("all peers as ends", ends.peers, lambda _key, _peer: (ONLY,))
         self._flat = engine.derive("Pods of peers on our network", peers, _flat_peers)
-        self._has_grants = engine.derive(
-            "services that the waypoints of peers call directly",
-            exports.table,
-            lambda _ctx, _key, export: bool(export.protection.grants) or None,
-        )
-        self.table = engine.derive(
-            "dropped calls of peers", given.global_services.scoped, self._check, joined=(self._has_grants,)
-        )
+        self.table = engine.derive("dropped calls of peers", given.global_services.scoped, self._check)
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> tuple[Diagnostic, ...] | None:
         if scoped.definition is None or is_narrow(key) or not self._ends.has_policies(ctx):
             return None
         found = find_openings(islice(self._drops(ctx, scoped.info), NETWORK_POLICY_DROPS.value))
-        problems = (to.as_problem(ReachProblem.NetworkPolicyDropsPeers, scoped.info.where, FIELD) for to in found)
+        problems = (
+            to.as_problem(ReachProblem.NetworkPolicyDropsPeers, scoped.info.where, FIELD) for to in found
+        )
         return tuple(sorted(problems)) or None
 
     def _drops(self, ctx: Context, info: ServiceInfo) -> Iterator[Drop]:
@@ -57,7 +60,8 @@ class InboundDrops:
             return  # no peer calls a Service without Pods
         flat, are_all_flat = ctx.get(self._flat, ONLY) or ((), False)
         gateways = ends.gateways(ctx) if waypoints or not are_all_flat else ()
-        entered = waypoints + pods if not waypoints or ctx.same(self._has_grants) else waypoints
+        is_passed = not waypoints or (self._grants and ctx.get(self._grants, str(info.object)))
+        entered = waypoints + pods if is_passed else waypoints
         for gateway, port in gateways if entered else ():
             yield from ends.drops(ctx, OTHER_CLUSTERS, gateway, port)
         for sources, destinations in (

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from peerd.derive.attachments.ingresses import Ingresses
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
-from peerd.derive.hop.targets import Targets
+from peerd.derive.hop.targets import HopUpstreams
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
@@ -46,7 +46,7 @@ class OutboundDrops:
         ends: Ends,
         *,
         exports: Summaries,
-        hop: Targets,
+        hop: HopUpstreams,
         ingresses: Ingresses,
     ) -> None:
         self._ends, self._exports, self._hop, self._ingresses = ends, exports, hop, ingresses
@@ -58,7 +58,9 @@ class OutboundDrops:
         self._way_out = engine.memo("drops on the way to a peer", self._find_way_out)
         self._restricted = engine.memo("ambient Pods with egress rules", self._find_restricted)
         self._table = engine.derive("dropped calls to peers", self._names.scoped, self._check)
-        self._links = engine.derive("peers that callers miss", self._table, lambda _c, _k, to: to.links or None)
+        self._links = engine.derive(
+            "peers that callers miss", self._table, lambda _c, _k, to: to.links or None
+        )
         self._has_any = engine.distinct("whether callers miss peers", (self._links,), lambda _links: (ONLY,))
         self._has_any.common = True  # every import reads it
         self.diagnostics = engine.derive_many("problems of callers' egress", self._table, _problems)
@@ -73,7 +75,9 @@ class OutboundDrops:
         if scoped.definition is None or is_narrow(key) or not self._ends.has_policies(ctx):
             return None
         info, names = scoped.info, (scoped.definition.key, scoped.info.key)
-        ways = sorted({(to.origin.peer, to.is_direct) for name in names for to in self._names.imports_of(ctx, name)})
+        ways = sorted(
+            {(to.origin.peer, to.is_direct) for name in names for to in self._names.imports_of(ctx, name)}
+        )
         if not ways:
             return None
         hosts = info.service.hostname, scoped.definition.host, *scoped.aliases

@@ -158,7 +158,9 @@ class Generation:
         )
         self.diagnostics += [self._services.diagnostics, weighted.diagnostics, flags]
         if mode.istiod_is_multi_network:
-            self.diagnostics += IngressLimits(engine, given, tables.routing.waypoints).diagnostics
+            self.diagnostics += IngressLimits(
+                engine, given, tables.ingresses, tables.routing.waypoints
+            ).diagnostics
         return engine.union("workloads that get calls", weighted.workloads, tables.remote.wire, self._flat)
 
     def _add_workload_entries(

@@ -24,12 +24,14 @@ from peerd.model.problems.ingress import IngressProblem
 class IngressLimits:
     """The gateway's owner is warned at once, and the owner of a Service once a peer has it too."""
 
-    def __init__(self, engine: Engine, given: GivenNames, waypoints: PeerWaypoints | None) -> None:
+    def __init__(
+        self, engine: Engine, given: GivenNames, ingresses: Ingresses, waypoints: PeerWaypoints | None
+    ) -> None:
         self._waypoints = waypoints
         self._settings = given.settings
         self._names = given.global_services
         self._flags = given.inputs.istiod
-        self._ingresses = Ingresses(engine, given)
+        self._ingresses = ingresses
         unlabelled = engine.index(
             "gateways without the label of an ingress",
             self._ingresses.pods,

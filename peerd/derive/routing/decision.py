@@ -71,7 +71,9 @@ class Routing:
         exports: Summaries,
         steering: Collection[str, SteeringPolicy],
         istiod_has_ours: Callable[[Context, str], bool],
+        is_dropped: Callable[[Context, Import], bool],
     ) -> None:
+        self._is_dropped = is_dropped
         self._has_envoys = given.settings.mode.istiod_serves_only_envoys
         self._is_addon = given.settings.mode.has_mirrors
         self._cluster = given.settings.cluster_id
@@ -189,8 +191,8 @@ class Routing:
             return Route(refusal, 0, last=not self._serves_locally(ctx, imported, key))
         is_needed = rank == RECOVERING and self._is_needed_while_recovering(ctx, imported, key, ranks)
         rank = BEST if is_needed else rank
-        if self._is_addon and rank == BEST and self._must_stand_by(ctx, imported, key):
-            return Route(Reason.STANDBY, 0)
+        if self._is_addon and rank == BEST and (waits := self._why_stand_by(ctx, imported, key)):
+            return Route(waits, 0)
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
         if rank != DRAINED and not is_needed:
             reason = _fault_of(imported) or reason
@@ -215,6 +217,15 @@ class Routing:
         return healthy < max(
             _HEALTHY_FOR_EACH_WAITING * recovering, policy.steering.min_ready if policy else 0
         )
+
+    def _why_stand_by(self, ctx: Context, imported: Import, key: str) -> Reason | None:
+        """Return why a peer gets no calls while we have ready Pods, if there is a reason.
+
+        Without such Pods, a peer behind a NetworkPolicy is tried anyway: the cluster may not enforce it.
+        """
+        if self._is_dropped(ctx, imported) and self._serves_locally(ctx, imported, key):
+            return Reason.NETWORK_POLICY
+        return Reason.STANDBY if self._must_stand_by(ctx, imported, key) else None
 
     def _must_stand_by(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether a peer must get no calls by an ordinary name while the local Pods serve it.

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.differences.differences import Differences
+from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
 from peerd.derive.names.global_names import Definition, GlobalName, conflicts_of
@@ -32,13 +32,14 @@ class ServedNames:
 
     def __init__(
         self,
-        given: GivenNames,
+        given: GivenWorkloads,
         tables: RoutingTables,
         differences: Differences,
         routes: RoutesByName,
         assignments: Mapping[str, LoadAssignment],
     ) -> None:
         self._mesh = given.mesh.facts.values
+        self._gateways = given.info.gateways.values
         self.differences = differences
         self._cluster = given.settings.cluster_id
         self._names = given.global_services.names.values
@@ -102,6 +103,10 @@ class ServedNames:
         """Return why Envoys bypass the hop for a hostname, or "" if they do not."""
         assignment = self._assignments.get(key)
         return "" if assignment is None else assignment.hop_bypass_reason
+
+    def own_gateways(self) -> tuple[str, ...]:
+        """Return the keys of this cluster's east-west Gateways."""
+        return tuple(str(gateway.key) for gateway in self._gateways.get(ONLY, ()))
 
     def is_exported(self, service: str) -> bool:
         """Return whether this cluster offers the service `<namespace>/<name>` to its peers."""

@@ -2,11 +2,15 @@
 
 from collections.abc import Callable
 
+from peerd.derive.attachments.ingresses import Ingresses
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.past_waypoints import PastWaypoints
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.hop.targets import HopUpstreams
 from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.network.ends import Ends
+from peerd.derive.network.inbound import InboundDrops
+from peerd.derive.network.outbound import OutboundDrops
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.drained_exports import DrainedExports
 from peerd.derive.routing.policy_conflicts import PolicyConflicts
@@ -36,14 +40,22 @@ class RoutingTables:
             engine, given.global_services.wire, exports.table
         )
         self.steering = SteeringPolicies(engine, given)
+        ends, self.ingresses = Ends(engine, given), Ingresses(engine, given)
+        self.outbound = OutboundDrops(engine, given, ends, exports=exports, hop=hop, ingresses=self.ingresses)
         self.routing = routing = Routing(
-            engine, given, exports=exports, steering=self.steering.table, istiod_has_ours=istiod_has_ours
+            engine,
+            given,
+            exports=exports,
+            steering=self.steering.table,
+            istiod_has_ours=istiod_has_ours,
+            is_dropped=self.outbound.keeps_from,
         )
-        calling_back = None
+        calling_back = grants = None
         if given.settings.mode.has_mirrors:
             self.past = PastWaypoints(engine, given, exports, hop.links.table)
-            calling_back = self.past.last_callers
+            calling_back, grants = self.past.last_callers, self.past.grants
             self.preferences = Preferences(engine, given, exports)
+        self.inbound = InboundDrops(engine, given, ends, exports, grants)
         self.conflicts = PolicyConflicts(engine, given.global_services)
         self.stand_ins = stand_ins = StandIns(engine, given, routing, self.for_machines, calling_back)
         self.remote = RemoteEndpoints(engine, given, routing=routing, stand_ins=stand_ins, hop=hop.links)

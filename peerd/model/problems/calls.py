@@ -2,6 +2,7 @@
 
 from peerd.model.keys import BRIDGE, EXPORT_TO, IMPORTERS, USE_WAYPOINT
 from peerd.model.problems.base import Area, Error, Warn
+from peerd.model.problems.network_policies import DROPS
 
 CHECK = "run `peerd check`"
 
@@ -101,10 +102,8 @@ class CallProblem(Area):
         means="the cluster has no ready endpoint for the called port",
         remedy="check that the Service selects ready Pods that have this port",
     )
-    NetworkPolicyCloses = Error[str, int, str, str](
-        "NetworkPolicy {policies} does not open port {port} of {pods}",
-        "{fix}",
-        remedy="open that port in the NetworkPolicy; calls in the mesh arrive on port 15008",
+    NetworkPolicyCloses = Error[str, str, int, str](
+        DROPS, "allow them, for example with the policy that this command prints"
     )
     NothingListens = Error[str, str](
         "nothing listens on {port}",

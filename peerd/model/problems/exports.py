@@ -1,6 +1,7 @@
 """Problems that concern other clusters' calls to our services."""
 
 from peerd.model.problems.base import Area, Error, Info, Warn
+from peerd.model.problems.network_policies import ALLOW, DROPS
 
 _PIN = (
     "run `peerd multicluster link --pin`, or write <cluster>=<issuer> in the annotation"
@@ -40,6 +41,7 @@ class ReachProblem(Area):
         "give the container's port that name, or write its number as targetPort",
     )
     NotReady = Error[str]("none of its Pods is ready", "see `kubectl describe pods {options}`")
+    NetworkPolicyDropsPeers = Error[str, str, int, str](DROPS, ALLOW, "NetworkPolicy")
     PeersLeftOut = Warn[str, str, str](
         "it has no endpoints here, and the ready Pods in {clusters} get none of its calls: {cause}",
         "{fix}",

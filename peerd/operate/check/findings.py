@@ -23,6 +23,7 @@ class Finding(Record, frozen=True):
     fix: str = ""
     details: tuple[str, ...] = ()
     code: str = ""  # if it is a problem of the catalogue
+    manifest: str = ""  # the YAML of an object that solves the problem
     other_fixes: tuple[str, ...] = ()  # in a merged report: the fixes for the other clusters
 
     @property
@@ -51,7 +52,7 @@ def found(
     problem: Diagnostic, *, reason: str = "", since: str = "", works: str = "", details: tuple[str, ...] = ()
 ) -> Finding:
     about = problem.severity, problem.message, problem.object, problem.field
-    return Finding(*about, reason, since, works, problem.fix, details, problem.code)
+    return Finding(*about, reason, since, works, problem.fix, details, problem.code, problem.manifest)
 
 
 def only(level: Level, text: str, obj: str = "", *, fix: str = "") -> Line:

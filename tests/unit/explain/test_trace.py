@@ -91,7 +91,7 @@ IN_WEST = {
     "network policy": (
         [REVIEWS, server(), network_policy({"port": "http"})],
         "suspect pods west",
-        "does not open port 15008",
+        "to port 15008 of shop/reviews-0",
     ),
     "dead waypoint": (
         [GUARDED, server(), *waypoint(ready=False)],

@@ -1,0 +1,197 @@
+"""The steps at which a NetworkPolicy drops a call. A connection that passes has no step of its own.
+
+No such step is sure, because a cluster's network plugin may not enforce NetworkPolicies.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from fractions import Fraction
+
+import msgspec
+
+from peerd.derive.labels import Labels, freeze
+from peerd.derive.local.pod_facts import named_ports
+from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.network.ends import GATEWAY, OTHER_CLUSTERS, gateway_without_pods, peer_gateway
+from peerd.derive.network.openings import find_openings
+from peerd.derive.network.rules import Drop, End, find_drops, ranges_of
+from peerd.explain.caller import Caller
+from peerd.explain.clusters import takes_local_hop
+from peerd.explain.facts import Tree, dig
+from peerd.explain.hostnames import object_of
+from peerd.explain.records import Chosen
+from peerd.explain.steps import Result, Step, StepKind, listed
+from peerd.explain.view import View
+from peerd.model.address import NetworkAddress, Service, TunnelProtocol, Workload, parse_ip
+from peerd.model.hop import HOP_PORT
+from peerd.model.keys import GATEWAY_NAME
+from peerd.model.kube.core import Pod
+from peerd.model.kube.gateway import EAST_WEST_CLASS
+from peerd.model.problems.calls import CallProblem
+from peerd.model.routing import Reason
+
+_Hop = tuple[End, End, int]  # source, destination and port
+
+
+def to_pods(
+    view: View, caller: Caller, kind: StepKind, pods: Chosen, plain_port: Callable[[Workload], int]
+) -> list[Step]:
+    """Judge the connections to *pods* of *view*. Those without a tunnel go to the *plain_port* of a Pod."""
+    if not caller.workload.name:
+        return []
+    if caller.address is None:
+        sources = [gateway for gateway, _ in _gateways(view)]
+    else:
+        sources = [_end(view, caller.workload)]
+    drops = {}
+    for pod in pods:
+        is_tunnelled = pod.tunnel_protocol is TunnelProtocol.HBONE and caller.identity is not None
+        port = HBONE_PORT if is_tunnelled else plain_port(pod)
+        if pod.uid != caller.workload.uid:  # a Pod can always call itself
+            drops[pod] = _drops(view, [(source, _end(view, pod), port) for source in sources])
+    share = sum((pods[pod] for pod, found in drops.items() if found), Fraction())
+    return _steps(view, caller, kind, [drop for found in drops.values() for drop in found], share)
+
+
+def to_peer(home: View, caller: Caller, cluster: str, endpoints: Chosen) -> list[Step]:
+    """Judge the way out of *home* to *endpoints* of another cluster: directly, or through its gateway."""
+    source, hops = _end(home, caller.workload), list[_Hop]()
+    for endpoint in endpoints:
+        if endpoint.network == home.served.network:
+            pod = End(f"the Pods of {cluster}", ranges=ranges_of(endpoint.addresses))
+            hops.append((source, pod, HBONE_PORT))
+            continue
+        sources = [source]
+        if takes_local_hop(endpoint, caller.workload, home):
+            sources = [gateway for gateway, _ in _gateways(home)]
+            hops += [(source, relay, HOP_PORT) for relay in sources]
+        for address, port in _entrances(home, endpoint):
+            hops += [(each, peer_gateway(cluster, address), port) for each in sources]
+    return _steps(home, caller, StepKind.GATEWAY, _drops(home, hops), sum(endpoints.values(), Fraction()))
+
+
+def to_unknown_gateway(home: View, caller: Caller, cluster: str, share: Fraction) -> list[Step]:
+    """Like `to_peer`, for a user who may not ask peerd for the peer's addresses."""
+    hop = _end(home, caller.workload), peer_gateway(cluster, None), HBONE_PORT
+    return _steps(home, caller, StepKind.GATEWAY, _drops(home, [hop]), share)
+
+
+def into_gateway(view: View, caller: Caller, share: Fraction) -> list[Step]:
+    """Judge the connections from other clusters to the east-west gateway of *view*."""
+    drops = _drops(view, [(OTHER_CLUSTERS, *gateway) for gateway in _gateways(view)])
+    return _steps(view, caller, StepKind.GATEWAY, drops, share)
+
+
+def after(caller: Caller, steps: Iterable[Step]) -> Caller:
+    """Return the caller as it goes on behind *steps*. The call is followed to find all closed ways at once."""
+    is_dropped = any(step.result is Result.SUSPECT for step in steps)
+    return msgspec.structs.replace(caller, is_dropped=True) if is_dropped else caller
+
+
+def avoided(service: Service, home: View, others: dict[str, View]) -> Iterator[Step]:
+    """Yield a warning for each NetworkPolicy because of which a cluster gets no calls."""
+    idle = [share for share in home.served.shares if not share.called]
+    views = [home] if any(share.reason == Reason.NETWORK_POLICY for share in idle) else []
+    views += [
+        others[to.cluster]
+        for to in idle
+        if to.reason == Reason.WORKLOADS_UNREACHABLE and to.cluster in others
+    ]
+    for view in views:
+        for problem in view.served.problems_of("/".join(("Service", *object_of(service)))):
+            if problem.manifest:
+                step = view.warns(StepKind.CLUSTERS, problem, Fraction())
+                yield msgspec.structs.replace(step, fix="apply the policy below", manifest=problem.manifest)
+
+
+def unchecked(views: Iterable[View], steps: Sequence[Step]) -> Iterator[Step]:
+    """Yield a step for each cluster on the way that has rules which peerd cannot read."""
+    for view in views:
+        if view.objects.other_policies and any(step.cluster == view.cluster for step in steps):
+            text = f"the {listed(view.objects.other_policies)} of {view.cluster} were not checked"
+            fix = "they can drop or allow the call, so look at them yourself"
+            yield view.step(StepKind.POLICY, Result.UNKNOWN, text, fix)
+
+
+def _drops(view: View, hops: Iterable[_Hop]) -> list[Drop]:
+    return [drop for hop in dict.fromkeys(hops) for drop in find_drops(view.network_policies, *hop)]
+
+
+def _steps(view: View, caller: Caller, kind: StepKind, drops: Sequence[Drop], share: Fraction) -> list[Step]:
+    """Count the calls of *share* only at the first step that drops them."""
+    steps, lost = [], Fraction() if caller.is_dropped else share
+    for opening in find_openings(drop for drop in drops if drop.is_sure):
+        problem = opening.as_problem(CallProblem.NetworkPolicyCloses)
+        step = Step(kind, Result.SUSPECT, problem.message, problem.fix, view.cluster, lost, code=problem.code)
+        steps.append(msgspec.structs.replace(step, manifest=problem.manifest))
+        lost = Fraction()
+    for opening in find_openings(drop for drop in drops if not drop.is_sure):
+        text = (
+            f"NetworkPolicy {opening.policies} may drop connections from {opening.sources} to port"
+            f" {opening.port} of {opening.destinations}, depending on addresses or labels that are not known"
+        )
+        steps.append(view.step(kind, Result.UNKNOWN, text, "compare them with its rules", share))
+    return steps
+
+
+def _end(view: View, workload: Workload) -> End:
+    """Return a workload as the policies of *view* see it. They select no Pod of another cluster."""
+    pod = view.pod(workload) if view.owns(workload) else None
+    name, ranges = f"{workload.namespace}/{workload.name}", ranges_of(workload.addresses)
+    if pod is not None:
+        return _of_pod(view, pod, name, ranges)
+    if view.owns(workload) and "//Pod/" in workload.uid:
+        labels = _namespace_labels(view, workload.namespace)
+        return End(name, workload.namespace, (), labels, ranges=ranges, has_more_labels=True)
+    return End(name, ranges=ranges)
+
+
+def _of_pod(view: View, tree: Tree, name: str, ranges: tuple[str, ...]) -> End:
+    pod = msgspec.convert(tree, Pod)
+    if pod.spec.host_network:  # it counts as its node
+        return End(name, ranges=ranges)
+    namespace = pod.metadata.namespace
+    labels = freeze(pod.metadata.labels), _namespace_labels(view, namespace)
+    return End(name, namespace, *labels, named_ports(pod), ranges)
+
+
+def _namespace_labels(view: View, namespace: str) -> Labels | None:
+    trees = view.objects.of("Namespace", namespace)
+    return freeze(dig(trees[0], "metadata", "labels") or {}) if trees else None
+
+
+def _gateways(view: View) -> list[tuple[End, int]]:
+    """Return the Pods of the east-west gateways with their HBONE ports, or else assume the usual gateway."""
+    ends = []
+    for key in view.served.gateways:
+        namespace, _, name = key.partition("/")
+        listeners = dig(view.objects.get("Gateway", namespace, name), "spec", "listeners") or ()
+        port = next((each["port"] for each in listeners if each.get("protocol") == "HBONE"), HBONE_PORT)
+        pods = [
+            _of_pod(view, pod, GATEWAY, ranges_of(addresses))
+            for pod in view.objects.of("Pod", namespace)
+            if dig(pod, "metadata", "labels", GATEWAY_NAME) == name and (addresses := _addresses(pod))
+        ]
+        unseen = gateway_without_pods(namespace, name, _namespace_labels(view, namespace))
+        ends += [(end, port) for end in pods or [unseen]]
+    system = view.objects.system_namespace
+    usual = gateway_without_pods(system, EAST_WEST_CLASS, _namespace_labels(view, system))
+    name = f"{GATEWAY} (assumed to be {system}/{EAST_WEST_CLASS})"
+    return ends or [(msgspec.structs.replace(usual, name=name), HBONE_PORT)]
+
+
+def _addresses(pod: Tree) -> list[bytes]:
+    if dig(pod, "metadata", "deletionTimestamp") or dig(pod, "status", "phase") != "Running":
+        return []
+    texts = [each["ip"] for each in dig(pod, "status", "podIPs") or ()] or [dig(pod, "status", "podIP") or ""]
+    return list(filter(None, map(parse_ip, texts)))
+
+
+def _entrances(home: View, endpoint: Workload) -> Iterator[tuple[bytes | None, int]]:
+    """Yield the addresses of the gateway before *endpoint*, each with its port. A host name gives None."""
+    gateway = endpoint.network_gateway
+    for place in home.records.hop(endpoint)[1]:
+        host, _, port = place.rpartition(":")
+        yield parse_ip(host), int(port)
+    if gateway is not None and not home.records.hop(endpoint)[1]:
+        to = gateway.destination
+        yield to.address if isinstance(to, NetworkAddress) else None, gateway.hbone_mtls_port
