@@ -82,7 +82,7 @@ def into_gateway(view: View, caller: Caller, share: Fraction) -> list[Step]:
 
 
 def after(caller: Caller, steps: Iterable[Step]) -> Caller:
-    """Return the caller as it goes on behind *steps*. The call is followed to find all closed ways at once."""
+    """Return the caller behind *steps*. A dropped call is followed on, to find all closed ways at once."""
     is_dropped = any(step.result is Result.SUSPECT for step in steps)
     return msgspec.structs.replace(caller, is_dropped=True) if is_dropped else caller
 

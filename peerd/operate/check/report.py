@@ -196,6 +196,7 @@ def _explain(finding: Finding, now: float, *, verbose: bool) -> Iterator[str]:
             yield f"in {finding.object}" + (f", {finding.field}" if finding.field else "")
     if finding.level is not Level.OK:
         yield from (f"fix: {fix}" for fix in finding.fixes)
+        yield from (f"  {line}" for line in finding.manifest.splitlines())
     if verbose:
         yield from finding.details
 
@@ -248,5 +249,6 @@ def _checks(section: Section) -> Iterator[dict[str, str]]:
                 "since": finding.since,
                 "works": finding.works,
                 "fix": finding.fix,
+                "manifest": finding.manifest,
             }
             yield entry | {name: value for name, value in more.items() if value}
