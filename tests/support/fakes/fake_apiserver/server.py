@@ -167,6 +167,8 @@ class FakeApiServer:
             return self._review(json.loads(body))
         if path.startswith(f"/apis/{_DEFINITIONS.group}/"):
             return self._definition(path.rsplit("/", 1)[1])
+        if path.startswith("/apis/") and path.count("/") == 3:
+            return self._discovery(*path.split("/")[2:])
         place = self._place(path)
         if place is None:
             return Response(404, status(404, "NotFound", "the server could not find the requested resource"))
@@ -185,6 +187,12 @@ class FakeApiServer:
         finally:
             if self.storage.version != version:
                 self._wake(place.definition.name)
+
+    def _discovery(self, group, version):
+        resources = [{"name": key[2]} for key in self._definitions if key[:2] == (group, version)]
+        if not resources:
+            return Response(404, status(404, "NotFound", "the server could not find the requested resource"))
+        return Response(200, json.dumps({"resources": resources}).encode())
 
     def _serve(self, method, place, query, body, content_type):
         resource = place.definition.name
