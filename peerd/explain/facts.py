@@ -100,6 +100,7 @@ class Objects(Record, frozen=True):
     ztunnel_nodes: frozenset[str] | None = None  # the nodes with a ready ztunnel; None: unknown
     dns_capture: bool | None = None
     listening: Mapping[PodPort, bool] = {}  # whether a test connection was accepted
+    gateways: tuple[Tree, ...] = ()  # of the namespaces that may have links and east-west gateways
     other_policies: tuple[str, ...] = ()  # installed kinds of network policies that peerd cannot read
 
     def has(self, kind: str, namespace: str) -> bool:

@@ -23,9 +23,9 @@ from peerd.explain.steps import Result, Step, StepKind, listed
 from peerd.explain.view import View
 from peerd.model.address import NetworkAddress, Service, TunnelProtocol, Workload, parse_ip
 from peerd.model.hop import HOP_PORT
-from peerd.model.keys import GATEWAY_NAME
+from peerd.model.keys import CLUSTER, GATEWAY_NAME
 from peerd.model.kube.core import Pod
-from peerd.model.kube.gateway import EAST_WEST_CLASS
+from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS
 from peerd.model.problems.calls import CallProblem
 from peerd.model.routing import Reason
 
@@ -69,10 +69,19 @@ def to_peer(home: View, caller: Caller, cluster: str, endpoints: Chosen) -> list
     return _steps(home, caller, StepKind.GATEWAY, _drops(home, hops), sum(endpoints.values(), Fraction()))
 
 
-def to_unknown_gateway(home: View, caller: Caller, cluster: str, share: Fraction) -> list[Step]:
-    """Like `to_peer`, for a user who may not ask peerd for the peer's addresses."""
-    hop = _end(home, caller.workload), peer_gateway(cluster, None), HBONE_PORT
-    return _steps(home, caller, StepKind.GATEWAY, _drops(home, [hop]), share)
+def to_link(home: View, caller: Caller, cluster: str, share: Fraction) -> list[Step]:
+    """Like `to_peer`, if peerd cannot be asked. The addresses are those of the link, if it can be read."""
+    entrances = [
+        (parse_ip(address["value"]), port)
+        for tree in home.objects.gateways
+        if dig(tree, "spec", "gatewayClassName") == REMOTE_CLASS
+        and (dig(tree, "metadata", "labels", CLUSTER) or tree["metadata"]["name"]) == cluster
+        and (port := _hbone_port(tree))
+        for address in dig(tree, "spec", "addresses") or ()
+    ]
+    source = _end(home, caller.workload)
+    hops = [(source, peer_gateway(cluster, to), port) for to, port in entrances or [(None, HBONE_PORT)]]
+    return _steps(home, caller, StepKind.GATEWAY, _drops(home, hops), share)
 
 
 def into_gateway(view: View, caller: Caller, share: Fraction) -> list[Step]:
@@ -159,13 +168,26 @@ def _namespace_labels(view: View, namespace: str) -> Labels | None:
     return freeze(dig(trees[0], "metadata", "labels") or {}) if trees else None
 
 
+def east_west_gateways(gateways: Iterable[Tree]) -> list[Tree]:
+    """Return those of *gateways* through which other clusters come in."""
+    return [tree for tree in gateways if dig(tree, "spec", "gatewayClassName") == EAST_WEST_CLASS]
+
+
+def _key(tree: Tree) -> str:
+    return "{namespace}/{name}".format_map(tree["metadata"])
+
+
+def _hbone_port(gateway: Tree | None) -> int | None:
+    listeners = dig(gateway, "spec", "listeners") or ()
+    return next((each["port"] for each in listeners if each.get("protocol") == "HBONE"), None)
+
+
 def _gateways(view: View) -> list[tuple[End, int]]:
     """Return the Pods of the east-west gateways with their HBONE ports, or else assume the usual gateway."""
-    ends = []
-    for key in view.served.gateways:
+    ends, trees = [], {_key(tree): tree for tree in view.objects.gateways}
+    for key in view.served.gateways or map(_key, east_west_gateways(view.objects.gateways)):
         namespace, _, name = key.partition("/")
-        listeners = dig(view.objects.get("Gateway", namespace, name), "spec", "listeners") or ()
-        port = next((each["port"] for each in listeners if each.get("protocol") == "HBONE"), HBONE_PORT)
+        port = _hbone_port(trees.get(key)) or HBONE_PORT
         pods = [
             _of_pod(view, pod, GATEWAY, ranges_of(addresses))
             for pod in view.objects.of("Pod", namespace)

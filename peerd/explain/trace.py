@@ -299,7 +299,7 @@ class _Trace:
         if own:
             yield from self._arrive(home, caller, service, by_weight(own, part))
         for cluster in others:
-            yield from (drops := network.to_unknown_gateway(home, caller, cluster, part))
+            yield from (drops := network.to_link(home, caller, cluster, part))
             if status.is_probed:
                 yield Step(StepKind.GATEWAY, Result.OK, "the status reports no fault", "", cluster, part)
             else:

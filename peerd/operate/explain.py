@@ -9,6 +9,7 @@ from peerd.explain.attached import routes_of
 from peerd.explain.derived import derived_view
 from peerd.explain.facts import Call, Objects, PodPort, Served, dig
 from peerd.explain.hostnames import service_of
+from peerd.explain.network import east_west_gateways
 from peerd.explain.steps import Explanation
 from peerd.explain.trace import explain
 from peerd.explain.view import View
@@ -51,6 +52,7 @@ _OTHER_POLICIES = {
     "policy.networking.k8s.io/v1alpha1": "AdminNetworkPolicies",
     "policy.networking.k8s.io/v1alpha2": "ClusterNetworkPolicies",
 }
+_GATEWAY_NAMESPACES = ("istio-eastwest",)  # peerd trusts these by default
 _TEST_CONNECTIONS = 8
 _BACKENDS = 8
 
@@ -125,27 +127,39 @@ async def _view(cluster: Cluster, call: Call, notes: list[str]) -> View:
     )
     if call.pod and ("Pod", call.namespace) not in lists:
         await _read(cluster, lists, resources.POD, call.namespace, call.pod)
-    on_the_way = namespaces | ({call.namespace} if call.pod else set())
-    if isinstance(answer, View):
-        on_the_way |= {each.partition("/")[0] for each in answer.served.gateways}
-    await _read_network(cluster, lists, on_the_way, notes)
-    others = await _other_policies(cluster)
     if (
         not isinstance(answer, View)
         or any(e.waypoint for e in answer.records.services.values())
         or any(e.waypoint for e in answer.records.workloads.values())
     ):
         await asyncio.gather(*(_read_attached(cluster, lists, each) for each in {*namespaces, root}))
-    if not isinstance(answer, View):
-        return derived_view(call, Objects(lists, system, other_policies=others), cluster.context)
-    nodes, dns = await _components(cluster)
-    view = View(answer.served, Objects(lists, system, nodes, dns, other_policies=others), cluster.context)
-    return await _with_backends(cluster, call, view)
+    if isinstance(answer, View):
+        nodes, dns = await _components(cluster)
+        view = View(answer.served, Objects(lists, system, nodes, dns), cluster.context)
+        view = await _with_backends(cluster, call, view)
+    else:
+        view = derived_view(call, Objects(lists, system), cluster.context)
+    return await _with_network(cluster, view, {*namespaces, *([call.namespace] if call.pod else [])}, notes)
+
+
+async def _with_network(cluster: Cluster, view: View, namespaces: set[str], notes: list[str]) -> View:
+    """Add the gateways between clusters, and the NetworkPolicies of their namespaces and of *namespaces*."""
+    own = {key.partition("/")[0] for key in view.served.gateways}
+    found: _Lists = {}
+    places = sorted({view.objects.system_namespace, *(own or _GATEWAY_NAMESPACES)})
+    await asyncio.gather(*(_read(cluster, found, resources.GATEWAY, each) for each in places))
+    gateways = tuple(tree for key in sorted(found) for tree in found[key])
+    own |= {tree["metadata"]["namespace"] for tree in east_west_gateways(gateways)}
+    lists = dict(view.objects.lists)
+    await _read_network(cluster, lists, namespaces | own, notes)
+    others = await _other_policies(cluster)
+    objects = msgspec.structs.replace(view.objects, lists=lists, gateways=gateways, other_policies=others)
+    return View(view.served, objects, view.context, from_objects=view.from_objects)
 
 
 async def _read_network(cluster: Cluster, lists: _Lists, namespaces: set[str], notes: list[str]) -> None:
     """Add the NetworkPolicies of *namespaces*, and the objects that their selectors match."""
-    wanted = resources.NETWORK_POLICY, resources.POD, resources.GATEWAY
+    wanted = resources.NETWORK_POLICY, resources.POD
     missing = [(to, each) for each in namespaces for to in wanted if (to.kind, each) not in lists]
     await asyncio.gather(
         *(_read(cluster, lists, resource, namespace) for resource, namespace in missing),

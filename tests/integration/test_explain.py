@@ -5,6 +5,7 @@ from functools import partial
 
 import pytest
 import pytest_asyncio
+import yaml
 
 from tests.support.apiserver import kubeconfig
 from tests.support.builders.kube_objects import SYSTEM, kube_object, pod, service
@@ -107,6 +108,33 @@ async def test_a_test_connection_finds_that_nothing_listens(pair):
     words = "deaf.shop.mesh.internal:80", "--contexts", "east,west"
     await explain(pair, *words, says="nothing listens on port 8080 of deaf-1", code=1)
     await explain(pair, *words, "--no-connect", says="not known whether a program listens", code=0)
+
+
+async def test_a_network_policy_is_named_and_the_server_accepts_the_printed_one(pair):
+    west, words = (
+        pair.west.api.admin,
+        ("deaf.shop.mesh.internal:80", "--contexts", "east,west", "--no-connect"),
+    )
+    spec = {"podSelector": {"matchLabels": {"app": "deaf"}}, "ingress": [{"from": [{"podSelector": {}}]}]}
+    metadata = {"name": "wall", "namespace": "shop"}
+    policies = [
+        {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": metadata, "spec": spec}
+    ]
+    west.create(policies[0])
+    try:
+        output = await explain(pair, *words, says="NetworkPolicy shop/wall drops", code=1)
+        policies.append(yaml.safe_load(output.partition("# Apply this in west:")[2].partition("\n\n")[0]))
+        name = policies[1]["metadata"]["name"]
+        check = partial(
+            peerd, "check", "--contexts=west", "--only=services", config=pair.kubeconfig, code=None
+        )
+        await until(check, lambda done: print(done.output) or name in done.output, pause=1)
+        west.create(policies[1])
+        await explain(pair, *words, says="not known whether a program listens", code=0)
+        await until(check, lambda done: "shop/wall" not in done.output, pause=1)
+    finally:
+        for each in policies:
+            west.delete(each)
 
 
 async def test_a_developer_gets_the_cause_from_the_own_namespace_alone(pair):

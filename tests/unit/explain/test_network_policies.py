@@ -250,3 +250,15 @@ def test_one_more_equal_pod_costs_no_more_work_with_policies_than_without():
         return west.world.transformations - before
 
     assert work(NEIGHBOURS_IN, CLUSTER_OUT) == work()
+
+
+@pytest.mark.parametrize(
+    ("cidr", "expected"), [("198.51.100.0/24", "unknown policy west"), ("10.0.0.0/8", "suspect gateway east")]
+)
+def test_without_peerd_the_address_of_a_peer_comes_from_its_link(cidr, expected):
+    """A developer cannot read the policies of the whole mesh, so an open way ends with that doubt."""
+    spec = {"gatewayClassName": "istio-remote", "listeners": HBONE, "addresses": [{"value": "198.51.100.1"}]}
+    mesh = mesh_of([wall("Egress", {"to": [{"ipBlock": {"cidr": cidr}}]})])
+    links = (kube_object("Gateway", "west", SYSTEM, spec=spec),)
+    assert outcome(mesh.explain(NAME, developer=True, gateways=links)) == expected
+    assert outcome(mesh.explain(NAME, developer=True)) == "unknown gateway east"
