@@ -52,7 +52,7 @@ def peer_gateway(cluster: str, address: bytes | None) -> End:
 
 
 class Ends:
-    """`groups` has all groups of Pods. `policies` are by namespace, and `peers` by link."""
+    """`groups` has all Pods while any policy exists. `policies` are by namespace, and `peers` by link."""
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._given, inputs = given, given.inputs
@@ -63,7 +63,10 @@ class Ends:
             "whether any policy exists", (inputs.network_policies,), lambda _: [ONLY]
         )
         self._has_any.common = True  # every shared service reads it
-        self.groups = engine.distinct("groups of equal Pods", (inputs.pods,), _groups)
+        groups = engine.distinct("groups of equal Pods", (inputs.pods,), _groups)
+        self.groups = engine.derive(
+            "equal Pods under policies", groups, lambda ctx, _key, to: to if self.has_policies(ctx) else None
+        )
         members = engine.derive_many("services of equal Pods", self.groups, self._services)
         self._by_service = engine.index("equal Pods by service", members, lambda key, _group: key[:1])
         self._gateway_pods = engine.index("Pods of all Gateways", inputs.pods, _gateway_of)
