@@ -42,3 +42,12 @@ def test_envoys_get_no_peer_that_would_end_mutual_tls(*, spec, rule, ours, peer,
     assert any(each.for_ztunnels for each in slices)
     assert any(each.ports != NO_PORT for each in slices) == is_for_envoys
     assert ("PeerLacksSidecars" in {each.code for each in east.diagnostics.values()}) != is_for_envoys
+
+
+def test_a_peer_that_a_headless_service_cannot_use_is_not_blamed_for_lacking_sidecars():
+    draft, clusters = Draft("data", 0), Drafted([WEST])
+    for site, kind in ((EAST, SIDECAR), (WEST, AMBIENT)):
+        draft.service(site, selector={"app": "app"}, **HEADLESS)
+        draft.pods(site, 1, kind=kind)
+    clusters.show([draft])
+    assert "PeerLacksSidecars" not in {each.code for each in clusters.east.diagnostics.values()}

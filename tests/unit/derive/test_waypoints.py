@@ -192,6 +192,13 @@ def test_waypoint_and_canary_come_from_the_same_object(changes, expected):
     assert weights == expected
 
 
+def test_a_canary_is_not_used_while_the_primary_waypoint_has_no_valid_address():
+    addresses = "{type: IPAddress, value: nonsense}"
+    seen = derive(world(service_labels=CANARY_LABELS, service_notes=WEIGHT, addresses=addresses))
+    assert service(seen, KEY).weighted_waypoints == ()
+    assert "CanaryWaypointUnused" in {problem.code for problem in diagnostics(seen)}
+
+
 @pytest.mark.provokes("CanaryWaypointUnused")
 @pytest.mark.parametrize(
     ("labels", "weight"),
