@@ -27,6 +27,8 @@ def _still_call_west(team):
 def test_a_takeover_needs_no_second_label_and_exports_nothing(team):
     east, west, _ = team.clusters
     takeover = {TAKEOVER.name: "true"}
+    if TAKEOVER.name not in east.get("configmap", "istio", SYSTEM)["data"]["mesh"]:  # as after an upgrade
+        team.run(f"peerd join --contexts {','.join(ROLES)} --set-istiod-flags <<< y")
     with (
         west.applied(shop.service("taken", {SCOPE: "global"}, SERVERS), shop.service("kept", EVERYWHERE)),
         east.applied(shop.service("taken", takeover), shop.service("kept", takeover, SERVERS)),
