@@ -33,6 +33,7 @@ def without_ambient(team):
     north = team.north
     ambient = json.loads(helm(north, "get", "values", "istiod", f"--namespace={SYSTEM}", "--output=json"))
     plain = {name: value for name, value in ambient.items() if name != "profile"}
+    plain["global"] = ambient["global"] | {"variant": "distroless"}  # the images that the nodes have
     try:
         north.kubectl("delete", "pods", "--selector=pod")
         north.kubectl("label", "namespace", NAMESPACE, "istio.io/dataplane-mode-")
@@ -54,7 +55,7 @@ def without_ambient(team):
 def test_a_cluster_with_only_sidecars_joins_and_calls_pass_both_ways(without_ambient):
     team = without_ambient
     east, west, north = team.clusters
-    flags = f"--image {NEW_IMAGE} --set-istiod-flags --global-names asked --replace north"
+    flags = f"--image {NEW_IMAGE} --set-istiod-flags --global-names asked"
     team.run(f"peerd join --contexts {','.join(ROLES)} {flags} <<< y")
 
     def server(cluster):
