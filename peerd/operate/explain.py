@@ -150,7 +150,7 @@ async def _with_network(cluster: Cluster, view: View, namespaces: set[str], note
     await asyncio.gather(*(_read(cluster, found, resources.GATEWAY, each) for each in places))
     gateways = tuple(tree for key in sorted(found) for tree in found[key])
     own |= {tree["metadata"]["namespace"] for tree in east_west_gateways(gateways)}
-    lists = dict(view.objects.lists)
+    lists: _Lists = {key: tuple(map(dict, trees)) for key, trees in view.objects.lists.items()}
     await _read_network(cluster, lists, namespaces | own, notes)
     others = await _other_policies(cluster)
     objects = msgspec.structs.replace(view.objects, lists=lists, gateways=gateways, other_policies=others)

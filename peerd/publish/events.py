@@ -272,6 +272,7 @@ TRANSITION_REASONS: dict[tuple[str, str], EventReason] = {
     ("peering.peerd.io/Reachable", "NoEndpoints"): EventReason(WARNING, "NoEndpoints"),
     ("peering.peerd.io/Reachable", "OnlyElsewhere"): EventReason(NORMAL, "OnlyElsewhere"),
     ("peering.peerd.io/Reachable", "Policy"): EventReason(WARNING, "CallersRefused"),
+    ("peering.peerd.io/Reachable", "NetworkPolicy"): EventReason(WARNING, "CallersRefused"),
     ("peering.peerd.io/Reachable", "BridgePolicy"): EventReason(WARNING, "CallersRefused"),
     ("peering.peerd.io/Reachable", "BridgeEnvoy"): EventReason(WARNING, "CallersRefused"),
     ("peering.peerd.io/Reachable", "Bridged"): EventReason(NORMAL, "Bridged"),

@@ -1,4 +1,4 @@
-"""Finds what would keep an istiod from reading the mirrors, before anything restarts."""
+"""Finds what would keep an istiod from the mirrors, or peerd from its peers, before anything restarts."""
 
 import base64
 from collections.abc import AsyncIterator, Iterator, Mapping
@@ -6,10 +6,14 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from peerd.derive.labels import freeze
+from peerd.derive.network.ends import OTHER_CLUSTERS, gateway_without_pods
+from peerd.derive.network.rules import Direction, End, find_drops
 from peerd.kube.base import FORBIDDEN, NOT_FOUND
 from peerd.kube.resources import CONFIG_MAP, NETWORK_POLICY, SECRET, Resource
 from peerd.model.key_values import split_list
-from peerd.model.kube.meta import LabelSelector
+from peerd.model.kube.gateway import EAST_WEST_CLASS
+from peerd.model.kube.networking import NetworkPolicy
 from peerd.operate.install.releases import Values
 from peerd.operate.join.restarts import pods_of
 from peerd.operate.join.site import Plan, Site
@@ -17,12 +21,15 @@ from peerd.operate.join.values import map_at
 from peerd.operate.trees import NAMESPACE, Tree, is_ready, key_of
 
 _PORT, _PORT_NAME = 15019, "mirrors"
+_PEERING_PORT = 15012
+_GUIDE = "docs/platform/network-policies.md"
 _SOURCES = {"configMap": CONFIG_MAP, "secret": SECRET}
 
 
 async def check(plan: Plan, site: Site, after: Values | None) -> None:
     """*after* are peerd's Helm values, or None if they are not known."""
     has_worked = not site.journal.awaits_mirrors and any(peer.linked for peer in site.journal.peers.values())
+    plan.notes.extend([f"{site}: {text}" async for text in _own_ways(site, after)])
     for tree in site.istio.istiods:
         for obstacle in dict.fromkeys([text async for text in _obstacles(site, tree, after)]):
             who, what = f"Deployment {key_of(tree)}", f"read the other clusters from peerd: {obstacle}"
@@ -52,12 +59,11 @@ async def _obstacles(site: Site, istiod: Tree, after: Values | None) -> AsyncIte
                 " peerd.networkPolicy.istiodRanges of --values"
             )
     elif not own_url:
-        ours = {
-            f"app.kubernetes.io/{key}": value
-            for key, value in (("name", "peerd"), ("part-of", "peerd"), ("instance", name))
-        }
-        ours |= map_at(after or {}, ("peerd", "podLabels"))
-        if closed := await _closing_policies(site, template["metadata"]["labels"], ours):
+        ends = (
+            await _pods(site, template["metadata"]["labels"]),
+            await _pods(site, _peerd_labels(site, after)),
+        )
+        if closed := await _closing_policies(site, *ends, _PORT, Direction.EGRESS):
             yield (
                 f"NetworkPolicy {closed[0]} limits its egress; allow TCP port {_PORT} of the Pods with"
                 " app.kubernetes.io/name=peerd"
@@ -105,31 +111,40 @@ async def _data(site: Site, resource: Resource, name: str) -> dict[str, str]:
     return data
 
 
-async def _closing_policies(site: Site, istiod: Mapping[str, str], peerd: Mapping[str, str]) -> list[str]:
-    """Return the policies for istiod's egress, unless one of them may lead to peerd. An ipBlock may."""
+async def _closing_policies(
+    site: Site, source: End, destination: End, port: int, direction: Direction
+) -> list[str]:
+    """Return the policies of the system namespace that surely drop a connection in one *direction*."""
     client, namespace = site.cluster.client, site.istio.namespace
-    home = (await client.get(NAMESPACE, "", namespace) or {"metadata": {}})["metadata"].get("labels") or {}
-    policies = [
-        tree
-        for tree in await client.list(NETWORK_POLICY, namespace, empty_on={FORBIDDEN, NOT_FOUND})
-        if "Egress" in tree["spec"].get("policyTypes", ())
-        and _selects(tree["spec"].get("podSelector"), istiod)
-    ]
-    is_open = any(
-        _selects(target.get("podSelector"), peerd) and _selects(target.get("namespaceSelector"), home)
-        for tree in policies
-        for rule in tree["spec"].get("egress") or ()
-        if any(map(_is_our_port, rule.get("ports") or [{}]))
-        for target in rule.get("to") or [{}]
+    trees = await client.list(NETWORK_POLICY, namespace, empty_on={FORBIDDEN, NOT_FOUND})
+    policies = msgspec.convert(trees, list[NetworkPolicy])
+    drops = find_drops(lambda _namespace: policies, source, destination, port)
+    sure = (drop for drop in drops if drop.is_sure and drop.direction is direction)
+    return sorted(str(policy.key) for drop in sure for policy in drop.policies)
+
+
+async def _pods(site: Site, labels: Mapping[str, str]) -> End:
+    """Return Pods of the system namespace. Their addresses are not known, so an ipBlock may match them."""
+    namespace = site.istio.namespace
+    home = (await site.cluster.client.get(NAMESPACE, "", namespace) or {"metadata": {}})["metadata"]
+    return End("", namespace, freeze(labels), freeze(home.get("labels") or {}), ((_PORT_NAME, _PORT),))
+
+
+def _peerd_labels(site: Site, after: Values | None) -> dict[str, str]:
+    name = f"peerd-{site.revision}".rstrip("-")
+    parts = ("name", "peerd"), ("part-of", "peerd"), ("instance", name)
+    return {f"app.kubernetes.io/{key}": value for key, value in parts} | map_at(
+        after or {}, ("peerd", "podLabels")
     )
-    return [] if is_open else sorted(map(key_of, policies))
 
 
-def _selects(selector: Tree | None, labels: Mapping[str, str]) -> bool:
-    return msgspec.convert(selector or {}, LabelSelector).matches(labels)
-
-
-def _is_our_port(entry: Tree) -> bool:
-    port = entry.get("port", _PORT)
-    fits = port == _PORT_NAME if isinstance(port, str) else port <= _PORT <= (entry.get("endPort") or port)
-    return bool(fits and entry.get("protocol", "TCP") == "TCP")
+async def _own_ways(site: Site, after: Values | None) -> AsyncIterator[str]:
+    """Yield the policies that would cut peerd or its gateway off from other clusters."""
+    peerd = await _pods(site, _peerd_labels(site, after))
+    gateway = gateway_without_pods(site.istio.namespace, EAST_WEST_CLASS, peerd.namespace_labels)
+    for what, source, destination, direction in (
+        ("peerd from other clusters", peerd, OTHER_CLUSTERS, Direction.EGRESS),
+        ("other clusters from an east-west gateway there", OTHER_CLUSTERS, gateway, Direction.INGRESS),
+    ):
+        if closed := await _closing_policies(site, source, destination, _PEERING_PORT, direction):
+            yield f"NetworkPolicy {closed[0]} keeps {what}; first apply the policies of {_GUIDE}"

@@ -109,6 +109,18 @@ def test_a_policy_for_istiods_egress_must_lead_to_peerd(meshes, rule, is_open):
     expect(meshes, "" if is_open else "NetworkPolicy istio-system/strict")
 
 
+def test_the_plan_names_the_policies_that_would_cut_peerd_and_its_gateway_off(meshes):
+    (east,) = apart(meshes, "east")
+    for name, spec in {
+        "strict": {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]},
+        "istiod": {"podSelector": {"matchLabels": {"app": "istiod"}}, "egress": [{}]},
+    }.items():
+        east.api.put(tree_of("networking.k8s.io/v1", "NetworkPolicy", name) | {"spec": spec})
+    plan = " ".join(succeed(meshes, f"{ALONE} --dry-run").split())
+    assert "istio-system/strict keeps peerd from other clusters" in plan
+    assert "istio-system/strict keeps other clusters from an east-west gateway" in plan
+
+
 @pytest.mark.parametrize(
     ("image", "code", "is_named"),
     [

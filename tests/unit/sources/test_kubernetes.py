@@ -89,7 +89,7 @@ async def test_the_source_is_synced_only_after_every_kind():
 async def test_the_source_starts_without_the_right_to_read_an_optional_kind():
     """The right can be missing if peerd is upgraded without its roles."""
     server = kinds.cluster()
-    optional = ("serviceexports", "serviceimports")
+    optional = ("serviceexports", "serviceimports", "networkpolicies")
     server.forbidden = {(verb, kind) for verb in ("watch", "list") for kind in optional}
     export = {"apiVersion": "multicluster.x-k8s.io/v1alpha1", "kind": "ServiceExport"}
     server.put({**export, "metadata": {"namespace": "shop", "name": "web"}})
