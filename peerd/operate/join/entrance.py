@@ -75,6 +75,20 @@ def check(plan: Plan, site: Site, live: Values, after: Values) -> None:
             plan.refuse(site, text)
 
 
+def check_class(plan: Plan, site: Site, live: Live, after: Values) -> None:
+    """Refuse values that change a load balancer's class, which the API server would refuse afterwards."""
+    spec = live.service["spec"] if live.service else {}
+    if spec.get("type") != "LoadBalancer" or _kind(after) not in {_INTERNAL, _ORDINARY}:
+        return
+    path = (*access.SPEC, "loadBalancerClass")
+    if values.value_at(after, path) not in {values.value_at(live.values, path), spec.get(path[-1])}:
+        plan.refuse(
+            site,
+            f"{'.'.join(path)}: Kubernetes cannot change the class of a load balancer; keep it, or first"
+            f" remove the load balancer with `{NODE_PORTS.flag(ON, str(site))}` and values without a class",
+        )
+
+
 def note_move(site: Site, live: Live, after: Values) -> None:
     """Note in the journal that the gateway gets another address, if it does."""
     if live.service and _kind(live.running) != _kind(after) and access.has_gateway(after):

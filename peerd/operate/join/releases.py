@@ -69,6 +69,7 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
     flags = journal.choices if journal.moves else choosing.asked(site)
     if changing.keys() & {choices.INTERNAL, choices.NODE_PORTS}:
         entrance.note_move(site, live, after)
+    entrance.check_class(plan, site, live, after)
     entrance.note_new_scheme(site, live, after)
     access.check(plan, site, live, after, flags)
     node_ports = f"run the command again with `{choices.NODE_PORTS.flag(choices.ON, str(site))}`"

@@ -199,9 +199,8 @@ class IstioCluster(Cluster):
         gateway, service = self.get("Gateway", "peering"), self.get("Service", "peering")
         if not gateway or "peering" not in self.releases:
             return
-        ours = (
-            self.releases["peering"]["eastwest"].get("service", {}).get("metadata", {}).get("annotations", {})
-        )
+        given = self.releases["peering"]["eastwest"].get("service", {})
+        ours = given.get("metadata", {}).get("annotations", {})
         kind = "NodePort" if annotation(gateway, SERVICE_TYPE.name) == "nodeport" else "LoadBalancer"
         if not service or service["spec"]["type"] != kind:
             private = "10.1.0.1" if self.internal_annotation in ours else self.public_address
@@ -210,7 +209,10 @@ class IstioCluster(Cluster):
         foreign = service["metadata"].get("annotations", {}).items() - self._annotations.items()
         service["metadata"]["annotations"], self._annotations = dict(foreign) | ours, ours
         status = {"loadBalancer": {"ingress": [{"ip": self.address}]}}
-        self.api.put(service | {"spec": {"type": kind, "clusterIPs": [self.address]}, "status": status})
+        spec = {"type": kind, "clusterIPs": [self.address]}
+        if balancer_class := given.get("spec", {}).get("loadBalancerClass"):
+            spec["loadBalancerClass"] = balancer_class
+        self.api.put(service | {"spec": spec, "status": status})
         self.api.put(gateway | {"status": {"addresses": [{"type": "IPAddress", "value": self.address}]}})
 
     def _roll_out(self):

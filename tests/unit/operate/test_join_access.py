@@ -61,7 +61,6 @@ def edit_service(cluster, fields, manager):
         (ranges("10.1.0.0/16"), ranges("10.0.0.0/8"), "also admits 10.0.0.0/8"),
         (ranges("fd00:1::/32"), ranges("fd00::/8"), "also admits fd00::/8"),
         (ranges("::/8"), ranges("10.0.0.0/8"), "also admits 10.0.0.0/8"),
-        ({"service": {"spec": {"loadBalancerClass": "private"}}}, {}, "loses loadBalancerClass"),
         ({"dataplaneServiceTypes": ["nodeport"]}, {}, "gets a load balancer"),
         (annotated(GKE, "Internal"), {"dataplaneServiceTypes": ["nodeport"]}, "gets node ports"),
     ],
@@ -161,3 +160,18 @@ def test_a_service_that_becomes_a_load_balancer_is_replaced(meshes):
     before = east.get("Service", "peering")["metadata"]["uid"]
     succeed(meshes, f"{AGAIN} --no-node-ports east --yes")
     assert east.get("Service", "peering")["metadata"]["uid"] != before
+
+
+@pytest.mark.parametrize(("before", "after"), [("private", None), (None, "private"), ("private", "public")])
+def test_the_class_of_a_load_balancer_changes_only_by_way_of_node_ports(meshes, before, after):
+    """A real API server answers 422, and `join` would wait for a gateway that never follows its values."""
+
+    def of_class(name):
+        return values({"service": {"spec": {"loadBalancerClass": name}}} if name else {})
+
+    apart(meshes, "east")
+    succeed(meshes, JOIN + of_class(before))
+    again = f"{AGAIN} --yes --widen-access"
+    assert "--node-ports east" in refusal(meshes, again + of_class(after))
+    succeed(meshes, f"{again} --node-ports east" + of_class(None))
+    succeed(meshes, f"{again} --no-node-ports east" + of_class(after))
