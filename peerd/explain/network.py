@@ -14,6 +14,7 @@ from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.network.ends import GATEWAY, OTHER_CLUSTERS, gateway_without_pods, peer_gateway
 from peerd.derive.network.openings import find_openings
 from peerd.derive.network.rules import Drop, End, find_drops, ranges_of
+from peerd.explain import addon, waypoint
 from peerd.explain.caller import Caller
 from peerd.explain.clusters import takes_local_hop
 from peerd.explain.facts import Tree, dig
@@ -110,6 +111,18 @@ def avoided(service: Service, home: View, others: dict[str, View]) -> Iterator[S
             if problem.manifest:
                 step = view.warns(StepKind.CLUSTERS, problem, Fraction())
                 yield msgspec.structs.replace(step, fix="apply the policy below", manifest=problem.manifest)
+
+
+def stops_only_probes(caller: Caller, called: Service, home: View, far: View) -> bool:
+    """Return whether a NetworkPolicy fails the probes of *far*'s waypoint, which *caller* goes past."""
+    service, link = far.same(called), home.served.link(far.cluster)
+    reasons = {share.reason for share in home.served.shares if share.cluster == far.cluster}
+    if service is None or reasons != {Reason.WORKLOADS_UNREACHABLE} or (link and link.unreachable):
+        return False
+    waypoints = [pod for to in far.records.waypoints(service) for pod in waypoint.pods(far, None, to)]
+    hops = [(gateway, _end(far, pod), HBONE_PORT) for gateway, _ in _gateways(far) for pod in waypoints]
+    is_closed = any(drop.is_sure for drop in _drops(far, hops))
+    return is_closed and called.has_waypoint and addon.passes_waypoint(caller, service, home, far)
 
 
 def unchecked(views: Iterable[View], steps: Sequence[Step]) -> Iterator[Step]:

@@ -275,7 +275,16 @@ class _Trace:
                 yield from self._on_our_network(caller, cluster, near, service)
             if distant := {each: part for each, part in endpoints.items() if each not in near}:
                 yield from (drops := network.to_peer(home, caller, cluster, distant))
-                yield (step := gateway_step(service, self._port, distant, home, caller.workload))
+                step = gateway_step(service, self._port, distant, home, caller.workload)
+                far = self._others.get(cluster)
+                if (
+                    step.result is Result.FAILED
+                    and far
+                    and network.stops_only_probes(caller, service, home, far)
+                ):
+                    text = "probes fail at a NetworkPolicy of the waypoint, which this call goes past"
+                    step = far.step(StepKind.GATEWAY, Result.OK, text, share=step.share)
+                yield step
                 rest = self._enter(network.after(caller, drops), cluster, service, step.share)
                 yield from rest if step.result is Result.OK else _only_drops(rest)
 

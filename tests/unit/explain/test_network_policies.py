@@ -8,7 +8,10 @@ import yaml
 
 from peerd.explain import report
 from peerd.limits import NETWORK_POLICY_DROPS
+from peerd.model.changes import ProbeChange
+from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
+from peerd.model.routing import Health, Probed
 from peerd.operate.check.problems import finding_of
 from peerd.publish.service_conditions import REACHABLE, ROUTED, service_conditions
 from tests.support.builders.kube_objects import kube_object, namespace, pod, service
@@ -262,3 +265,26 @@ def test_without_peerd_the_address_of_a_peer_comes_from_its_link(cidr, expected)
     links = (kube_object("Gateway", "west", SYSTEM, spec=spec),)
     assert outcome(mesh.explain(NAME, developer=True, gateways=links)) == expected
     assert outcome(mesh.explain(NAME, developer=True)) == "unknown gateway east"
+
+
+def fail_probes(mesh):
+    probed = Probed(services={"shop/reviews": Health.FAILING})
+    mesh.clusters["east"].apply([ProbeChange(ObjectKey(SYSTEM, "west"), probed)])
+    return mesh
+
+
+def test_the_policy_is_still_named_once_the_probes_have_failed():
+    last = fail_probes(mesh_of(west=[NEIGHBOURS_IN])).explain(NAME)
+    assert outcome(last) == "failed gateway west"
+    avoided = fail_probes(mesh_of([OWN_POD], [NEIGHBOURS_IN])).explain(NAME)
+    assert outcome(avoided) == "works"
+    for explanation in (last, avoided):
+        assert [step.cluster for step in explanation.steps if step.manifest] == ["west"]
+
+
+def test_probes_that_fail_at_a_closed_waypoint_do_not_speak_for_a_call_that_goes_past_it():
+    closed = wall("Ingress", podSelector={"matchLabels": {"app": "gate"}})
+    mesh = mesh_of([GUARDED, *WAYPOINT], [GUARDED, *WAYPOINT, closed])
+    mesh.link_back("west")
+    mesh.clusters["east"].pull("west", mesh.clusters["west"])
+    assert outcome(fail_probes(mesh).explain(NAME)) == "works"
