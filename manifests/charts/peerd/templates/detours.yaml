@@ -49,6 +49,13 @@ spec:
       expression: >-
         !(request.kind.kind in {{ toJson $ownKinds }} &&
         request.namespace in {{ prepend .Values.gateways.namespaces .Release.Namespace | toJson }})
+    {{- if .Values.gateways.create }}
+    # In a trusted namespace, only the Role from `peerd multicluster expose` lets peerd create Services.
+    - name: not-for-an-exposed-gateway
+      expression: >-
+        !(request.kind.kind == "Service" && request.namespace in {{ toJson (.Values.gateways.trustedNamespaces | default list) }} &&
+        authorizer.group("").resource("services").namespace(request.namespace).check("create").allowed())
+    {{- end }}
   validations:
     - message: peerd may write only its own detours in this namespace
       reason: Forbidden
