@@ -3,13 +3,17 @@
 from contextlib import closing
 
 from peerd.mirror.secret import LABELS, TAKEN
+from peerd.operate import gateway_needs
 from tests.support.apiserver import ApiFailure
 from tests.support.apiserver.webhook import adding_keys
+from tests.support.builders.cards import overview
 from tests.support.builders.kube_objects import SYSTEM, kube_object, namespace, remote_gateway, service
 from tests.support.rigs.mirroring import grant
 from tests.support.waiting import eventually_equal
 
 WEB, OLD_DETOUR, ISTIOD = service("web"), service("autogen-web"), service("istiod", namespace=SYSTEM)
+EAST_WEST = "istio-eastwest"
+EXPOSED = service("gateway", namespace=EAST_WEST)
 LINK = remote_gateway("west", "west-net", "192.0.2.1")
 DETOUR = kube_object(
     "Gateway", "autogen-web", "shop", spec=LINK["spec"] | {"gatewayClassName": "peerd-detour"}
@@ -42,7 +46,7 @@ DEFAULTS = {"gateway.istio.io/defaults-for-class": "istio-waypoint"}
 MIRRORS = own("Secret", "peerd-mirrors", labels=LABELS, annotations={TAKEN: "{}"})
 INGRESS = own("Gateway", "ingress", spec=LINK["spec"] | {"gatewayClassName": "istio"})
 EXISTING = (
-    *(WEB, OLD_DETOUR, ISTIOD, CA, INGRESS),
+    *(namespace(EAST_WEST), EXPOSED, WEB, OLD_DETOUR, ISTIOD, CA, INGRESS),
     *map(lease, ("peerd", "peerd-blue", "istio-gateway-deployment-default")),
     own("Secret", "peerd-succession"),
     own("ConfigMap", "peerd-issuers", labels={"backup": "daily"}, annotations={"owner": "platform"}),
@@ -73,6 +77,8 @@ ATTEMPTS = {
     "write a detour": ("PATCH", DETOUR, ""),
     "delete an old detour": ("DELETE", OLD_DETOUR, ""),
     "write a condition": ("PATCH", web_with(status={"conditions": [CONDITION]}), "status"),
+    "expose a gateway": ("PATCH", EXPOSED, ""),
+    "delete that gateway": ("DELETE", EXPOSED, ""),
     "write a link": ("PATCH", LINK, ""),
     "delete istiod": ("DELETE", ISTIOD, ""),
     "delete a Service": ("DELETE", WEB, ""),
@@ -133,7 +139,11 @@ def test_the_account_can_do_only_what_the_chosen_features_need(new_api_server):
             grant(api_server, mode=mode, gateways={"create": False})
             eventually_equal(possible, both | more)
         grant(api_server, settings={"linking": "manual"})
-        eventually_equal(possible, both | ADDON | {"write a link", "delete istiod"})
+        linking = both | ADDON | {"write a link", "delete istiod"}
+        eventually_equal(possible, linking)
+        for tree in gateway_needs.rights(overview(), EAST_WEST):
+            api_server.admin.apply(tree)
+        eventually_equal(possible, linking | {"expose a gateway", "delete that gateway"})
 
 
 def test_a_webhook_may_add_the_keys_that_peerd_may_not_write(new_api_server, tmp_path):
