@@ -93,6 +93,9 @@ class Dice:
     def _rule(self, direction):
         peers = [self._peer(direction) for _ in range(self._random.choice([0, 1, 1, 1, 2, 2]))]
         ports = [self._port() for _ in range(self._random.choice([0, 1, 1, 2]))]
+        # kube-router applies an `except` to all blocks of its rule. In Kubernetes, it limits only its own.
+        if excepting := [peer for peer in peers if "except" in peer.get("ipBlock", ())]:
+            peers = [excepting[0], *(peer for peer in peers if "ipBlock" not in peer)]
         return {"to" if direction == "Egress" else "from": peers, "ports": ports}
 
     def _peer(self, direction):

@@ -61,6 +61,7 @@ def expression(key, operator, *values):
         (block("203.0.113.0/24"), FAR, True),
         (block("203.0.113.9/24"), FAR, True),
         (block("203.0.113.0/24", "203.0.113.4/30"), FAR, False),
+        ({"to": block("203.0.113.0/24", "203.0.113.4/30")["to"] + block("203.0.0.0/16")["to"]}, FAR, True),
         (block("0.0.0.0/0"), FAR_6, False),
         (block("2001:db8::/32", "2001:db8:1::/48"), FAR_6, True),
         (block("10.2.0.0/16"), API, True),
