@@ -64,8 +64,6 @@ def causes(
         or _inside(cluster, others.get(cluster), service, port, home)
         for cluster in (*peers, *exporters)
     ]
-    if left_out := _peers_left_out(service, home):
-        ranked.append((_CLEAR, _no_path(home.cluster, left_out)))
     if cause := stays_here(service, home, others.values()):
         ranked.append((_UNLABELLED, _no_path(home.cluster, cause)))
     for cluster, far in others.items():
@@ -75,6 +73,9 @@ def causes(
             ranked.append((_CLEAR, _no_path(cluster, cause)))
         elif cause := not_shared(*object_of(service), far):
             ranked.append((_UNLABELLED, _no_path(cluster, cause)))
+    if left_out := _peers_left_out(service, home):
+        lacks_label = any(rank == _UNLABELLED for rank, _ in ranked)  # that advice is more exact
+        ranked.append((_VAGUE if lacks_label else _CLEAR, _no_path(home.cluster, left_out)))
     is_ours = any(not each.link for each in home.served.shares) or home.service_object(service) is not None
     if is_ours or not ranked:
         missing = why_missing(service, port, home, from_afar=False)

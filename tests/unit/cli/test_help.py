@@ -40,5 +40,5 @@ def test_help_has_an_example_with_existing_options(path):
         called for called, _ in calls if called[: len(path)] == path or COMMANDS[called] is COMMANDS[path]
     ]
     for called, options in calls:
-        known = {name for parameter in COMMANDS[called].params for name in parameter.opts}
+        known = {name for each in COMMANDS[called].params for name in (*each.opts, *each.secondary_opts)}
         assert options <= known

@@ -215,7 +215,8 @@ async def test_a_gateway_in_a_tenants_namespace_says_which_setting_it_needs(
 
 
 def lacking(cause="SelectorMatchesNothing"):
-    return msgspec.structs.replace(NAME, obstacles=(PROBLEMS[cause]("", "f", "m"),), idle_here=True)
+    problem = PROBLEMS[cause]("", "f", *PROBLEMS[cause].placeholders)
+    return msgspec.structs.replace(NAME, obstacles=(problem,), idle_here=True)
 
 
 def with_west(reason, effect=Effect.NONE):
