@@ -103,7 +103,9 @@ async def _opens_nothing(site: Site) -> bool:
     An upgrade adds no rules, because its way back leads to an older peerd.
     """
     gateways = await site.cluster.client.list(GATEWAY, empty_on={NOT_FOUND})
-    classes = {tree["spec"]["gatewayClassName"] for tree in gateways}
+    # A tenant's Gateway must not change the plan.
+    operators = {site.istio.namespace, "istio-eastwest", "istio-gateways", "istio-ingress"}
+    classes = {to["spec"]["gatewayClassName"] for to in gateways if to["metadata"]["namespace"] in operators}
     if site.remote_secrets or ISTIOS_EAST_WEST_CLASS in classes:
         return False
     if site.peerd and not site.options.image:
