@@ -19,7 +19,7 @@ EPOCH = 1_780_000_000.0
 _DEFINITIONS = Definition(
     "apiextensions.k8s.io", "v1", "customresourcedefinitions", "CustomResourceDefinition", namespaced=False
 )
-_BUILT_IN_GROUPS = ("discovery.k8s.io", "events.k8s.io", "coordination.k8s.io")
+_BUILT_IN_GROUPS = ("discovery.k8s.io", "events.k8s.io", "coordination.k8s.io", "networking.k8s.io")
 _REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 
 
@@ -101,7 +101,7 @@ class FakeApiServer:
         """Lose all objects and CRDs, and reset the version counter. Stop the server first."""
         self.storage.empty()
         for key, definition in list(self._definitions.items()):
-            if "." in definition.group and not definition.group.endswith(_BUILT_IN_GROUPS):
+            if "." in definition.group and definition.group not in _BUILT_IN_GROUPS:
                 del self._definitions[key]
 
     def put(self, manifest, *, manager="kubectl"):
