@@ -140,6 +140,6 @@ def test_every_peerd_command_that_is_mentioned_exists(page):
             subcommand = command.get_command(click.Context(command), rest[0])
             assert subcommand is not None, f"{page}: {shlex.join(words)}"
             command, rest = subcommand, rest[1:]
-        known = {option for each in command.params for option in each.opts} | {"--help"}
+        known = {flag for each in command.params for flag in (*each.opts, *each.secondary_opts)} | {"--help"}
         for flag in (word.partition("=")[0] for word in rest if word.startswith("--")):
             assert flag in known, f"{page}: {shlex.join(words)}: no {flag}"
