@@ -21,6 +21,7 @@ from click.testing import CliRunner, Result
 from peerd.cli.main import main
 from peerd.identity import ca_create
 from tests.support.apiserver import ApiServer, kubeconfig
+from tests.support.apiserver.client import ApiFailure
 from tests.support.fakes.balancer import Balancer
 from tests.support.rigs.kube_cluster import KubeCluster
 from tests.support.rigs.ports import address_block
@@ -66,7 +67,11 @@ async def balance(api: ApiServer, address: str) -> None:
             if service["spec"].get("type") == "LoadBalancer" and not balancer:
                 named = {"apiVersion": "v1", "kind": "Service", **service}
                 status = {"loadBalancer": {"ingress": [{"ip": address}]}}
-                await asyncio.to_thread(api.admin.set_status, named, status)
+                try:
+                    await asyncio.to_thread(api.admin.set_status, named, status)
+                except ApiFailure as failure:
+                    if failure.status != 404:  # a test may delete the Service meanwhile
+                        raise
         seen = revision
         await asyncio.sleep(0.2)
 
