@@ -8,7 +8,7 @@ FORGIVEN_SECONDS = 300.0
 """A failure is no relapse if the path has been good for this long."""
 NO_ANSWER = "no answer in time"  # one text, so that status is not written again for the next check
 STALLED = "it answers again, but the proxies' open connections to it may still hang"
-_SHORT_SILENCE = 9.0  # seconds between two answers; up to here, TCP retransmits soon enough for a new call
+_SHORT_SILENCE = 9.0  # seconds; after a shorter silence, TCP retransmits soon, and new calls only wait
 _ZTUNNEL_PING_SECONDS = 30.0  # ztunnel closes a pooled connection that has been silent for this long
 
 

@@ -185,7 +185,8 @@ class ClusterFacts(Record, frozen=True):
     def option(self, name: str) -> str:
         """Return the value of an option of `peerd serve`, or "". Reading it needs no port-forward."""
         trees = (*self.objects.get("peerd deployments", ()), *self.objects.get("peerd pods", ()))
-        return next(filter(None, (_argument(tree, name) for tree in trees)), "")
+        values = (container_argument(each, name) for tree in trees for each in containers(tree))
+        return next(filter(None, values), "")
 
     @property
     def lease(self) -> Tree | None:
@@ -273,10 +274,9 @@ def containers(tree: Tree) -> Iterator[Tree]:
     yield from (spec["template"]["spec"] if "template" in spec else spec).get("containers") or ()
 
 
-def _argument(tree: Tree, option: str) -> str:
+def container_argument(container: Tree, option: str) -> str:
     """Return the value of `--option=value` or `--option value`, or ""."""
-    arguments = (word for container in containers(tree) for word in container.get("args") or ())
-    words = [part for word in arguments for part in word.split("=", 1)]
+    words = [part for word in container.get("args") or () for part in word.split("=", 1)]
     return next((value for name, value in pairwise(words) if name == option), "")
 
 

@@ -5,7 +5,6 @@ Everything comes from namespaces that an administrator has named, so no tenant c
 
 import base64
 import time
-from itertools import pairwise
 from pathlib import Path
 
 import msgspec
@@ -33,7 +32,7 @@ from peerd.model.istio_faults import Version
 from peerd.model.kube.core import ConfigMap
 from peerd.model.mesh import MeshConfig
 from peerd.model.record import Record
-from peerd.operate.check.facts import containers, variable
+from peerd.operate.check.facts import container_argument, containers, variable
 from peerd.operate.check.istio_releases import version_of
 from peerd.operate.clusters import Cluster
 from peerd.operate.errors import NotDoneError
@@ -261,9 +260,8 @@ async def read_ca(cluster: Cluster, namespace: str, name: str = "") -> Ca | None
 
 
 def argument(workload: Tree, option: str) -> str:
-    """Return the value of `--option=value` or `--option value`, or ""."""
-    words = [part for word in next(containers(workload)).get("args") or () for part in word.split("=", 1)]
-    return next((value for name, value in pairwise(words) if name == option), "")
+    """Return the value of an *option* of the workload's first container, or ""."""
+    return container_argument(next(containers(workload)), option)
 
 
 def _revision(istiod: Tree) -> str:

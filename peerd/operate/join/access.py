@@ -10,11 +10,10 @@ from peerd.operate.join import choices, values
 from peerd.operate.join.choices import INTERNAL, NODE_PORTS, OFF
 from peerd.operate.join.live import Live
 from peerd.operate.join.site import Plan, Site
-from peerd.operate.join.values import SERVICE_ANNOTATIONS, map_at, value_at, with_value
+from peerd.operate.join.values import BALANCER_CLASS, SERVICE_ANNOTATIONS, map_at, value_at, with_value
 from peerd.operate.trees import Tree
 
-SPEC = (*values.GATEWAY, "service", "spec")
-_RANGES, _CLASS = (*SPEC, "loadBalancerSourceRanges"), (*SPEC, "loadBalancerClass")
+_RANGES = (*values.SERVICE_SPEC, "loadBalancerSourceRanges")
 _BALANCER = "loadbalancer"
 
 
@@ -65,12 +64,15 @@ def _widenings(before: Values, after: Values, flags: Mapping[str, str]) -> Itera
         if flags.get(INTERNAL.name) != OFF:
             lost = balancers.internal_marks(old) - balancers.internal_marks(new)
             yield from (f"loses {name}: {old[name]}" for name in sorted(lost))
-            if balancers.is_internet_facing(new) and not balancers.is_internet_facing(old):
+            if choices.becomes_internet_facing(before, after):
                 yield "gets the scheme internet-facing"
         for name in sorted(filter(balancers.limits_clients, old)):
             if str(old[name]) != str(new.get(name)):
                 yield f"loses {name}: {old[name]}"
-        if (balancer_class := value_at(before, _CLASS)) not in {None, value_at(after, _CLASS)}:
+        if (balancer_class := value_at(before, BALANCER_CLASS)) not in {
+            None,
+            value_at(after, BALANCER_CLASS),
+        }:
             yield f"loses loadBalancerClass: {balancer_class}"
         if ranges := source_ranges(before):
             if not source_ranges(after):
@@ -86,8 +88,8 @@ def _of_service(service: Tree) -> dict[tuple[str, ...], object]:
         (*SERVICE_ANNOTATIONS, name): value for name, value in annotations.items()
     }
     settings[_RANGES] = service["spec"].get(_RANGES[-1])
-    if _is_peerds(service, _CLASS[-1]):  # a cloud's webhook gives its class to each new Service too
-        settings[_CLASS] = service["spec"].get(_CLASS[-1])
+    if _is_peerds(service, BALANCER_CLASS[-1]):  # a cloud's webhook gives its class to each new Service too
+        settings[BALANCER_CLASS] = service["spec"].get(BALANCER_CLASS[-1])
     return {path: value for path, value in settings.items() if value}
 
 
@@ -138,7 +140,7 @@ def check(plan: Plan, site: Site, live: Live, after: Values, flags: Mapping[str,
     plan.refuse(
         site,
         f"{text}{cause}. To keep its limits, add --internal-load-balancer, or write them below"
-        f" {'.'.join(SPEC[:-1])} in --values. If you mean this, add --widen-access",
+        f" {'.'.join(values.SERVICE_SPEC[:-1])} in --values. If you mean this, add --widen-access",
     )
 
 

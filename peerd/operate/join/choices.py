@@ -67,6 +67,10 @@ def is_internet_facing(values: Values) -> bool:
     return balancers.is_internet_facing(map_at(values, SERVICE_ANNOTATIONS))
 
 
+def becomes_internet_facing(before: Values, after: Values) -> bool:
+    return is_internet_facing(after) and not is_internet_facing(before)
+
+
 def without_public_scheme(values: Values) -> Values:
     path = (*SERVICE_ANNOTATIONS, balancers.AWS_SCHEME)
     return with_value(values, path, None) if is_internet_facing(values) else values

@@ -32,7 +32,7 @@ def _may_be_public(state: Values) -> bool:
 
 
 def warn(plan: Plan, site: Site, before: Values, after: Values) -> None:
-    gets_scheme = choices.is_internet_facing(after) and not choices.is_internet_facing(before)
+    gets_scheme = choices.becomes_internet_facing(before, after)
     if _may_be_public(after) and (gets_scheme or not _may_be_public(before)):
         advice = (
             "source ranges narrow that"
@@ -58,9 +58,9 @@ def warn(plan: Plan, site: Site, before: Values, after: Values) -> None:
 def check(plan: Plan, site: Site, live: Values, after: Values) -> None:
     """Refuse values that would not restrict the gateway as they promise."""
     if site.journal.choices.get(NODE_PORTS.name) == ON:
-        for key, value in values.map_at(after, access.SPEC).items():
+        for key, value in values.map_at(after, values.SERVICE_SPEC).items():
             if "loadbalancer" in f"{key}{value}".lower():
-                path = ".".join((*access.SPEC, key))
+                path = ".".join((*values.SERVICE_SPEC, key))
                 plan.refuse(site, f"--node-ports: {path} needs a load balancer; remove it from --values")
     place = (*values.GATEWAY, "annotations")
     ignored = values.map_at(after, place).keys() - values.map_at(after, values.SERVICE_ANNOTATIONS).keys()
@@ -80,7 +80,7 @@ def check_class(plan: Plan, site: Site, live: Live, after: Values) -> None:
     spec = live.service["spec"] if live.service else {}
     if spec.get("type") != "LoadBalancer" or _kind(after) not in {_INTERNAL, _ORDINARY}:
         return
-    path = (*access.SPEC, "loadBalancerClass")
+    path = values.BALANCER_CLASS
     if values.value_at(after, path) not in {values.value_at(live.values, path), spec.get(path[-1])}:
         plan.refuse(
             site,
@@ -97,7 +97,7 @@ def note_move(site: Site, live: Live, after: Values) -> None:
 
 def note_new_scheme(site: Site, live: Live, after: Values) -> None:
     """Note a move if AWS, which gives host names, may replace a load balancer that is internal by default."""
-    gets_scheme = choices.is_internet_facing(after) and not choices.is_internet_facing(live.running)
+    gets_scheme = choices.becomes_internet_facing(live.running, after)
     if (
         live.service
         and gets_scheme

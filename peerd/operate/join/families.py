@@ -8,7 +8,6 @@ from peerd.operate.join.live import read_objects
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
 from peerd.publish.gateway_conditions import service_addresses
 
-_SPEC = (*values.GATEWAY, "service", "spec")
 _OF_AWS = "service.beta.kubernetes.io/aws-load-balancer-ip-address-type"
 
 
@@ -69,7 +68,7 @@ def _of_addresses(addresses: Iterable[tuple[str, str]]) -> set[str]:
 
 def _asked(site: Site) -> set[str]:
     """Return the families that `--values` asks for."""
-    spec = values.map_at(_values(site), _SPEC)
+    spec = values.map_at(_values(site), values.SERVICE_SPEC)
     if spec.get("ipFamilyPolicy") in ("PreferDualStack", "RequireDualStack"):
         return set(site.istio.families)
     listed = spec.get("ipFamilies")

@@ -60,7 +60,7 @@ class Journal(msgspec.Struct):
     old_service: str = ""
     """The UID of the gateway's Service, if a new one must replace it."""
     named_together: set[str] = set()
-    """The clusters of the last run that left some of them unlinked. A repetition of it links none either."""
+    """The clusters that the last run named, if it left some unlinked. Repeating that run adds no link."""
     awaits_mirrors: bool = False
     lost_cluster: bool = False
     """A remote cluster has left an istiod that must restart after that."""

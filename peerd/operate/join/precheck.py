@@ -38,7 +38,7 @@ async def with_join(mesh: Mesh, clusters: Sequence[Cluster], kubeconfig: str) ->
         except _ERRORS as error:
             problems.append(explain(error))
             continue
-        if here.awaits_join:  # a plan needs an image, and the cluster's rules for images admit istiod's
+        if here.awaits_join:  # a plan needs an image, so use istiod's, which this cluster already allows
             site.options = replace(site.options, image=image_of(site.istio.istiods[0]))
         sites.append(site)
     names = _give_names(sites)
@@ -73,7 +73,7 @@ async def _try_plan(sites: Sequence[Site], problems: list[str]) -> list[Finding]
 
 
 def _without_balancers(sites: Sequence[Site], problems: list[str]) -> str:
-    """Take the refusals of load balancers out of *problems*, as a flag ends them. Return their contexts."""
+    """Remove the quota errors that --node-ports would avoid from *problems*. Return their contexts."""
     refusals = [problem for problem in problems if BALANCER_QUOTA in problem]
     problems[:] = (problem for problem in problems if BALANCER_QUOTA not in problem)
     return ",".join(

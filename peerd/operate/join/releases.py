@@ -169,7 +169,7 @@ def _found(site: Site) -> Values:
     if not site.istio.ztunnels:  # other clusters reach its Pods only through the port for sidecars
         found = values.with_value(found, (*values.GATEWAY, "sidecars"), value=True)
     families = [site.gateway_family] if site.gateway_family else None
-    return values.with_value(found, (*values.GATEWAY, "service", "spec", "ipFamilies"), families)
+    return values.with_value(found, (*values.SERVICE_SPEC, "ipFamilies"), families)
 
 
 def _choose_values(site: Site, live: Values) -> tuple[Values, Values]:

@@ -147,7 +147,7 @@ def plan_proxies(plan: Plan, sites: Sequence[Site], *, adds_trust: bool) -> None
             restart = Later(partial(_restart_gateways, site))
             done = [_done(site, "gateways")]
             if site.options.restart and not site.istio.ztunnels:
-                done.append(_done(site, "ztunnels"))  # no other step stands for the sidecars
+                done.append(_done(site, "ztunnels"))  # without ztunnels, no other step records this
             plan.add(site, "Restart waypoints and ingress gateways", CLOSES, restart, *done)
 
 

@@ -15,6 +15,8 @@ NAMES = ("peerd", "peering")
 CONTEXTS = "contexts"
 """The key of the file below which a context has values of its own."""
 GATEWAY = ("peering", "eastwest")
+SERVICE_SPEC = (*GATEWAY, "service", "spec")
+BALANCER_CLASS = (*SERVICE_SPEC, "loadBalancerClass")
 SERVICE_ANNOTATIONS = (*GATEWAY, "service", "metadata", "annotations")
 
 
