@@ -10,6 +10,7 @@ from enum import StrEnum
 from functools import lru_cache
 
 from peerd.derive.labels import Labels
+from peerd.derive.unknown_answers import all_of, any_of
 from peerd.model.kube.meta import LabelRequirement, LabelSelector
 from peerd.model.kube.networking import IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
 from peerd.model.record import Record
@@ -69,8 +70,8 @@ def find_drops(policies_of: PoliciesOf, source: End, destination: End, port: int
             continue
         candidates = [pair for pair in selecting if pair[1] is not False]
         answers = {
-            _any(
-                _all((is_selected, _allows(each, direction, other, where, (port, destination))))
+            any_of(
+                all_of((is_selected, _allows(each, direction, other, where, (port, destination))))
                 for each, is_selected in candidates
             )
             for where in other.ranges or ("",)
@@ -92,8 +93,9 @@ def _allows(
 ) -> bool | None:
     """Return whether a rule allows the *other* end in the range *where*, and the port of the *target*."""
     rules = policy.spec.egress if direction is Direction.EGRESS else policy.spec.ingress
-    return _any(
-        not rule.peers or _any(_is_peer(peer, policy.metadata.namespace, other, where) for peer in rule.peers)
+    return any_of(
+        not rule.peers
+        or any_of(_is_peer(peer, policy.metadata.namespace, other, where) for peer in rule.peers)
         for rule in rules
         if not rule.ports or any(_is_port(entry, *target) for entry in rule.ports)
     )
@@ -119,7 +121,7 @@ def _is_peer(peer: NetworkPolicyPeer, home: str, other: End, where: str) -> bool
         labels = (*(other.namespace_labels or ()), (NAMESPACE_NAME, other.namespace))
         in_namespace = _matches(peer.namespace_selector, labels, has_more=other.namespace_labels is None)
     pods = peer.pod_selector or LabelSelector()
-    return _all((in_namespace, _matches(pods, other.labels, has_more=other.has_more_labels)))
+    return all_of((in_namespace, _matches(pods, other.labels, has_more=other.has_more_labels)))
 
 
 def _matches(selector: LabelSelector, labels: Labels, *, has_more: bool) -> bool | None:
@@ -127,7 +129,7 @@ def _matches(selector: LabelSelector, labels: Labels, *, has_more: bool) -> bool
     if not has_more:
         return selector.matches(known)
     equal = (LabelRequirement(key, "In", (value,)) for key, value in selector.match_labels.items())
-    return _all(
+    return all_of(
         each.matches(known) if each.key in known else None for each in (*equal, *selector.match_expressions)
     )
 
@@ -135,8 +137,8 @@ def _matches(selector: LabelSelector, labels: Labels, *, has_more: bool) -> bool
 def _is_in_block(block: IPBlock, where: str) -> bool | None:
     if not where:
         return True if block.cidr in {"0.0.0.0/0", "::/0"} and not block.excepted else None
-    excepted = _any(_holds(each, where) for each in block.excepted)
-    return _all((_holds(block.cidr, where), None if excepted is None else not excepted))
+    excepted = any_of(_holds(each, where) for each in block.excepted)
+    return all_of((_holds(block.cidr, where), None if excepted is None else not excepted))
 
 
 @lru_cache(maxsize=4096)
@@ -149,16 +151,6 @@ def _holds(outer: str, inner: str) -> bool | None:
     if block.version != place.version or not block.overlaps(place):
         return False
     return True if block.prefixlen <= place.prefixlen else None
-
-
-def _any(answers: Iterable[bool | None]) -> bool | None:
-    seen = set(answers)
-    return True if True in seen else None if None in seen else False
-
-
-def _all(answers: Iterable[bool | None]) -> bool | None:
-    seen = set(answers)
-    return False if False in seen else None if None in seen else True
 
 
 def ranges_of(addresses: Sequence[bytes]) -> tuple[str, ...]:

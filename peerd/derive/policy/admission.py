@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
+from peerd.derive.unknown_answers import all_of, any_of
 from peerd.model.address import Workload
 from peerd.model.authorization import (
     Action,
@@ -103,9 +104,9 @@ def admission(workload: Workload, policies: Iterable[Authorization], connection:
 def verdict(policies: Iterable[Authorization], connection: Connection | Callers) -> Admission:
     """*policies* are those that apply to the called workload."""
     matches = {
-        policy: _any(
-            _all(
-                not clause.matches or _any(_meets(match, connection) for match in clause.matches)
+        policy: any_of(
+            all_of(
+                not clause.matches or any_of(_meets(match, connection) for match in clause.matches)
                 for clause in rule.clauses
             )
             for rule in policy.rules
@@ -145,19 +146,9 @@ def applies(policy: Authorization, workload: Workload) -> bool:
     return policy.scope is PolicyScope.GLOBAL or policy.resource_name in workload.authorization_policies
 
 
-def _any(answers: Iterable[bool | None]) -> bool | None:
-    seen = set(answers)
-    return True if True in seen else None if None in seen else False
-
-
-def _all(answers: Iterable[bool | None]) -> bool | None:
-    seen = set(answers)
-    return False if False in seen else None if None in seen else True
-
-
 def _field(wanted: Sequence[T], unwanted: Sequence[T], test: Callable[[T], bool | None]) -> bool | None:
-    excluded = _any(map(test, unwanted))
-    return _all((not wanted or _any(map(test, wanted)), None if excluded is None else not excluded))
+    excluded = any_of(map(test, unwanted))
+    return all_of((not wanted or any_of(map(test, wanted)), None if excluded is None else not excluded))
 
 
 def _meets(match: Match, connection: Connection | Callers) -> bool | None:
@@ -180,7 +171,7 @@ def _meets(match: Match, connection: Connection | Callers) -> bool | None:
             match.destination_ports, match.not_destination_ports, lambda each: each == port if port else None
         ),
     )
-    return match != Match() and _all(fields)
+    return match != Match() and all_of(fields)
 
 
 def _is_like(pattern: StringMatch, text: str) -> bool:
