@@ -22,6 +22,8 @@ from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
 from peerd.model.mesh import MeshConfig, ScopeRule
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError
+from peerd.operate.join import values
+from peerd.operate.join.linking import trusted_namespaces
 from peerd.operate.join.site import Plan, Site, manager_of
 from peerd.operate.overview import read_overview
 from peerd.operate.plan.steps import Later, Write, patch
@@ -103,8 +105,7 @@ async def _opens_nothing(site: Site) -> bool:
     An upgrade adds no rules, because its way back leads to an older peerd.
     """
     gateways = await site.cluster.client.list(GATEWAY, empty_on={NOT_FOUND})
-    # A tenant's Gateway must not change the plan.
-    operators = {site.istio.namespace, "istio-eastwest", "istio-gateways", "istio-ingress"}
+    operators = _operators_namespaces(site)  # a tenant's Gateway must not change the plan
     classes = {to["spec"]["gatewayClassName"] for to in gateways if to["metadata"]["namespace"] in operators}
     if site.remote_secrets or ISTIOS_EAST_WEST_CLASS in classes:
         return False
@@ -112,6 +113,13 @@ async def _opens_nothing(site: Site) -> bool:
         with suppress(NotDoneError, PageError):
             return (await read_overview(site.cluster)).knows_takeover_rules
     return not site.peerd
+
+
+def _operators_namespaces(site: Site) -> set[str]:
+    """Return the namespaces that peerd trusts before or after this run, and the usual ones for gateways."""
+    given = values.value_at(values.given(site) or {}, ("peerd", "gateways", "trustedNamespaces"))
+    after = map(str, given) if isinstance(given, list) else ()
+    return {*trusted_namespaces(site), *after, "istio-eastwest", "istio-gateways", "istio-ingress"}
 
 
 def _names(trees: list[Tree]) -> str:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from peerd.operate.join.takeovers import with_rules, without_rules
-from tests.support.fakes.running_istio import Meshes
+from tests.support.fakes.running_istio import Meshes, tree_of
 from tests.support.rigs.addon import PROFILE
 from tests.unit.operate.joining import JOIN, LEAVE, apart, succeed, with_secrets
 
@@ -49,6 +49,18 @@ def test_a_cluster_with_remote_secrets_gets_no_rules(meshes):
     before = mesh(east)
     succeed(meshes, JOIN)
     assert mesh(east) == before
+
+
+@pytest.mark.parametrize("namespace", ["istio-system", "istio-gateways", "edge", "shop"])
+def test_istios_gateway_keeps_the_rules_out_unless_it_is_a_tenants(meshes, tmp_path, namespace):
+    east, _ = apart(meshes)
+    gateway = tree_of("gateway.networking.k8s.io/v1", "Gateway", "theirs", namespace)
+    east.api.put(gateway | {"spec": {"gatewayClassName": "istio-east-west", "listeners": []}})
+    before = mesh(east)
+    (tmp_path / "values").write_text("peerd: {gateways: {trustedNamespaces: [edge]}}")
+    for line in (f"{JOIN} --values {tmp_path}/values", AGAIN):
+        succeed(meshes, line)
+        assert (mesh(east) != before) == (namespace == "shop")
 
 
 @pytest.mark.parametrize(
