@@ -6,7 +6,7 @@ import pytest
 
 from peerd.model.changes import MirrorSyncChange
 from tests.support.builders import attached
-from tests.support.rigs.addon import BY_RULE, HTTP, ORDINARY, mesh_of, ours, routed
+from tests.support.rigs.addon import BY_RULE, GUARDED, HTTP, ORDINARY, mesh_of, ours, routed
 from tests.support.rigs.clusters import node, put
 from tests.support.rigs.routing import FAILING, GOOD, HOST, SERVICE, change, notes, pods, reviews, scale
 
@@ -20,6 +20,10 @@ def preferring(value, *east, **options):
     wish = {DISTRIBUTION: value}
     theirs = partial(reviews, labels=BY_RULE, annotations=wish)
     return mesh_of(ours(annotations=wish), *east, objects=theirs, **options)
+
+
+def our_waypoint(*, ready=True):
+    return [put(tree["kind"], tree) for tree in attached.waypoint(ready=ready)]
 
 
 def only(mesh, host):
@@ -101,3 +105,18 @@ def test_an_order_of_fail_over_comes_first():
 
 def test_a_new_peer_replaces_no_other_before_istiod_has_taken_its_mirror():
     assert "north" in preferring("PreferClose", IN_WEST, MirrorSyncChange({"north": True})).percent()
+
+
+def test_the_status_leaves_out_a_farther_peer_that_our_waypoint_keeps_with_a_tiny_weight():
+    near = {DISTRIBUTION: "PreferClose"}
+    mesh = preferring("PreferClose", IN_WEST, *our_waypoint(), ours(GUARDED, annotations=near))
+    weights = mesh.of_envoys(HOST)
+    assert 0 < weights["north"] < 0.005 * weights["west"]
+    assert mesh.east.federation[f"shop/{HOST}"].called == ("west",)
+
+
+def test_peers_keep_their_exact_weights_while_our_pods_are_behind_a_dead_waypoint():
+    near = ours(GUARDED, annotations={DISTRIBUTION: "PreferClose"})
+    mesh = preferring("PreferClose", *pods("east"), *our_waypoint(ready=False), near)
+    scale(mesh, "west", 14)
+    assert mesh.of_envoys() == {"west": 14, "north": 2}
