@@ -9,7 +9,7 @@ from tests.real import sample
 from tests.real.calls import Caller
 from tests.real.clusters import until
 from tests.real.operators import NEW_IMAGE
-from tests.real.pods import named, pod_spec, running
+from tests.real.pods import cpu, named, pod_spec, running
 from tests.real.with_istiod import shop
 
 LIMITED = "limited"
@@ -54,9 +54,8 @@ def ingress_route(name):
 
 def deployment(cluster, replicas, pod_rate=POD_RATE):
     probe = {"tcpSocket": {"port": 8080}, "periodSeconds": 2, "timeoutSeconds": 5}
-    cpu = {"requests": {"cpu": "20m"}}
     pod = pod_spec(
-        LIMITED, cluster.context, str(pod_rate), image=NEW_IMAGE, readinessProbe=probe, resources=cpu
+        LIMITED, cluster.context, str(pod_rate), image=NEW_IMAGE, readinessProbe=probe, resources=cpu("75m")
     )
     template = {"metadata": {"labels": _APP}, "spec": pod}
     spec = {"replicas": replicas, "selector": {"matchLabels": _APP}, "template": template}
@@ -133,5 +132,7 @@ class Load(Caller):
 @contextmanager
 def loading(cluster, seconds=3600):
     """Start a caller in *cluster*, and yield its `Load`."""
-    with running(cluster, pod_spec("load", image=NEW_IMAGE), {"app": "streams"}) as program:
+    # A caller that waits for CPU time falls behind, and then sends more at once than the servers can answer.
+    spec = pod_spec("load", image=NEW_IMAGE, resources=cpu("300m"))
+    with running(cluster, spec, {"app": "streams"}) as program:
         yield Load(program, seconds)

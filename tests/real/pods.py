@@ -38,6 +38,11 @@ def programs(namespace=NAMESPACE):
     return named("v1", "ConfigMap", "programs", namespace=namespace) | {"data": data}
 
 
+def cpu(amount):
+    """Return a container's resources. On full cores, it gets CPU time in proportion to this request."""
+    return {"requests": {"cpu": amount}}
+
+
 def pod_spec(program, *arguments, **container):
     return {
         "containers": [
@@ -46,7 +51,7 @@ def pod_spec(program, *arguments, **container):
                 "image": IMAGE,
                 "command": ["python3", f"/programs/{program}.py", *arguments],
                 "volumeMounts": [{"name": "programs", "mountPath": "/programs"}],
-                "resources": {"requests": {"cpu": "50m"}},
+                "resources": cpu("50m"),
                 "securityContext": _RESTRICTED,
                 **container,
             }

@@ -5,7 +5,7 @@ import time
 from tests.real import sample
 from tests.real.calls import calling
 from tests.real.clusters import conditions, until
-from tests.real.pods import OUTSIDE_MESH, named, pod_spec, running
+from tests.real.pods import OUTSIDE_MESH, cpu, named, pod_spec, running
 
 SECONDS = 120
 
@@ -48,7 +48,7 @@ def test_peerd_serves_while_a_tenant_floods_it(mesh):
 
 def _tenant():
     """Any Pod can ask the kubelet for a token that peerd accepts."""
-    spec = pod_spec("tenant", resources={"requests": {"cpu": "250m"}})
+    spec = pod_spec("tenant", resources=cpu("250m"))
     token = {"serviceAccountToken": {"audience": "istio-ca", "path": "token"}}
     spec["volumes"].append({"name": "token", "projected": {"sources": [token]}})
     spec["containers"][0]["volumeMounts"].append({"name": "token", "mountPath": "/token"})

@@ -12,7 +12,7 @@ from tests.real.empty import helm, releases
 from tests.real.joined import host_names
 from tests.real.joined.streams import CALLER, Stream, contexts, in_all_ways
 from tests.real.operators import NEW_IMAGE, ROLES, Operator
-from tests.real.pods import pod_spec
+from tests.real.pods import cpu, pod_spec
 from tests.real.with_istiod import shop
 from tests.support.rigs.documented import commands
 
@@ -24,8 +24,13 @@ NAMED = f"{REMOTE}-named"
 """Like `REMOTE`, but it asks for a global name."""
 WESTS_ROOT = "root-for-tests"
 """A Secret in west with the key of its root, so that a later run can renew its CA."""
-_GATEWAY = {"sidecars": True, "deployment": {"replicas": 1}, "service": host_names.SERVICE_VALUES}
-_VALUES = {"peering": {"eastwest": _GATEWAY}}
+_ENVOY = {"name": "envoy", "resources": cpu("250m")}
+"""The manual asks for the CPU request that a gateway uses. With the default, it would starve under load."""
+_DEPLOYMENT = {"replicas": 1, "containers": [_ENVOY]}
+_GATEWAY = {"sidecars": True, "deployment": _DEPLOYMENT, "service": host_names.SERVICE_VALUES}
+_PEERD = {"requests": {"cpu": "100m", "memory": "192Mi"}, "limits": {"memory": "768Mi"}}
+"""The size `small`, with the CPU request of the tests' istiod. So a node with two CPUs has room."""
+_VALUES = {"peerd": {"resources": _PEERD}, "peering": {"eastwest": _GATEWAY}}
 
 
 class Team:
