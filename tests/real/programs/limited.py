@@ -5,6 +5,7 @@ While the file `BROKEN` exists, it answers 503 or UNAVAILABLE. It needs grpcio, 
 """
 
 import http.server
+import os
 import signal
 import socket
 import sys
@@ -19,6 +20,7 @@ from sockets import Server
 BROKEN, PATIENCE = Path("/tmp/broken"), 2
 ANSWER = f"{sys.argv[1]} {socket.gethostname()}".encode()
 workers, stopping = ThreadPoolExecutor(2), threading.Event()
+unanswered = set()
 
 
 def work(deadline):
@@ -40,12 +42,20 @@ class AnswerHttp(http.server.BaseHTTPRequestHandler):
     protocol_version, wbufsize = "HTTP/1.1", -1
 
     def do_GET(self):
+        unanswered.add(self)
+        try:
+            self.answer()
+        finally:
+            unanswered.remove(self)
+
+    def answer(self):
         self.send_response(200 if serve() else 503)
         self.send_header("Content-Length", str(len(ANSWER)))
         if stopping.is_set():
             self.send_header("Connection", "close")
         self.end_headers()
         self.wfile.write(ANSWER)
+        self.wfile.flush()
 
     def log_message(self, *_):
         pass
@@ -63,3 +73,6 @@ signal.signal(signal.SIGTERM, lambda *_: threading.Timer(3, stopping.set).start(
 stopping.wait()
 server.stop(PATIENCE)
 time.sleep(PATIENCE)
+while unanswered:
+    time.sleep(0.01)
+os._exit(0)  # Python's usual exit takes a moment, in which idle connections stay open but get no answer
