@@ -20,6 +20,7 @@ from tests.real.operators import NAMES, NEW_IMAGE, Operator
 from tests.real.with_istiod.shop import BEHIND_WAYPOINT, EVERYWHERE, ordinary
 
 PODS = 6
+POD_RATE = 20  # requests a second
 STEP = 4  # requests a second
 SECONDS = 20  # for each rate
 _JOIN = f"peerd join --contexts east,west --image {NEW_IMAGE} --set-istiod-flags --global-names asked --yes"
@@ -28,7 +29,7 @@ _JOIN = f"peerd join --contexts east,west --image {NEW_IMAGE} --set-istiod-flags
 def highest_rate(cluster: Cluster) -> int:
     """Find by bisection the highest rate that a caller in *cluster* gets, up to the Pods' capacity."""
     ways = [load.way("grpc", ordinary(load.LIMITED))]
-    carried, failed = 0, PODS * load.POD_RATE // STEP + 1
+    carried, failed = 0, PODS * POD_RATE // STEP + 1
     with load.loading(cluster) as caller:
         while failed - carried > 1:
             steps = (carried + failed) // 2
@@ -67,7 +68,7 @@ def main() -> int:
         operator.use_checkout()
         operator.run("peerd certs root --dir certs")
         at_once(lambda pair: _install(operator, *pair), zip(clusters, NAMES, strict=True))
-        load.scale(west, PODS)
+        load.scale(west, PODS, POD_RATE)
         with waypoints(clusters):
             figures.figure("inside-one-cluster", inside := highest_rate(west), "requests/s")
             figures.figure("with-remote-secrets", _with_remote_secret(east, west), "requests/s")

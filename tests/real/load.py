@@ -13,8 +13,12 @@ from tests.real.pods import cpu, named, pod_spec, running
 from tests.real.with_istiod import shop
 
 LIMITED = "limited"
-POD_RATE = 20
-"""The requests a second that one Pod of programs/limited.py can answer."""
+POD_RATE = 8
+"""The requests a second that one Pod of programs/limited.py can answer.
+
+The Pods must be the limit, and not the cores. After a fail-over, each request opens a connection for a while,
+and two cores that three clusters share cannot make the handshakes of many more.
+"""
 PATIENCE = 2
 """The seconds after which a request has failed."""
 PORTS = {"http": 80, "grpc": 9000}

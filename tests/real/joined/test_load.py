@@ -18,8 +18,8 @@ from tests.real.with_istiod.shop import BEHIND_WAYPOINT, WITH_GLOBAL_NAME, expec
 from tests.support.rigs.documented import ROOT
 
 RATE = 0.6 * 6 * POD_RATE
-SLOW_POD_RATE = 8
-"""For rollouts, in which two cores must also start Pods and make the handshakes of new connections."""
+FAST_POD_RATE = 20
+"""For outlier detection, which needs five errors from each of a peer's 32 endpoints."""
 PLAIN = f"{LIMITED}-plain"
 """Has the same Pods and no waypoint, which would spread the requests of an ingress by itself."""
 WAYS = {
@@ -78,7 +78,7 @@ def test_requests_spread_over_the_pods_of_a_peer(staged, caller, path):
         run_pods(staged, 0, 6, 0)
         for title, kind in WAYS.items():
             caller.begin([kind], RATE)
-            if not is_spread(shown(title, caller.watch(14)), 6):
+            if not is_spread(shown(title, caller.watch(24)), 6):
                 uneven.append(title)
     assert not uneven
 
@@ -90,19 +90,26 @@ def test_new_pods_get_their_share_within_a_minute(staged, caller):
     began = time.monotonic()
     new = set(scale(staged.west, 9)) - set(old)
     time.sleep(ANNOUNCED_WITHIN)
-    starved = []
-    for title, kind in list(WAYS.items())[:4]:
+    seconds = (began + 60 - time.monotonic()) / len(USUAL_WAYS)
+    assert seconds > 5, "the new Pods took most of the minute to start"
+    starts = []
+    for kind in USUAL_WAYS:
         caller.send([kind], RATE)
-        calls = shown(f"{title}, {time.monotonic() - began:.0f} s after the step", caller.watch(7))
+        starts.append(time.monotonic())
+        time.sleep(seconds)
+    minute, starved = caller.since(began), []
+    for title, start in zip(WAYS, starts, strict=False):
+        calls = shown(
+            f"{title}, {start - began:.0f} s after the step", minute.between(start, start + seconds)
+        )
         starved += [(title, pod) for pod in new if by_pod(calls)[pod] < len(calls) / 9 / 2]
     assert (len(new), starved) == (3, [])
-    assert time.monotonic() - began <= 60 + load.PATIENCE
 
 
 def test_faults_and_rollouts_lose_at_most_one_request_in_a_thousand(staged, caller):
     east, west, north = staged.clusters
-    run_pods(staged, 1, 6, 0, pod_rate=SLOW_POD_RATE)
-    caller.begin(USUAL_WAYS, 0.6 * 6 * SLOW_POD_RATE)
+    run_pods(staged, 1, 6, 0)
+    caller.begin(USUAL_WAYS, RATE)
     assert shown("beside one Pod in east", caller.watch(10)).answered_by(east)
     steps = {}
 
@@ -112,10 +119,10 @@ def test_faults_and_rollouts_lose_at_most_one_request_in_a_thousand(staged, call
         time.sleep(ANNOUNCED_WITHIN + 5)
         steps[title] = shown(title, caller.since(began))
 
-    step("east loses its last Pod", lambda: scale(east, 0, SLOW_POD_RATE))
+    step("east loses its last Pod", lambda: scale(east, 0))
     step("the application rolls", lambda: west.roll_out(west.get("deployment", LIMITED)))
     step("the gateway rolls", lambda: west.roll_out(west.gateways()[0]))
-    step("north gets Pods", lambda: scale(north, 6, SLOW_POD_RATE))
+    step("north gets Pods", lambda: scale(north, 6))
     assert steps["north gets Pods"].answered_by(north)
     allowed = documented_costs()["a peer's packets vanish"].direct
     with faults.cut_off(north, faults.VANISH, [east, west]) as fault:
@@ -138,9 +145,11 @@ def manuals_outlier_detection(name):
 def test_outlier_detection_ejects_a_bad_cluster_but_not_for_one_pod(staged, caller, title):
     east, west, north = staged.clusters
     with applied_in(staged.clusters, *map(manuals_outlier_detection, (LIMITED, PLAIN))):
-        pods = run_pods(staged, 0, 6, 6)
+        pods = run_pods(staged, 0, 6, 6, pod_rate=FAST_POD_RATE)
         expect_routed(east, LIMITED, [west.context, north.context])
         caller.begin([WAYS[title]], RATE)
+        time.sleep(10)  # all connections are open
+        caller.send([WAYS[title]], 0.6 * 6 * FAST_POD_RATE)
         with load.broken(west, pods[:1]):
             calls = shown("one bad Pod in west", caller.watch(30))
             for second in range(0, 30, 5):
