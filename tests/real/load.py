@@ -16,8 +16,8 @@ LIMITED = "limited"
 POD_RATE = 8
 """The requests a second that one Pod of programs/limited.py can answer.
 
-The Pods must be the limit, and not the cores. After a fail-over, each request opens a connection for a while,
-and two cores that three clusters share cannot make the handshakes of many more.
+It is low, so that the Pods are the limit and the cores are not. After a fail-over, each request opens a new
+connection for a while. At a higher rate, the TLS handshakes use up the two cores of the test clusters.
 """
 PATIENCE = 2
 """The seconds after which a request has failed."""

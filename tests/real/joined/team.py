@@ -25,11 +25,11 @@ NAMED = f"{REMOTE}-named"
 WESTS_ROOT = "root-for-tests"
 """A Secret in west with the key of its root, so that a later run can renew its CA."""
 _ENVOY = {"name": "envoy", "resources": cpu("250m")}
-"""The manual asks for the CPU request that a gateway uses. With the default, it would starve under load."""
+"""The manual says to request the CPU time that a gateway uses. Under load, the default is too low."""
 _DEPLOYMENT = {"replicas": 1, "containers": [_ENVOY]}
 _GATEWAY = {"sidecars": True, "deployment": _DEPLOYMENT, "service": host_names.SERVICE_VALUES}
 _PEERD = {"requests": {"cpu": "100m", "memory": "192Mi"}, "limits": {"memory": "768Mi"}}
-"""The size `small`, with the CPU request of the tests' istiod. So a node with two CPUs has room."""
+"""The chart's size `small` with a lower CPU request, so that all Pods fit on a node with two CPUs."""
 _VALUES = {"peerd": {"resources": _PEERD}, "peering": {"eastwest": _GATEWAY}}
 
 

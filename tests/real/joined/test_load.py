@@ -148,7 +148,7 @@ def test_outlier_detection_ejects_a_bad_cluster_but_not_for_one_pod(staged, call
         pods = run_pods(staged, 0, 6, 6, pod_rate=FAST_POD_RATE)
         expect_routed(east, LIMITED, [west.context, north.context])
         caller.begin([WAYS[title]], RATE)
-        time.sleep(10)  # all connections are open
+        time.sleep(10)  # most connections open at the low rate
         caller.send([WAYS[title]], 0.6 * 6 * FAST_POD_RATE)
         with load.broken(west, pods[:1]):
             calls = shown("one bad Pod in west", caller.watch(30))
