@@ -25,6 +25,7 @@ THIRD = HERE / "31d59e47"
 FOURTH = HERE / "e6ece763"
 FIFTH = HERE / "2061d1de"
 SIXTH = HERE / "106a1e52"
+SEVENTH = HERE / "eb334267"
 RELEASES = {
     "2cf9844": json.loads((HERE / "released.json").read_text()),
     "e8cff3d2": json.loads((SECOND / "released.json").read_text()),
@@ -32,6 +33,7 @@ RELEASES = {
     "e6ece763": json.loads((FOURTH / "released.json").read_text()),
     "2061d1de": json.loads((FIFTH / "released.json").read_text()),
     "106a1e52": json.loads((SIXTH / "released.json").read_text()),
+    "eb334267": json.loads((SEVENTH / "released.json").read_text()),
 }
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from peerd.model.keys import ENTRY_CLUSTER
 from tests.promises.addon_cluster import addon_mesh, with_databases
-from tests.promises.samples import FIFTH, FOURTH, SIXTH, contains
+from tests.promises.samples import FIFTH, FOURTH, SEVENTH, SIXTH, contains
 from tests.support.builders.generated_objects import NORTH, WEST
 from tests.support.reported import Reported
 from tests.support.rigs.addon import routed
@@ -168,10 +168,31 @@ async def test_of_these_only_the_entries_that_no_envoy_can_call_go(network):
 
 
 @pytest.mark.parametrize("name", ["autogen.shop.cache", "autogen.shop.orders"])
-async def test_the_service_entry_of_a_database_keeps_its_address_and_its_endpoints(name):
-    released = json.loads((SIXTH / "generated.json").read_text())["databases"]
+@pytest.mark.parametrize("folder", [SIXTH, SEVENTH], ids=lambda folder: folder.name)
+async def test_the_service_entry_of_a_database_keeps_its_address_and_its_endpoints(name, folder):
+    released = json.loads((folder / "generated.json").read_text())["databases"]
     (spec,) = (each["object"]["spec"] for each in released if each["object"]["metadata"]["name"] == name)
     replica = Replica(with_databases(), released)
     await replica.work()
     assert spec["addresses"]
     assert contains(replica.objects[f"ServiceEntry/shop/{name}"]["spec"], spec)
+
+
+def global_names(replica):
+    """Return what calls, policies and routes name: each ServiceEntry, with its hosts and addresses."""
+    specs = {key: tree["spec"] for key, tree in replica.objects.items() if key.startswith("ServiceEntry/")}
+    return {key: (spec["hosts"], spec.get("addresses")) for key, spec in specs.items()}
+
+
+@pytest.mark.parametrize(
+    ("sample", "network"), [("flat", "flat"), ("gateways", "gateways"), ("spreading", "gateways")]
+)
+async def test_global_names_stay_and_no_replaced_object_is_left(sample, network):
+    """WorkloadEntries, with their networks and localities, may change."""
+    east = behind_ingress(network).east
+    replica = Replica(east, json.loads((SEVENTH / "generated.json").read_text())[sample])
+    before = global_names(replica)
+    await replica.work(30)
+    assert before
+    assert contains(global_names(replica), before)
+    assert replica.objects.keys() == east.generated.keys()

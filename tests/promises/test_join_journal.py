@@ -1,4 +1,4 @@
-"""`peerd join` and `peerd leave` understand the Secrets that a released `join` left in the clusters."""
+"""`peerd join` and `peerd leave` understand what a released `join` left in the clusters."""
 
 import base64
 import json
@@ -7,13 +7,14 @@ import msgspec
 import pytest
 
 from peerd.operate.join.journal import read_journal
-from tests.promises.samples import FIFTH, FOURTH, SIXTH, contains
+from peerd.operate.join.takeovers import with_rules, without_rules
+from tests.promises.samples import FIFTH, FOURTH, SEVENTH, SIXTH, contains
 from tests.support.fakes.running_istio import SYSTEM, Meshes, ca_files, peerd, recorded, secret
 from tests.unit.operate.joining import apart, succeed
 
 JOINED = {
     f"{folder.name}: {situation}": secrets
-    for folder in (FOURTH, FIFTH, SIXTH)
+    for folder in (FOURTH, FIFTH, SIXTH, SEVENTH)
     for situation, secrets in json.loads((folder / "join.json").read_text()).items()
 }
 
@@ -30,7 +31,7 @@ async def test_a_released_journal_is_read_completely(situation, monkeypatch):
     assert contains(msgspec.to_builtins(await read_journal(east, SYSTEM), order="sorted"), released)
 
 
-@pytest.mark.parametrize("release", [FOURTH.name, FIFTH.name, SIXTH.name])
+@pytest.mark.parametrize("release", [FOURTH.name, FIFTH.name, SIXTH.name, SEVENTH.name])
 def test_leave_restores_the_remote_secrets_that_a_released_join_has_sealed(release, monkeypatch):
     meshes = Meshes(monkeypatch)
     east, west = (add_cluster(meshes, *stored) for stored in JOINED[f"{release}: remote secrets"].items())
@@ -51,3 +52,9 @@ def test_join_applies_the_choices_of_a_released_join_that_was_interrupted(monkey
         succeed(meshes, f"join --context {cluster.context} --image peerd:1 --set-istiod-flags")
     values = {name: cluster.releases for name, cluster in meshes.clusters.items()}
     assert contains(values, json.loads((SIXTH / "join-values.json").read_text()))
+
+
+def test_the_released_rules_for_takeovers_are_recognised_in_the_mesh_configuration():
+    mesh = json.loads((SEVENTH / "join-mesh.json").read_text())
+    assert with_rules(mesh["after"]) == mesh["after"]
+    assert without_rules(mesh["after"]) == mesh["before"]

@@ -30,6 +30,7 @@ from tests.promises.samples import (
     RELEASES,
     SECOND,
     SETTINGS,
+    SEVENTH,
     SIXTH,
     THIRD,
     Restored,
@@ -53,6 +54,7 @@ STATES = {
     "e6ece763": (FOURTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "2061d1de": (FIFTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "106a1e52": (SIXTH / "state", {"share_view": "on", "count_traffic": "off"}),
+    "eb334267": (SEVENTH / "state", {"share_view": "on", "count_traffic": "off"}),
 }
 GENERATED = json.loads((SECOND / "generated.json").read_text())
 EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
@@ -142,11 +144,18 @@ async def test_a_state_directory_keeps_a_moved_pin(east, release):
     assert west["pinnedIssuers"][0] == expected["cas"]["west"][1]
 
 
-async def test_a_snapshot_is_restored_for_a_link_whose_pin_has_moved(tmp_path, certificates):
-    expected = json.loads((SIXTH / "state" / "expected.json").read_text())
-    east = Restored(SIXTH / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))
+@pytest.mark.parametrize("release", ["eb334267"])
+async def test_a_state_directory_keeps_its_addresses_and_imports(east, release):
+    expected = json.loads((HERE / release / "state" / "expected.json").read_text())
+    assert served(await east.ztunnel()) == expected["served"]
+
+
+@pytest.mark.parametrize("folder", [SIXTH, SEVENTH], ids=["a moved pin", "no pin"])
+async def test_a_snapshot_is_restored(folder, tmp_path, certificates):
+    expected = json.loads((folder / "state" / "expected.json").read_text())
+    east = Restored(folder / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))
     (east.state / "imports").unlink()
-    shutil.copy(SIXTH / "snapshot", tmp_path)
+    shutil.copy(folder / "snapshot", tmp_path)
     await east.start()
     try:
         assert served(await east.ztunnel()) == expected["served"]

@@ -10,23 +10,28 @@ import msgspec
 import pytest
 
 from peerd.peering.core.resources import decode_federated_service
-from tests.promises.samples import SIXTH, contains
+from tests.promises.samples import SEVENTH, SIXTH, contains
 from tests.support.rigs.two_waypoints import calls_peer, gateway, learn, linked
 
 RELEASED = json.loads((SIXTH / "export.json").read_text())
+EXPORTS = {"without enforcement": RELEASED} | json.loads((SEVENTH / "exports.json").read_text())
 
 
-def released_export():
-    return decode_federated_service(base64.b64decode(RELEASED["payload"]))
+def released_export(sample):
+    return decode_federated_service(base64.b64decode(EXPORTS[sample]["payload"]))
 
 
-def test_a_released_export_is_read_completely():
-    assert contains(msgspec.to_builtins(released_export()), RELEASED["fields"])
+@pytest.mark.parametrize("sample", EXPORTS)
+def test_a_released_export_is_read_completely(sample):
+    assert contains(msgspec.to_builtins(released_export(sample)), EXPORTS[sample]["fields"])
 
 
-@pytest.mark.parametrize("ours", ["objects", "objects in another spelling"])
-def test_our_waypoint_and_a_released_one_with_the_same_rules_balance_across_both_clusters(ours):
-    east, west = linked(RELEASED[ours], RELEASED["objects"])
-    west.exports["shop/reviews"] = released_export()
+@pytest.mark.parametrize(
+    ("sample", "ours"),
+    [*((sample, "objects") for sample in EXPORTS), ("without enforcement", "objects in another spelling")],
+)
+def test_our_waypoint_and_a_released_one_with_the_same_rules_balance_across_both_clusters(sample, ours):
+    east, west = linked(EXPORTS[sample][ours], EXPORTS[sample]["objects"])
+    west.exports["shop/reviews"] = released_export(sample)
     learn(east, west)
     assert (calls_peer(east), gateway(east)) == (True, "passes")
