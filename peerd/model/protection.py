@@ -44,6 +44,8 @@ class Enforcement(Record, frozen=True):
     changes: int = 0  # the RequestParts that the waypoint changes
     reads: int = 0  # those whose change could let a refused request pass
     reads_locally: int = 0  # the same, for a request that equal policies have already admitted
+    # The identities of a route parent's waypoints, if the backend has another namespace and other waypoints.
+    foreign_waypoints: tuple[str, ...] = ()
 
     def matches(self, owner: "Enforcement") -> bool:
         """Return whether this waypoint has the policies of *owner*, and reads requests in the same way."""

@@ -4,22 +4,28 @@ A waypoint applies the policies of the service that was called, and then opens a
 route. So a service is judged together with its *route parents*: the services whose routes lead to it. Caller
 and owner run the same function on the same summaries. The caller keeps its requests away, and the owner
 configures its gateway.
+
+istiod gives all Envoys the same endpoints, so the caller can keep only all of them away. A *foreign* parent,
+which has another namespace and another waypoint, must not have that power. It is judged alone, and the
+owner's gateway refuses only its waypoint.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 from msgspec.structs import replace
 
 from peerd.derive.attachments.protections import Protections
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.given import Given
+from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames
-from peerd.derive.local.services import ServiceInfo
+from peerd.derive.local.services import ServiceInfo, hostname
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.limits import ROUTE_PARENTS, hit
 from peerd.model.federation import FederatedService
+from peerd.model.identity import SpiffeId
 from peerd.model.protection import Enforcement, Protection, RequestPart, union_of
 from peerd.model.record import Record
 
@@ -35,6 +41,7 @@ class Pairing(Record, frozen=True):
     is_equal: bool = False  # our waypoint applies all that the peer's would
     skipped: tuple[str, ...] = ()  # our route parents whose policies in the peer would be skipped
     hidden: int = 0  # as in `PairVerdict`
+    foreign: tuple[str, ...] = ()  # our foreign parents whose routes are not safe, as `ServiceInfo.where`
 
 
 class PairVerdict(Record, frozen=True):
@@ -43,6 +50,7 @@ class PairVerdict(Record, frozen=True):
     is_equal: bool  # it has applied the owner's policies to all of them
     skipped: tuple[int, ...]  # route parents whose policies no waypoint would apply
     hidden: int  # the RequestParts that it changes before the owner's policies read them
+    foreign: tuple[Enforcement, ...] = ()  # the foreign parents whose routes are not safe
 
     @property
     def is_safe(self) -> bool:
@@ -60,6 +68,7 @@ class GuardedService(Record, frozen=True):
     info: ServiceInfo
     enforcement: Enforcement
     backends: tuple[str, ...]  # the hosts of other services to which its routes lead
+    identities: tuple[str, ...]  # of its waypoints
 
 
 def judge_pair(
@@ -74,23 +83,28 @@ def judge_pair(
     """
     backend = owner.enforced
     routed = {each.service: each for each in owner.route_parents}
-    skipped, entering = [], []
+
+    def hidden_by(ours: Enforcement) -> int:
+        return ours.changes & (backend.reads_locally if ours.matches(backend) else backend.reads)
+
+    skipped, entering, foreign = [], [], []
     for ours in () if backend.allows_gaps else parents:
         theirs = routed.get(ours.service) or exported(ours.service) or routed.get(0)
         if theirs is not None and not ours.replaces(theirs):
-            if backend.covers(theirs):
-                entering.append(ours)
-            else:
-                skipped.append(ours.service)
+            skips = not backend.covers(theirs)
         elif ours.service not in routed and not ours.replaces(backend):
-            entering.append(ours)  # only the owner's own route may skip the backend's policies
-    hidden = union_of(
-        each.changes & (backend.reads_locally if each.matches(backend) else backend.reads)
-        for each in (*entering, caller)
-        if each is not None
-    )
+            skips = False  # only the owner's own route may skip the backend's policies
+        else:
+            continue
+        if ours.foreign_waypoints:
+            foreign += [ours] if skips or hidden_by(ours) else []
+        elif skips:
+            skipped.append(ours.service)
+        else:
+            entering.append(ours)
+    hidden = union_of(hidden_by(each) for each in (*entering, caller) if each is not None)
     is_equal = caller is not None and caller.matches(backend) and not entering and not skipped
-    return PairVerdict(is_equal, tuple(skipped), hidden)
+    return PairVerdict(is_equal, tuple(skipped), hidden, tuple(foreign))
 
 
 class WaypointPairs:
@@ -106,14 +120,14 @@ class WaypointPairs:
         traffic: TrafficObjects,
         scoped: Collection[str, ScopedService],
     ) -> None:
-        self._settings, self._inputs = given.settings, given.inputs
+        self._settings, self._inputs, self._mesh = given.settings, given.inputs, given.mesh
         self._protections, self._traffic, self._scoped = protections, traffic, scoped
         self.table = engine.derive("services behind waypoints", hostnames.table, self._guarded)
         self._by_digest = engine.index(
             "these services by digest", self.table, lambda _key, each: (each.enforcement.service,)
         )
         self._by_backend = engine.index(
-            "route parents", self.table, lambda _key, each: sorted({*map(_service_of, each.backends)})
+            "route parents", self.table, lambda _key, each: sorted({*map(_short_name, each.backends)})
         )
 
     def add_to(self, ctx: Context, scoped: ScopedService, told: Protection) -> Protection:
@@ -122,31 +136,32 @@ class WaypointPairs:
         own = None if guarded is None else self._for_peers(guarded.enforcement)
         if own is None and self._protections.allows_gaps(ctx, scoped.info):
             own = Enforcement(allows_gaps=True)
-        parents = [self._for_peers(each.enforcement) for each in self.parents(ctx, _hosts_of(scoped))]
-        if len(parents) > ROUTE_PARENTS.value:
+        parents = [self._for_peers(each.enforcement) for each in self._own_parents(ctx, scoped)]
+        if unlisted := parents[ROUTE_PARENTS.value :]:
             hit(ROUTE_PARENTS)
-            parents[ROUTE_PARENTS.value :] = [_ALL_OTHERS]
+            parents[ROUTE_PARENTS.value :] = [] if unlisted[0].foreign_waypoints else [_ALL_OTHERS]
         return replace(told, enforcement=own, route_parents=tuple(parents)) if own or parents else told
 
-    def parents(self, ctx: Context, hosts: Iterable[str]) -> list[GuardedService]:
-        """Return our services whose routes lead to one of *hosts*."""
-        keys = sorted({*map(_service_of, hosts)}) if self._settings.mode.has_istiod else ()
-        found = {each.info.key: each for key in keys for each in ctx.find(self._by_backend, key)}
-        return [found[key] for key in sorted(found)]
+    def parents_of_import(self, ctx: Context, theirs: FederatedService) -> list[GuardedService]:
+        """Return our services whose routes lead to a peer's service."""
+        ordinary = hostname(theirs.name, theirs.namespace, self._settings.domain)
+        found = self._leading_to(ctx, (ordinary, theirs.global_host, *theirs.aliases))
+        return found and self._mark_foreign(ctx, self._local_key(ctx, theirs), found)
 
     def as_caller(self, ctx: Context, link: str, theirs: FederatedService) -> Pairing | None:
         """Judge our waypoints' requests to a peer's service. Return None if there is nothing to judge."""
-        parents = self.parents(ctx, (theirs.local_host, *theirs.aliases))
+        parents = self.parents_of_import(ctx, theirs)
         if not theirs.waypoint and not parents:
             return None
-        scoped = ctx.get(self._scoped, theirs.resource_name)
-        key = f"{theirs.namespace}/{theirs.local_host}" if scoped is None else scoped.info.key
+        key = self._local_key(ctx, theirs)
         guarded, told = ctx.get(self.table, key), self._in_our_spelling(ctx, key, theirs.protection)
         own = None if guarded is None else guarded.enforcement
-        names = {each.enforcement.service: str(each.info.object) for each in parents}
+        infos = {each.enforcement.service: each.info for each in parents}
+        if theirs.waypoint and theirs.protection.enforcement is None:
+            told = replace(told, route_parents=tuple(self._of_older_owner(ctx, link, parents)))
 
         def exported(service: int) -> Enforcement | None:
-            other = ctx.get(self._inputs.imports, (link, names[service]))
+            other = ctx.get(self._inputs.imports, (link, str(infos[service].object)))
             return None if other is None else other.protection.enforcement
 
         verdict = judge_pair(own, (each.enforcement for each in parents), told, exported)
@@ -155,15 +170,16 @@ class WaypointPairs:
             in_place_of_ours=own is None or not needs_ours or told.enforced.matches(own),
             behind_ours=verdict.is_safe,
             is_equal=verdict.is_equal,
-            skipped=tuple(names[service] for service in verdict.skipped),
+            skipped=tuple(str(infos[service].object) for service in verdict.skipped),
             hidden=verdict.hidden,
+            foreign=tuple(infos[each.service].where for each in verdict.foreign),
         )
 
     def as_owner(
         self, ctx: Context, scoped: ScopedService, link: str, theirs: FederatedService
     ) -> PairVerdict:
         """Judge the requests of a peer's waypoints to our service, from the peer's summary of it."""
-        key, parents = scoped.info.key, self.parents(ctx, _hosts_of(scoped))
+        key, parents = scoped.info.key, self._own_parents(ctx, scoped)
         guarded, told = ctx.get(self.table, key), self._in_our_spelling(ctx, key, theirs.protection)
         bare = Enforcement(allows_gaps=self._protections.allows_gaps(ctx, scoped.info))
         own = Protection(
@@ -182,6 +198,36 @@ class WaypointPairs:
         """Return our services with these digests of their names."""
         return [each.info for service in services for each in ctx.find(self._by_digest, service)]
 
+    def _own_parents(self, ctx: Context, scoped: ScopedService) -> list[GuardedService]:
+        return self._mark_foreign(ctx, scoped.info.key, self._leading_to(ctx, _hosts_of(scoped)))
+
+    def _leading_to(self, ctx: Context, hosts: tuple[str, ...]) -> list[GuardedService]:
+        """Return our services whose routes lead to one of *hosts*."""
+        names = sorted({*map(_short_name, hosts)}) if self._settings.mode.has_istiod else ()
+        found = {each.info.key: each for name in names for each in ctx.find(self._by_backend, name)}
+        return [found[key] for key in sorted(found) if not set(hosts).isdisjoint(found[key].backends)]
+
+    def _mark_foreign(self, ctx: Context, key: str, parents: list[GuardedService]) -> list[GuardedService]:
+        """Mark the foreign *parents* of the hostname *key*, and put them last.
+
+        Only in mode addon can a gateway refuse single waypoints.
+        """
+        if not parents or not self._settings.mode.has_mirrors:
+            return parents
+        backend, own, foreign = ctx.get(self.table, key), [], []
+        shared = set(() if backend is None else backend.identities)
+        for each in parents:
+            if each.info.object.namespace == key.partition("/")[0] or shared.intersection(each.identities):
+                own.append(each)
+            else:
+                marked = replace(each.enforcement, foreign_waypoints=each.identities)
+                foreign.append(replace(each, enforcement=marked))
+        return own + foreign
+
+    def _local_key(self, ctx: Context, theirs: FederatedService) -> str:
+        scoped = ctx.get(self._scoped, theirs.resource_name)
+        return f"{theirs.namespace}/{theirs.local_host}" if scoped is None else scoped.info.key
+
     def _of_older_peer(self, ctx: Context, link: str, parents: list[GuardedService]) -> Iterable[Enforcement]:
         """Guess the route parents of a peer that tells none: those of ours for which it has any route."""
         for parent in parents:
@@ -190,6 +236,20 @@ class WaypointPairs:
                 told = self._in_our_spelling(ctx, parent.info.key, other.protection)
                 if told.traffic_digests[:1] != (0,):
                     yield replace(told.enforced, service=parent.enforcement.service)
+
+    def _of_older_owner(
+        self, ctx: Context, link: str, parents: list[GuardedService]
+    ) -> Iterator[Enforcement]:
+        """Assume that a peer which tells no route parents has ours, unless its other summaries disprove that.
+
+        Otherwise equal clusters would lose their requests in the middle of an upgrade.
+        """
+        guessed = {each.service: each for each in self._of_older_peer(ctx, link, parents)}
+        for parent in parents:
+            ours, theirs = parent.enforcement, guessed.get(parent.enforcement.service)
+            is_shared = ctx.get(self._inputs.imports, (link, str(parent.info.object))) is not None
+            if not is_shared or (theirs is not None and ours.replaces(theirs)):
+                yield Enforcement(service=ours.service)
 
     def _in_our_spelling(self, ctx: Context, key: str, told: Protection) -> Protection:
         """Give a peer's policies our digest if their text is equal. Releases differ in the other digest."""
@@ -217,11 +277,17 @@ class WaypointPairs:
         own = self._protections.enforcement(ctx, info)
         changes = union_of((own.changes, *(route.changes for route in routes)))
         own = replace(own, service=hash_of(str(info.object)), changes=changes)
-        return GuardedService(info, own, tuple(sorted(backends.difference(hosts))))
+        gateways = filter(None, (ctx.get(self._inputs.gateways, str(each)) for each in info.waypoints))
+        domain = self._mesh.of(ctx).identity_domain
+        identities = {
+            str(SpiffeId(domain, each.metadata.namespace, gateway_service_account(each))) for each in gateways
+        }
+        return GuardedService(info, own, tuple(sorted(backends.difference(hosts))), tuple(sorted(identities)))
 
     def _resolved(self, ctx: Context, host: str) -> str:
         """Return the target of an ExternalName, or else *host*."""
-        service = ctx.get(self._inputs.services, _service_of(host))
+        name, _, namespace = host.removesuffix(f".svc.{self._settings.domain}").partition(".")
+        service = ctx.get(self._inputs.services, f"{namespace}/{name}")
         return ("" if service is None else service.spec.external_name.rstrip(".")) or host
 
 
@@ -230,6 +296,6 @@ def _hosts_of(scoped: ScopedService) -> tuple[str, ...]:
     return scoped.info.service.hostname, *(() if definition is None else (definition.host,)), *scoped.aliases
 
 
-def _service_of(host: str) -> str:
-    """Return `<namespace>/<name>` for both the ordinary and the global name of a service."""
-    return "/".join(reversed(host.split(".")[:2]))
+def _short_name(host: str) -> str:
+    """Return the first two labels. The usual names of a service share them, and so need one look-up."""
+    return ".".join(host.split(".")[:2])

@@ -72,8 +72,10 @@ class PastWaypoints:
         self._imports = engine.index("imports behind a waypoint", names.imports, _if_behind_waypoint)
         self._gateways = engine.derive("identities of peers' gateways", given.inputs.views, _gateway_of_peer)
         self._our_hop = engine.derive("identity of our hop", hop, self._own_gateway)
+        routed = engine.index("imports with foreign parents", names.guarded_imports, _if_foreign_parent)
+        self._foreign = engine.derive("refused foreign waypoints", routed, self._refused_foreign)
         guarded = engine.derive_many(
-            "services with a way past", names.scoped, self._own, joined=(self._imports,)
+            "services with a way past", names.scoped, self._own, joined=(self._imports, self._foreign)
         )
         self._pods = engine.index_parts(
             "Pods behind two waypoints", given.workloads, _names_of, by_service, wanted=guarded
@@ -119,7 +121,7 @@ class PastWaypoints:
     def _own(self, ctx: Context, _service: str, scoped: ScopedService) -> dict[str, ScopedService]:
         imports = ctx.same(self._imports)
         is_needed = scoped.waypoint and (imports or ctx.get(self._our_hop, ONLY))
-        return {scoped.info.key: scoped} if is_needed else {}
+        return {scoped.info.key: scoped} if is_needed or ctx.same(self._foreign) else {}
 
     def _passage(self, ctx: Context, key: str, scoped: ScopedService) -> _Passage | None:
         export = ctx.get(self._exports.table, str(scoped.info.object))
@@ -128,7 +130,7 @@ class PastWaypoints:
         imports = [
             each
             for each in ctx.find(self._imports, export.resource_name)
-            if export.audience is None or each.origin.cluster in export.audience.names
+            if scoped.waypoint and (export.audience is None or each.origin.cluster in export.audience.names)
         ]
         waypoints = self._exports.announced_waypoints(ctx, scoped)
         own = ctx.get(self._names.protections.table, key)
@@ -136,12 +138,14 @@ class PastWaypoints:
             each.origin.peer: self._names.pairs.as_owner(ctx, scoped, each.origin.peer, each.service)
             for each in imports
         }
+        foreign = ctx.get(self._foreign, export.resource_name) or ()
         alike = {
             each.origin.cluster
             for each in imports
             if verdicts[each.origin.peer].is_equal
             and (not waypoints or not waypoints.isdisjoint(each.service.identities))
         }
+        alike -= {each.cluster for each in foreign if each.identity in waypoints}  # a grant would admit it
         served = [(pod, pod.services[0]) for pod in ctx.find(self._pods, key)]
         network = self._mesh.of(ctx).network
         reached = [
@@ -172,7 +176,7 @@ class PastWaypoints:
         if audience.own_issuer:
             way.returns[export.resource_name] = True
         ungranted = [imported for imported in imports if imported.origin.cluster not in audience.names]
-        refused = sorted(self._refused(ctx, ungranted, verdicts))
+        refused = sorted({*self._refused(ctx, ungranted, verdicts), *foreign})
         # The others do not come at all, and have a problem of their own.
         is_open = bool(export.open_hosts())
         entering = [to for to in ungranted if is_open and not verdicts[to.origin.peer].has_own_problem]
@@ -236,6 +240,25 @@ class PastWaypoints:
                     for uri in theirs.identities
                 )
 
+    def _refused_foreign(
+        self, ctx: Context, service: str, imports: tuple[Import, ...]
+    ) -> tuple[RefusedWaypoint, ...] | None:
+        """Return the foreign waypoints whose routes to *service* would skip or mislead a policy."""
+        scoped = ctx.get(self._names.scoped, service)
+        if scoped is None:
+            return None
+        verdicts = {
+            to.origin.cluster: self._names.pairs.as_owner(ctx, scoped, to.origin.peer, to.service)
+            for to in imports
+        }
+        refused = (
+            RefusedWaypoint(identity, peer.issuer, hides_callers=True, cluster=peer.cluster)
+            for peer in self._exports.audiences.among(ctx, set(verdicts)).clusters
+            for parent in verdicts[peer.cluster].foreign
+            for identity in parent.foreign_waypoints
+        )
+        return tuple(refused) or None
+
 
 def _gateway_of_peer(_ctx: Context, _link: str, view: PeerView) -> str | None:
     return _gateway_of(view.info)
@@ -249,6 +272,12 @@ def _gateway_of(info: PeerInfo | None) -> str | None:
 
 def _if_behind_waypoint(key: tuple[str, str], imported: Import) -> Iterable[str]:
     return (key[1],) if imported.service.waypoint and imported.origin.same_names else ()
+
+
+def _if_foreign_parent(key: tuple[str, str], imported: Import) -> Iterable[str]:
+    return (
+        key[1:] if any(each.foreign_waypoints for each in imported.service.protection.route_parents) else ()
+    )
 
 
 def _names_of(_uid: str, workload: Workload) -> Iterable[str]:

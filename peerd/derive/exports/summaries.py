@@ -13,6 +13,7 @@ from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.outside_endpoints import OutsideEndpoints
+from peerd.derive.exports.relays import Relays
 from peerd.derive.exports.waypoint_endpoints import WaypointEndpoints
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
 from peerd.derive.imports.network_gateways import gateway_service_account
@@ -110,6 +111,7 @@ class Summaries:
         self._with_sidecar = engine.index(
             "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
         )
+        self.relays = Relays(engine, given, audiences, self.count_endpoints, self.is_waypoint_down)
         scoped = given.global_services.scoped
         self.table = engine.derive(
             "summaries", scoped, self._summary, joined=(given.global_services.narrow.table, bridges.table)
@@ -174,7 +176,8 @@ class Summaries:
         if not scoped.waypoint:
             return told
         hosts = tuple(sorted({definition.host, local_host, *scoped.aliases, *told.closed}))
-        if ctx.get(self.behind_waypoints.closed, str(scoped.info.object)):
+        service = str(scoped.info.object)
+        if ctx.get(self.behind_waypoints.closed, service) or ctx.find(self.relays.closed, service):
             return replace(told, closed=hosts)
         if all(port.number in told.closed_ports for port in definition.ports):
             # Older peers know only of closed hosts.

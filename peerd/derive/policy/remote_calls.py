@@ -55,7 +55,7 @@ UNKNOWN = RemoteMeaning(Seen.OTHER, ~RequestPart(0), at_equal_waypoint=False)
 JWT_FIELDS = frozenset({
     "issuer", "audiences", "jwks", "jwksUri", "jwks_uri", "timeout", "fromHeaders", "fromParams",
     "fromCookies", "forwardOriginalToken", "outputPayloadToHeader", "outputClaimToHeaders",
-    "spaceDelimitedClaims",
+    "spaceDelimitedClaims", "presence",
 })  # fmt: skip
 """The known fields of a RequestAuthentication's `jwtRules`."""
 

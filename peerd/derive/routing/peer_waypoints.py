@@ -15,7 +15,6 @@ from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
@@ -38,11 +37,10 @@ class PeerWaypoints:
         self._steering = steering
         bindings = engine.derive_many("services of shared waypoints", self._hostnames, self._bindings)
         self._guarded = engine.index("services that a waypoint guards", bindings, lambda key, _info: key[:1])
-        restricted = engine.filter(
-            "restricted imports", (names.imports,), lambda to: to.service.protection.restricted
-        )
+        self._would_relay = exports.relays.would_relay
         self.diagnostics = (
-            engine.derive_many("waypoints that would relay", restricted, self._check_relays),
+            exports.relays.diagnostics,
+            engine.derive_many("waypoints that would relay", exports.relays.restricted, self._check_relays),
             engine.derive_many("waypoints without a stand-in", self._guarded, self._check_stand_ins),
             engine.derive_many("waypoints that do not spread", names.scoped, self._check_spreading),
             engine.derive_many("sessions that are not sticky", names.scoped, self._check_sessions),
@@ -84,34 +82,20 @@ class PeerWaypoints:
             return False
         return not self._may_bypass(ctx, info, imported) or self._is_skipped_by_ingress(ctx, info)
 
-    def _would_relay(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
-        """Return whether the waypoint of *info* could relay a third cluster's requests to a restricted peer.
-
-        The peer's `export-to` would then no longer keep that cluster out.
-        """
-        if not imported.service.protection.restricted or not info.service.has_waypoint:
-            return False
-        export = ctx.get(self._exports.table, str(info.object))
-        if export is None:
-            return False
-        audience = export.audience or ctx.get(self._exports.audiences.importers, ONLY)
-        return audience is None or not set(audience.names) <= {imported.origin.cluster}
-
     def _relaying_parents(self, ctx: Context, imported: Import) -> list[ServiceInfo]:
         """Return the local services whose routes could relay other clusters' calls to a restricted peer.
 
-        Only those with a ready Pod count, because peers call no others.
+        Foreign parents, and those without a ready Pod, are closed to other clusters instead (relays.py).
         """
         service = imported.service
         if not service.protection.restricted or service.protection.enforced.allows_gaps:
             return []
-        parents = (
-            each.info for each in self._names.pairs.parents(ctx, (service.local_host, *service.aliases))
-        )
         return [
-            info
-            for info in parents
-            if self._would_relay(ctx, info, imported) and self._exports.count_endpoints(ctx, info.key)
+            parent.info
+            for parent in self._names.pairs.parents_of_import(ctx, service)
+            if not parent.enforcement.foreign_waypoints
+            and self._would_relay(ctx, parent.info, imported)
+            and self._exports.count_endpoints(ctx, parent.info.key)
         ]
 
     def _check_relays(self, ctx: Context, key: tuple[str, str], imported: Import) -> dict[str, Diagnostic]:

@@ -7,6 +7,7 @@ _ADMIT = (
     " RequestAuthentication, declare each port's protocol, and use no rule for ports or IP addresses"
 )
 _RESTORE = "; or accept the gap with the annotation peering.peerd.io/policy-gaps=allow"
+_ONLY_THAT_CLUSTER = f"set peering.peerd.io/export-to on this Service to that cluster alone{_RESTORE} there"
 _DECLARE = "set appProtocol on that port in each cluster, for example to http or tcp"
 _UNCHANGED = (
     "end that change, or remove the calling waypoint; or, without an external authorizer, give both waypoints"
@@ -80,6 +81,11 @@ class ClosedProblem(Area):
         " which that namespace may not share",
         "correct the address, or let an operator add {entry} to peerd's --endpoint-ranges",
     )
+    RelayClosed = Warn[str, str](
+        "it is closed to other clusters, because its waypoint would pass their requests on to {service} in"
+        " {cluster}, which sets export-to or importers",
+        _ONLY_THAT_CLUSTER,
+    )
     RouteToApiServer = Error[()](
         "it is closed to other clusters, because one of its routes leads to the API server",
         "remove the backend kubernetes.default from that route",
@@ -92,6 +98,7 @@ CLOSED_TO_PEERS = (
     ClosedProblem.PortNeedsProtocol,
     ClosedProblem.PolicyFieldUnproven,
     ClosedProblem.WaypointAddressNotAllowed,
+    ClosedProblem.RelayClosed,
     ClosedProblem.RouteToApiServer,
 )
 """These stop no local caller."""
@@ -170,7 +177,7 @@ class WaypointProblem(Area):
     WaypointWouldRelay = Warn[str, str](
         "while a Pod is ready here, no call goes to {service} in {cluster}: that cluster sets export-to or"
         " importers, and our waypoint would pass on the requests of any other",
-        "set peering.peerd.io/export-to on this Service to that cluster alone" + _RESTORE + " there",
+        _ONLY_THAT_CLUSTER,
     )
     WaypointNotReplaced = Warn[str, str](
         "the waypoint of {service} in {clusters} cannot replace ours, because it may lack our policies."

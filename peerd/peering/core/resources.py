@@ -168,6 +168,8 @@ def _decode_protection(told: pb.Protection) -> Protection:
 
 
 def _decode_enforcement(told: pb.Enforcement) -> Enforcement:
+    if len(told.foreign_waypoints) > 2:  # a waypoint and its canary
+        raise DecodeError("summary.protection has a route parent with more than two foreign_waypoints")
     return Enforcement(
         service=told.service,
         policies=told.policies,
@@ -180,6 +182,7 @@ def _decode_enforcement(told: pb.Enforcement) -> Enforcement:
         changes=told.changes,
         reads=told.reads,
         reads_locally=told.reads_locally,
+        foreign_waypoints=tuple(told.foreign_waypoints),
     )
 
 

@@ -116,7 +116,8 @@ def test_each_field_is_drawn():
         if not negated
     }
     assert known == {*policies.SOURCE, *policies.OPERATION}
-    assert {*policies.JWT_RULE, "issuer", "jwks", "jwksUri", "jwks_uri"} == JWT_FIELDS
+    newer = {"presence"}  # the recorded Istio lacks it
+    assert {*policies.JWT_RULE, *newer, "issuer", "jwks", "jwksUri", "jwks_uri"} == JWT_FIELDS
 
 
 def test_the_judge_finds_the_holes_of_an_earlier_release():

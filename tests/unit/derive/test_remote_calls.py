@@ -34,6 +34,7 @@ from tests.support.rigs.two_waypoints import (
     DENY,
     GLOBAL,
     SERVICE,
+    SHARED_WAYPOINT,
     UNREADY,
     calls_peer,
     gateway,
@@ -145,6 +146,7 @@ def ztunnels_call_peer(cluster):
         ([policy(TO_WAYPOINT, action="ALLOW", ports=["80"])], {"RuleRefusesPeers"}),
         ([DENY, UNDECLARED], {"PortReadAsTcp"}),
         ([policy(TO_WAYPOINT, ports=["81"])], set()),
+        ([tokens(presence="REQUIRED")], set()),
         ([policy(TO_WAYPOINT, action="AUDIT", ports=["80"])], set()),
     ],
 )
@@ -230,6 +232,31 @@ def test_the_gateway_refuses_the_route_of_an_older_peer():
     assert not way.audience.names
 
 
+@pytest.mark.parametrize(
+    "parent", [reviews(), service("reviews", BOUND, ports=[HTTP])], ids=["shared", "local"]
+)
+def test_equal_routes_keep_their_requests_while_the_owner_is_not_upgraded(parent):
+    common = [
+        v1(),
+        TO_V1,
+        parent,
+        DENY,
+        policy(TO_WAYPOINT, name="all", action="ALLOW", source={"namespaces": ["shop"]}),
+    ]
+    east, west = linked([*common, UNREADY], common)
+    as_older(west)
+    learn(east, west)
+    assert for_envoys(east, V1)
+
+
+def test_we_do_not_assume_our_route_in_an_older_peer_that_has_none():
+    common = [v1(), DENY, policy(TO_WAYPOINT, name="all", action="ALLOW", source={"namespaces": ["shop"]})]
+    east, west = linked([*common, TO_V1, UNREADY], common)
+    as_older(west)
+    learn(east, west)
+    assert not for_envoys(east, V1)
+
+
 def test_a_route_that_only_the_caller_has_does_not_skip_the_backends_policies():
     back = route(to(reviews=1), parents=[TO_SERVICE | {"name": "v1"}])
     assert gateway(linked([v1(), DENY, back], [v1(), DENY])[1]) == "enters"
@@ -253,6 +280,26 @@ def test_our_waypoint_passes_no_third_cluster_on_to_a_restricted_service(host):
     assert not for_envoys(east, host)
     write(east, reviews(**{"export-to": "west"}))
     assert for_envoys(east, host)
+
+
+@pytest.mark.provokes("RelayClosed")
+@pytest.mark.parametrize("name", ["reviews", "v1"])
+def test_a_cluster_without_pods_admits_nobody_while_it_calls_a_restricted_service(name):
+    def restricted(**more):
+        notes = {f"peering.peerd.io/{key}": to for key, to in {"export-to": "east", **more}.items()}
+        return service(name, GLOBAL, ports=[HTTP], selector={"app": "reviews"}, annotations=notes)
+
+    east, west = linked([v1({}), TO_V1], [restricted()])
+    assert f"{ORDINARY}:80" in entrances(east)
+    write(east, UNREADY)
+    assert for_envoys(east, f"{name}.shop.svc.cluster.local")
+    assert entrances(east).isdisjoint({f"{ORDINARY}:80", f"{HOST}:80"})
+    assert "RelayClosed" not in east.codes(SERVICE), "no peer would call it"
+    write(east, SHARED_WAYPOINT)
+    assert "RelayClosed" in east.codes(SERVICE)
+    write(west, restricted(**{"policy-gaps": "allow"}))
+    settle(east, west)
+    assert f"{ORDINARY}:80" in entrances(east)
 
 
 def owner(*trees, **settings):

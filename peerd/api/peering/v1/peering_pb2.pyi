@@ -115,7 +115,7 @@ class Protection(_message.Message):
     def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ..., only_by_grant: _Optional[bool] = ..., traffic_digests: _Optional[_Iterable[int]] = ..., waypoint_meaning: _Optional[int] = ..., enforcement: _Optional[_Union[Enforcement, _Mapping]] = ..., route_parents: _Optional[_Iterable[_Union[Enforcement, _Mapping]]] = ..., open_by_grant: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Enforcement(_message.Message):
-    __slots__ = ("service", "policies", "settings", "http_ports", "tcp_ports", "closed_ports", "local_only", "allows_gaps", "changes", "reads", "reads_locally")
+    __slots__ = ("service", "policies", "settings", "http_ports", "tcp_ports", "closed_ports", "local_only", "allows_gaps", "changes", "reads", "reads_locally", "foreign_waypoints")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     POLICIES_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
@@ -127,6 +127,7 @@ class Enforcement(_message.Message):
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     READS_FIELD_NUMBER: _ClassVar[int]
     READS_LOCALLY_FIELD_NUMBER: _ClassVar[int]
+    FOREIGN_WAYPOINTS_FIELD_NUMBER: _ClassVar[int]
     service: int
     policies: int
     settings: int
@@ -138,7 +139,8 @@ class Enforcement(_message.Message):
     changes: int
     reads: int
     reads_locally: int
-    def __init__(self, service: _Optional[int] = ..., policies: _Optional[int] = ..., settings: _Optional[int] = ..., http_ports: _Optional[_Iterable[int]] = ..., tcp_ports: _Optional[_Iterable[int]] = ..., closed_ports: _Optional[_Iterable[int]] = ..., local_only: _Optional[bool] = ..., allows_gaps: _Optional[bool] = ..., changes: _Optional[int] = ..., reads: _Optional[int] = ..., reads_locally: _Optional[int] = ...) -> None: ...
+    foreign_waypoints: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service: _Optional[int] = ..., policies: _Optional[int] = ..., settings: _Optional[int] = ..., http_ports: _Optional[_Iterable[int]] = ..., tcp_ports: _Optional[_Iterable[int]] = ..., closed_ports: _Optional[_Iterable[int]] = ..., local_only: _Optional[bool] = ..., allows_gaps: _Optional[bool] = ..., changes: _Optional[int] = ..., reads: _Optional[int] = ..., reads_locally: _Optional[int] = ..., foreign_waypoints: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Policies(_message.Message):
     __slots__ = ("scheme", "authorization", "authentication", "selectors", "unlisted", "at_waypoint", "in_namespace", "may_differ")
