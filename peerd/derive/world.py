@@ -117,7 +117,7 @@ class World:
         obstacles = Obstacles(self.engine, given, exports, left_out.explain, tables.inbound.table)
         self._commit_as("obstacles", obstacles.table)
         self._report(*obstacles.diagnostics, exports.outside.diagnostics)
-        self._report(exports.behind_waypoints.diagnostics, tables.outbound.diagnostics)
+        self._report(exports.behind_waypoints.diagnostics)
         suspects = self._choose_probes(given, tables)
         offers = suspects.add_to(self.engine, tables.drained.offers)
         if settings.mode.has_mirrors:
@@ -319,7 +319,7 @@ class World:
         self._commit_objects(given, generation, status)
         self._commit_as("hop_routes", IstiodHopRoutes(engine, given, tables, assignments).table)
         self._commit_routes(engine.derive_many("unusual routes", routes, by_link))
-        self._report(past.diagnostics, backends.diagnostics)
+        self._report(past.diagnostics, backends.diagnostics, tables.outbound.diagnostics(engine, routes))
         return ServedNames(given, tables, differences, routes, assignments.values)
 
     def _without_mirrors(
@@ -340,6 +340,7 @@ class World:
         else:
             self._commit_as("takeovers", self.global_services.takeovers)
         self._commit_routes(unusual)
+        self._report(tables.outbound.diagnostics(self.engine, routes))
         return ServedNames(given, tables, differences, routes, {})
 
     def _commit_routes(self, routes: Collection[tuple[str, str], ClusterRoute]) -> None:

@@ -11,9 +11,16 @@ import msgspec
 from peerd.derive.labels import Labels, freeze
 from peerd.derive.local.pod_facts import named_ports
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.network.ends import GATEWAY, OTHER_CLUSTERS, gateway_without_pods, peer_gateway
+from peerd.derive.network.ends import (
+    GATEWAY,
+    OTHER_CLUSTERS,
+    connections_to_gateways,
+    gateway_without_pods,
+    peer_gateway,
+    peer_pod,
+)
 from peerd.derive.network.openings import find_openings
-from peerd.derive.network.rules import Drop, End, find_drops, ranges_of
+from peerd.derive.network.rules import Connection, Drop, End, find_drops, ranges_of
 from peerd.explain import addon, waypoint
 from peerd.explain.caller import Caller
 from peerd.explain.clusters import takes_local_hop
@@ -23,14 +30,13 @@ from peerd.explain.records import Chosen
 from peerd.explain.steps import Result, Step, StepKind, listed
 from peerd.explain.view import View
 from peerd.model.address import NetworkAddress, Service, TunnelProtocol, Workload, parse_ip
-from peerd.model.hop import HOP_PORT
 from peerd.model.keys import CLUSTER, GATEWAY_NAME
 from peerd.model.kube.core import Pod
 from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS
 from peerd.model.problems.calls import CallProblem
 from peerd.model.routing import Reason
 
-_Hop = tuple[End, End, int]  # source, destination and port
+_COMPARE = "compare the connections with its rules"
 
 
 def to_pods(
@@ -55,18 +61,14 @@ def to_pods(
 
 def to_peer(home: View, caller: Caller, cluster: str, endpoints: Chosen) -> list[Step]:
     """Judge the way out of *home* to *endpoints* of another cluster: directly, or through its gateway."""
-    source, hops = _end(home, caller.workload), list[_Hop]()
+    source, hops = _end(home, caller.workload), list[Connection]()
     for endpoint in endpoints:
         if endpoint.network == home.served.network:
-            pod = End(f"the Pods of {cluster}", ranges=ranges_of(endpoint.addresses))
-            hops.append((source, pod, HBONE_PORT))
+            hops.append((source, peer_pod(cluster, endpoint.addresses), HBONE_PORT))
             continue
-        sources = [source]
-        if takes_local_hop(endpoint, caller.workload, home):
-            sources = [gateway for gateway, _ in _gateways(home)]
-            hops += [(source, relay, HOP_PORT) for relay in sources]
-        for address, port in _entrances(home, endpoint):
-            hops += [(each, peer_gateway(cluster, address), port) for each in sources]
+        relays = _gateways(home) if takes_local_hop(endpoint, caller.workload, home) else []
+        gateways = [(peer_gateway(cluster, address), port) for address, port in _entrances(home, endpoint)]
+        hops += connections_to_gateways(source, relays, gateways)
     return _steps(home, caller, StepKind.GATEWAY, _drops(home, hops), sum(endpoints.values(), Fraction()))
 
 
@@ -97,6 +99,11 @@ def after(caller: Caller, steps: Iterable[Step]) -> Caller:
     return msgspec.structs.replace(caller, is_dropped=True) if is_dropped else caller
 
 
+def names_policy(step: Step) -> bool:
+    """Return whether a NetworkPolicy drops the call at *step*, or may do so."""
+    return bool(step.manifest) or step.fix == _COMPARE
+
+
 def avoided(service: Service, home: View, others: dict[str, View]) -> Iterator[Step]:
     """Yield a warning for each NetworkPolicy because of which a cluster gets no calls."""
     idle = [share for share in home.served.shares if not share.called]
@@ -111,6 +118,19 @@ def avoided(service: Service, home: View, others: dict[str, View]) -> Iterator[S
             if problem.manifest:
                 step = view.warns(StepKind.CLUSTERS, problem, Fraction())
                 yield msgspec.structs.replace(step, fix="apply the policy below", manifest=problem.manifest)
+        if view is not home and (theirs := view.same(service)):
+            yield from _doubts(
+                view, StepKind.CLUSTERS, Result.WARNING, _probe_drops(view, theirs), Fraction()
+            )
+
+
+def _probe_drops(far: View, service: Service) -> list[Drop]:
+    """Return the drops between the gateway of *far* and where probes end: the waypoint, or else the Pods."""
+    waypoints = [pod for to in far.records.waypoints(service) for pod in waypoint.pods(far, None, to)]
+    pods = waypoints or list(filter(far.owns, far.records.members(service)))
+    return _drops(
+        far, [(gateway, _end(far, pod), HBONE_PORT) for gateway, _ in _gateways(far) for pod in pods]
+    )
 
 
 def stops_only_probes(caller: Caller, called: Service, home: View, far: View) -> bool:
@@ -119,9 +139,7 @@ def stops_only_probes(caller: Caller, called: Service, home: View, far: View) ->
     reasons = {share.reason for share in home.served.shares if share.cluster == far.cluster}
     if service is None or reasons != {Reason.WORKLOADS_UNREACHABLE} or (link and link.unreachable):
         return False
-    waypoints = [pod for to in far.records.waypoints(service) for pod in waypoint.pods(far, None, to)]
-    hops = [(gateway, _end(far, pod), HBONE_PORT) for gateway, _ in _gateways(far) for pod in waypoints]
-    is_closed = any(drop.is_sure for drop in _drops(far, hops))
+    is_closed = service.has_waypoint and any(drop.is_sure for drop in _probe_drops(far, service))
     return is_closed and called.has_waypoint and addon.passes_waypoint(caller, service, home, far)
 
 
@@ -134,7 +152,7 @@ def unchecked(views: Iterable[View], steps: Sequence[Step]) -> Iterator[Step]:
             yield view.step(StepKind.POLICY, Result.UNKNOWN, text, fix)
 
 
-def _drops(view: View, hops: Iterable[_Hop]) -> list[Drop]:
+def _drops(view: View, hops: Iterable[Connection]) -> list[Drop]:
     return [drop for hop in dict.fromkeys(hops) for drop in find_drops(view.network_policies, *hop)]
 
 
@@ -146,13 +164,20 @@ def _steps(view: View, caller: Caller, kind: StepKind, drops: Sequence[Drop], sh
         step = Step(kind, Result.SUSPECT, problem.message, problem.fix, view.cluster, lost, code=problem.code)
         steps.append(msgspec.structs.replace(step, manifest=problem.manifest))
         lost = Fraction()
+    return [*steps, *_doubts(view, kind, Result.UNKNOWN, drops, share)]
+
+
+def _doubts(
+    view: View, kind: StepKind, result: Result, drops: Sequence[Drop], share: Fraction
+) -> Iterator[Step]:
+    """Yield a step for each group of *drops* that are not sure."""
     for opening in find_openings(drop for drop in drops if not drop.is_sure):
         text = (
             f"NetworkPolicy {opening.policies} may drop connections from {opening.sources} to port"
-            f" {opening.port} of {opening.destinations}, depending on addresses or labels that are not known"
+            f" {opening.port} of {opening.destinations}, depending on unknown addresses or labels, or on"
+            " whether the network plugin applies an ipBlock to Pods"
         )
-        steps.append(view.step(kind, Result.UNKNOWN, text, "compare them with its rules", share))
-    return steps
+        yield view.step(kind, result, text, _COMPARE, share)
 
 
 def _end(view: View, workload: Workload) -> End:
@@ -164,7 +189,7 @@ def _end(view: View, workload: Workload) -> End:
     if view.owns(workload) and "//Pod/" in workload.uid:
         labels = _namespace_labels(view, workload.namespace)
         return End(name, workload.namespace, (), labels, ranges=ranges, has_more_labels=True)
-    return End(name, ranges=ranges)
+    return End(name, ranges=ranges, has_lasting_ranges=view.owns(workload))
 
 
 def _of_pod(view: View, tree: Tree, name: str, ranges: tuple[str, ...]) -> End:

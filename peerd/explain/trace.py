@@ -471,7 +471,7 @@ def _to_waypoint_pods(view: View, caller: Caller, pods: Chosen) -> list[Step]:
 
 def _only_drops(steps: Iterator[Step]) -> Iterator[Step]:
     """Keep the NetworkPolicies behind a failed step, because they may be why its probes fail."""
-    return (msgspec.structs.replace(step, share=Fraction()) for step in steps if step.manifest)
+    return (msgspec.structs.replace(step, share=Fraction()) for step in steps if network.names_policy(step))
 
 
 def _by_cluster(chosen: Chosen, home: View) -> dict[str, Chosen]:

@@ -146,7 +146,7 @@ _TEXTS = {
     Reason.CLOSED: "gets no calls by this name, because they would skip a policy or find no endpoint",
     Reason.OTHER_POLICIES: "has other policies at its waypoint than we have at ours",
     Reason.WHOLE_PRINCIPAL: "has a policy for a whole principal, which would miss our callers",
-    Reason.NETWORK_POLICY: "stands by, because a NetworkPolicy keeps callers from it",
+    Reason.NETWORK_POLICY: "is closed to all known callers by a NetworkPolicy of ours",
     Reason.STANDBY: "stands by",
     Reason.NO_WEIGHT: "has no weight",
     Reason.SMALL_SHARE: "gets no calls, because its share is smaller than that of one Pod here",

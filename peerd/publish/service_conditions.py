@@ -245,8 +245,10 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
 
 
 def _with_drops(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
-    """Make `Routed` false while a NetworkPolicy keeps a known caller from a peer."""
-    drops = sorted(filter(NetworkPolicyProblem.has, diagnostics))
+    """Make `Routed` false while a NetworkPolicy drops calls that go to a peer."""
+    drops = sorted(
+        each for each in diagnostics if each.code == NetworkPolicyProblem.NetworkPolicyFailsCalls.code
+    )
     if routed.status != "True" or not drops:
         return routed
     return false(ROUTED, "NetworkPolicy", f"{routed.message}; {drops[0].message}")

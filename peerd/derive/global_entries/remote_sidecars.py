@@ -43,7 +43,7 @@ class RemoteSidecars:
         self._gateways = given.gateways
         self._routing = routing
         imports = given.global_services.imports
-        self._ranks = Ranks(engine, given.global_services, for_sidecars=True)
+        self._ranks = Ranks(engine, given.global_services, routing.ranks.blocked, for_sidecars=True)
         self.table = engine.derive_many("remote sidecars", imports, self._sidecar_workloads)
         peers = engine.aggregate("peers with sidecars", (imports,), _networks_with_sidecars)
         self.diagnostics = engine.derive_many(

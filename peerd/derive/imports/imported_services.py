@@ -78,6 +78,7 @@ class Import(Record, frozen=True):
     pairing: Pairing = Pairing()
     is_waypoint: bool = False  # set only in mode addon, for a peer on our network
     closed_ports: tuple[int, ...] = ()  # to this cluster
+    is_blocked: bool = False  # by our NetworkPolicies; set only by `Ranks.judged`
 
     def is_closed(self, key: str) -> bool:
         """Return whether the peer has closed the name with the resource name *key*."""

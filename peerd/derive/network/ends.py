@@ -3,8 +3,7 @@
 Equal Pods are one end without addresses, so these tables do not change when a Pod comes or goes (D3).
 """
 
-import ipaddress
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.imports.entrances import hbone_port
@@ -14,10 +13,12 @@ from peerd.derive.labels import Labels, freeze
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts, PodShape
 from peerd.derive.local.waypoints import HBONE_PORT
-from peerd.derive.network.rules import Drop, End, find_drops, ranges_of
-from peerd.model.address import NetworkAddress, Workload
+from peerd.derive.network.rules import Connection, Direction, Drop, End, find_drops, ranges_of, selects
+from peerd.model.address import NetworkAddress
+from peerd.model.hop import HOP_PORT
 from peerd.model.keys import GATEWAY_NAME
 from peerd.model.kube.gateway import Gateway
+from peerd.model.kube.networking import NetworkPolicy
 from peerd.model.record import Record
 
 OTHER_CLUSTERS = End("other clusters")
@@ -35,10 +36,10 @@ class Group(Record, frozen=True, order=True):
 
 
 class PeerEnds(Record, frozen=True):
-    """Where the calls to one peer go: its gateways with their ports, and on our network its Pods."""
+    """The gateways of one peer with their ports, and on our network its Pods, at unknown addresses."""
 
     gateways: tuple[tuple[End, int], ...]
-    pods: tuple[End, ...]
+    pods: End | None
 
 
 def gateway_without_pods(namespace: str, name: str, namespace_labels: Labels | None = None) -> End:
@@ -51,14 +52,29 @@ def peer_gateway(cluster: str, address: bytes | None) -> End:
     return End(f"the gateway of {cluster}", ranges=ranges_of([address] if address else []))
 
 
+def peer_pod(cluster: str, addresses: Sequence[bytes] = ()) -> End:
+    """Return a Pod of a peer on our network."""
+    return End(f"the Pods of {cluster}", ranges=ranges_of(addresses), has_lasting_ranges=False)
+
+
+def connections_to_gateways(
+    caller: End, relays: Sequence[tuple[End, int]], gateways: Sequence[tuple[End, int]]
+) -> list[Connection]:
+    """Return the connections of a call to a peer's *gateways*. With the local hop, ours are the *relays*."""
+    sources = [relay for relay, _ in relays]
+    onward = [(source, *gateway) for source in sources or [caller] for gateway in gateways]
+    return [(caller, relay, HOP_PORT) for relay in sources] + onward
+
+
 class Ends:
-    """`groups` has all Pods while any policy exists. `policies` are by namespace, and `peers` by link."""
+    """`groups` has all Pods while any policy exists. `peers` are by link."""
 
     def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
         self._given, inputs = given, given.inputs
-        self.policies = engine.index(
+        self._policies = engine.index(
             "network policies by namespace", inputs.network_policies, lambda _k, to: [to.metadata.namespace]
         )
+        self._selecting = engine.memo("network policies of equal Pods", self._find_selecting)
         self._has_any = engine.distinct(
             "whether any policy exists", (inputs.network_policies,), lambda _: [ONLY]
         )
@@ -71,9 +87,6 @@ class Ends:
         self._by_service = engine.index("equal Pods by service", members, lambda key, _group: key[:1])
         self._gateway_pods = engine.index("Pods of all Gateways", inputs.pods, _gateway_of)
         self._gateways = engine.derive("our gateways as ends", given.info.gateways, self._own_gateways)
-        ranges = engine.aggregate("Pod ranges of peers", (inputs.imported_workloads,), _node_ranges)
-        named = engine.derive("names of peers' Pod ranges", ranges, _range_text)
-        self._ranges = engine.index("Pod ranges by link", named, lambda key, _range: key[:1])
         self.peers = engine.derive("peers as ends", given.gateways.remote, self._peer, joined=(inputs.views,))
 
     def has_policies(self, ctx: Context) -> bool:
@@ -81,7 +94,14 @@ class Ends:
 
     def drops(self, ctx: Context, source: End, destination: End, port: int = HBONE_PORT) -> list[Drop]:
         """Return only the sure drops, because a status must not blame a policy that may be right."""
-        found = find_drops(lambda namespace: ctx.find(self.policies, namespace), source, destination, port)
+        own = (end for end in (source, destination) if end.namespace)
+        policies = {each.key: each for end in own for each in ctx.ask(self._selecting, end)}
+        found = find_drops(
+            lambda namespace: [policies[key] for key in sorted(policies) if key.namespace == namespace],
+            source,
+            destination,
+            port,
+        )
         return [each for each in found if each.is_sure]
 
     def of_service(self, ctx: Context, service: str) -> tuple[Group, ...]:
@@ -100,6 +120,14 @@ class Ends:
     def gateways(self, ctx: Context) -> tuple[tuple[End, int], ...]:
         """Return the Pods of our east-west gateways, each with the port on which it takes calls."""
         return ctx.get(self._gateways, ONLY) or ()
+
+    def _find_selecting(self, ctx: Context, pods: End) -> tuple[NetworkPolicy, ...]:
+        """Return the policies that may select *pods*. An edit of another one then costs them nothing more."""
+        return tuple(
+            policy
+            for policy in ctx.find(self._policies, pods.namespace)
+            if any(selects(policy, direction, pods) is not False for direction in Direction)
+        )
 
     def _labels_of(self, ctx: Context, namespace: str) -> Labels | None:
         facts = ctx.get(self._given.inputs.namespaces, namespace)
@@ -130,11 +158,8 @@ class Ends:
             place = each.address.destination
             address = place.address if isinstance(place, NetworkAddress) else None
             gateways.add((peer_gateway(cluster, address), each.address.hbone_mtls_port))
-        pods: list[End] = []
-        if network == given.mesh.of(ctx).network:
-            name = f"the Pods of {cluster}"
-            pods = [End(name, ranges=(each,)) for each in ctx.find(self._ranges, key)] or [End(name)]
-        return PeerEnds(tuple(sorted(gateways)), tuple(pods))
+        is_flat = network == given.mesh.of(ctx).network
+        return PeerEnds(tuple(sorted(gateways)), peer_pod(cluster) if is_flat else None)
 
 
 def _groups(pod: PodFacts) -> Iterable[Group]:
@@ -145,13 +170,3 @@ def _gateway_of(_uid: str, pod: PodFacts) -> Iterable[str]:
     if pod.captured or pod.terminating or pod.host_network:
         return ()
     return [f"{pod.shape.namespace}/{value}" for key, value in pod.shape.labels if key == GATEWAY_NAME]
-
-
-def _node_ranges(key: tuple[str, str], workload: Workload) -> Iterable[tuple[tuple[str, bytes], int]]:
-    """Count a Pod of a peer under the start of its address: the /24 or /64 that its node usually has."""
-    return [((key[0], address[: 3 if len(address) == 4 else 8]), 1) for address in workload.addresses[:1]]
-
-
-def _range_text(_ctx: Context, key: tuple[str, bytes], _total: object) -> str:
-    start = key[1]
-    return str(ipaddress.ip_network((start.ljust(4 if len(start) == 3 else 16, b"\0"), 8 * len(start))))

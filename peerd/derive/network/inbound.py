@@ -75,4 +75,4 @@ class InboundDrops:
 
 def _flat_peers(_ctx: Context, _key: str, peers: tuple[PeerEnds, ...]) -> tuple[tuple[End, ...], bool]:
     """Return the Pods of the peers on our network, and whether all peers are there."""
-    return tuple(end for peer in peers for end in peer.pods), all(peer.pods for peer in peers)
+    return tuple(peer.pods for peer in peers if peer.pods), all(peer.pods for peer in peers)

@@ -69,11 +69,13 @@ def _manifest(drops: Sequence[Drop]) -> str:
         f"    - ports: [{{port: {first.port}, protocol: TCP}}]",
     ]
     field = "to" if direction is Direction.EGRESS else "from"
-    if all(each.namespace or each.ranges for each in others):
+    if all(each.namespace or (each.ranges and each.has_lasting_ranges) for each in others):
         peers = sorted({json.dumps(peer) for each in others for peer in _peers(each)})
         spec += [f"      {field}:", *(f"        - {peer}" for peer in peers)]
     else:
-        spec.append(f"      # The addresses are not known. If you know them, list them under `{field}`.")
+        spec.append(
+            f"      # The addresses are not known. If you know their ranges, list them under `{field}`."
+        )
     # Each opening has its own name, so that applying one never replaces another.
     name = f"allow-{direction.lower()}-{first.port}-{hashlib.sha256(str(spec).encode()).hexdigest()[:8]}"
     metadata = json.dumps({"name": name, "namespace": own.namespace})

@@ -1,9 +1,11 @@
-"""The NetworkPolicies that keep the known callers of a shared Service from other clusters.
+"""The NetworkPolicies that keep the callers of a shared Service from other clusters (decision D107).
 
-Known are its waypoint, the ingress gateways that route to it, and the ambient Pods of its namespace.
+Its waypoint and the ingress gateways that route to it surely call it. That an ambient Pod of its namespace
+does is a guess. Each of these known callers gets a warning, but a peer is *blocked* only if none reaches it.
+Nothing here reads a peer's health, so a fail-over judges no policy again.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
 from msgspec.structs import replace
@@ -12,32 +14,46 @@ from peerd.derive.attachments.ingresses import Ingresses
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import Summaries
 from peerd.derive.hop.targets import HopUpstreams
-from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.labels import Labels
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.network.ends import Ends, Group
+from peerd.derive.network.ends import Ends, connections_to_gateways, peer_pod
 from peerd.derive.network.inbound import FIELD, waypoint_pods
-from peerd.derive.network.openings import find_openings
-from peerd.derive.network.rules import Direction, Drop, End, selects
+from peerd.derive.network.openings import Opening, find_openings
+from peerd.derive.network.peer_pods import PeerPodAddresses
+from peerd.derive.network.rules import Drop, End
 from peerd.derive.problems import keyed
 from peerd.limits import NETWORK_POLICY_DROPS
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.hop import HOP_PORT
 from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.record import Record
+from peerd.model.routing import ClusterRoute
+
+
+class _Way(Record, frozen=True):
+    """The way to a peer: to these Pods on our network, or else through its gateway."""
+
+    link: str
+    pods: tuple[End, ...] = ()
 
 
 class _Result(Record, frozen=True):
-    problems: tuple[Diagnostic, ...]
-    links: frozenset[str]  # the peers that a caller of the Service's owner cannot reach
+    """What the policies do to the callers of one Service."""
+
+    where: str
+    name: str  # the `<namespace>/<host>` by which it is called
+    blocked: frozenset[str]  # the links that no known caller reaches
+    failing: frozenset[str]  # these, and those that its waypoint or an ingress gateway misses
+    needed: tuple[Opening, ...]  # without these, calls to the `failing` links fail
+    guessed: tuple[Opening, ...]  # for Pods that may never call it
 
 
 class OutboundDrops:
-    """`diagnostics` are for the status, and `keeps_from` is for routing."""
+    """`blocked` has the keys of the imports that no known caller reaches."""
 
     def __init__(
         self,
@@ -51,94 +67,162 @@ class OutboundDrops:
     ) -> None:
         self._ends, self._exports, self._hop, self._ingresses = ends, exports, hop, ingresses
         self._names = given.global_services
-        self._ambient = engine.index(
-            "ambient Pods by namespace", ends.groups, lambda _k, to: [to.shape.namespace] * to.is_ambient
+        self._addresses = PeerPodAddresses(engine, given.inputs)
+        self._flat = engine.view(
+            "ways of flat imports", self._names.flat_imports, lambda old, new: old.is_direct == new.is_direct
         )
+        ambient = engine.derive(
+            "ambient Pods as ends",
+            ends.groups,
+            lambda ctx, _key, group: ends.of_group(ctx, group) if group.is_ambient else None,
+        )
+        self._ambient = engine.index("ambient Pods by namespace", ambient, lambda _key, end: [end.namespace])
+        namespaces = engine.distinct("namespaces with ambient Pods", (ambient,), lambda end: [end.namespace])
+        self._namespaces = engine.index("all namespaces with ambient Pods", namespaces, lambda _k, _n: [ONLY])
         # The Services of a namespace share these answers.
-        self._way_out = engine.memo("drops on the way to a peer", self._find_way_out)
-        self._restricted = engine.memo("ambient Pods with egress rules", self._find_restricted)
+        self._drops = engine.memo("drops on the way to a peer", self._find_drops)
+        self._stopped = engine.memo("ambient Pods with such drops", self._find_stopped)
         self._table = engine.derive("dropped calls to peers", self._names.scoped, self._check)
-        self._links = engine.derive(
-            "peers that callers miss", self._table, lambda _c, _k, to: to.links or None
+        self.blocked = engine.derive_many(
+            "blocked imports",
+            self._table,
+            lambda _c, key, found: {(link, key): True for link in found.blocked},
         )
-        self._has_any = engine.distinct("whether callers miss peers", (self._links,), lambda _links: (ONLY,))
-        self._has_any.common = True  # every import reads it
-        self.diagnostics = engine.derive_many("problems of callers' egress", self._table, _problems)
 
-    def keeps_from(self, ctx: Context, imported: Import) -> bool:
-        """Return whether a policy keeps a Service's waypoint, or a Pod of its namespace, from a peer."""
-        if ctx.get(self._has_any, ONLY) is None:
-            return False
-        return imported.origin.peer in (ctx.get(self._links, imported.service.resource_name) or ())
+    def diagnostics(
+        self, engine: Engine, routes: Collection[str, tuple[ClusterRoute, ...]]
+    ) -> Collection[str, Diagnostic]:
+        """Return the problems of all Services. A drop is an error only while *routes* send calls into it."""
+
+        def problems(ctx: Context, _key: str, found: _Result) -> dict[str, Diagnostic]:
+            unusual = ctx.find(routes, found.name) if found.failing else ()
+            fails = found.failing - {each.peer for each in unusual if not each.route.is_called}
+            warning = NetworkPolicyProblem.NetworkPolicyDropsCaller
+            worst = NetworkPolicyProblem.NetworkPolicyFailsCalls if fails else warning
+            every = [each.as_problem(worst, found.where, FIELD) for each in found.needed]
+            every += [each.as_problem(warning, found.where, FIELD) for each in found.guessed]
+            return {key: each for each in every for key in keyed([each], each.message)}
+
+        return engine.derive_many("problems of callers' egress", self._table, problems)
 
     def _check(self, ctx: Context, key: str, scoped: ScopedService) -> _Result | None:
+        """Judge the way of each known caller of a Service to each of its peers."""
         if scoped.definition is None or is_narrow(key) or not self._ends.has_policies(ctx):
             return None
-        info, names = scoped.info, (scoped.definition.key, scoped.info.key)
-        ways = sorted(
-            {(to.origin.peer, to.is_direct) for name in names for to in self._names.imports_of(ctx, name)}
+        ends, info = self._ends, scoped.info
+        ordinary, of_global_name = (
+            {each.peer: each.cluster for each in ctx.find(self._names.definitions, name) if each.peer}
+            for name in (info.key, scoped.definition.key)
         )
-        if not ways:
-            return None
+        waypoints = [ends.of_group(ctx, each) for each in waypoint_pods(ctx, ends, self._exports, info)]
         hosts = info.service.hostname, scoped.definition.host, *scoped.aliases
+        ingresses = [] if waypoints and info.service.ingress_use_waypoint else self._routing_to(ctx, hosts)
+        blocked, failing, needed, guessed = set(), set(), list[Drop](), list[Drop]()
+        for link, cluster in sorted((ordinary | of_global_name).items()):
+            way = self._way(ctx, (link, key), cluster)
+            if waypoints:  # all ambient Pods call through them
+                pods, is_blocked = list[End](), all(self._is_cut_off(ctx, end, way) for end in waypoints)
+            else:
+                pods, is_blocked = self._judge_namespace(ctx, info, ingresses, way)
+            sure, others = (self._drops_of(ctx, callers, way) for callers in ((*waypoints, *ingresses), pods))
+            if is_blocked:
+                blocked.add(link)
+                sure, others = sure + others, []
+            if sure:
+                failing.add(link)
+            needed += sure
+            guessed += others
+        if not needed and not guessed:
+            return None
+        name = info.key if ordinary else scoped.definition.key
+        openings = (tuple(find_openings(drops[: NETWORK_POLICY_DROPS.value])) for drops in (needed, guessed))
+        return _Result(info.where, name, frozenset(blocked), frozenset(failing), *openings)
+
+    def _routing_to(self, ctx: Context, hosts: Iterable[str]) -> list[End]:
+        """Return the ingress gateways that have a route to one of *hosts*."""
         routed = sorted({pods for host in hosts for pods in self._ingresses.that_route_to(ctx, host)})
-        ingresses = [self._ends.of_pods(ctx, to.namespace, to.workload, to.labels) for to in routed]
-        if waypoints := waypoint_pods(ctx, self._ends, self._exports, info):
-            own = [self._ends.of_group(ctx, each) for each in waypoints]
-            ingresses = [] if info.service.ingress_use_waypoint else ingresses
-        else:
-            own = list(islice(self._neighbours(ctx, info, ways), NETWORK_POLICY_DROPS.value))
-        # Any namespace can route its own gateway to the Service. That must not move the calls of others.
-        own += [each for each in ingresses if each.namespace == info.object.namespace]
-        links = frozenset(way[0] for way in ways if any(ctx.ask(self._way_out, (end, *way)) for end in own))
-        callers = dict.fromkeys((*own, *ingresses))
-        drops = (drop for end in callers for way in ways for drop in ctx.ask(self._way_out, (end, *way)))
-        problems = tuple(
-            each.as_problem(NetworkPolicyProblem.NetworkPolicyDropsCaller, info.where, FIELD)
-            for each in find_openings(islice(drops, NETWORK_POLICY_DROPS.value))
-        )
-        return _Result(problems, links) if problems else None
+        return [self._ends.of_pods(ctx, each.namespace, each.workload, each.labels) for each in routed]
 
-    def _neighbours(self, ctx: Context, info: ServiceInfo, ways: list[tuple[str, bool]]) -> Iterator[End]:
-        """Yield the Pods of the namespace that may call the Service here, but cannot reach a peer.
+    def _way(self, ctx: Context, key: tuple[str, str], cluster: str) -> _Way:
+        """Return the way that the calls of the import *key* take."""
+        imported = ctx.get(self._flat, key)
+        if imported is None or not imported.is_direct:
+            return _Way(key[0])
+        pods = tuple(peer_pod(cluster, [address]) for address in self._addresses.of(ctx, key))
+        return _Way(key[0], pods or (peer_pod(cluster),))
 
-        A Pod that may call nothing, such as a database, is no caller. Neither are the Service's own Pods.
+    def _judge_namespace(
+        self, ctx: Context, info: ServiceInfo, ingresses: Sequence[End], way: _Way
+    ) -> tuple[list[End], bool]:
+        """Return the Pods of a Service's namespace that need a warning, and whether the peer is blocked.
+
+        A Pod that may not call the Service here, such as a database, is no caller. Neither are its own Pods.
         """
         ends, namespace = self._ends, info.object.namespace
-        members = ends.of_service(ctx, info.key)
-        restricted = [to for to in ctx.ask(self._restricted, namespace) if to[0] not in members]
-        stopped = [end for _, end in restricted if any(ctx.ask(self._way_out, (end, *way)) for way in ways)]
-        if not stopped:
-            return
-        servers = [ends.of_group(ctx, each) for each in members]
-        if not servers:
-            if len(stopped) == len(ctx.find(self._ambient, namespace)):
-                yield from stopped  # the Service is here only to be called, and no Pod can
-                return
-            servers = [replace(ends.of_pods(ctx, namespace, "", info.selector), has_more_labels=True)]
-        yield from (end for end in stopped if any(not ends.drops(ctx, end, to) for to in servers))
+        # Any namespace can route its own gateway to the Service. That must not move the calls of others.
+        callers = [each for each in ingresses if each.namespace == namespace]
+        stopped = ctx.ask(self._stopped, (namespace, way))
+        if not stopped and not self._drops_of(ctx, callers, way):
+            return [], False
+        members = [ends.of_group(ctx, each) for each in ends.of_service(ctx, info.key)]
+        servers = members or [self._some_pod(ctx, namespace, info.selector)]
 
-    def _find_restricted(self, ctx: Context, namespace: str) -> tuple[tuple[Group, End], ...]:
-        policies = ctx.find(self._ends.policies, namespace)
-        groups = ctx.find(self._ambient, namespace) if policies else ()
-        pairs = ((group, self._ends.of_group(ctx, group)) for group in groups)
-        return tuple(to for to in pairs if any(selects(each, Direction.EGRESS, to[1]) for each in policies))
+        def may_call(end: End) -> bool:
+            return end not in members and any(not ends.drops(ctx, end, server) for server in servers)
 
-    def _find_way_out(self, ctx: Context, question: tuple[End, str, bool]) -> tuple[Drop, ...]:
-        caller, link, is_direct = question
-        ends, peer = self._ends, ctx.get(self._ends.peers, link)
-        if peer is None:
-            return ()
-        if is_direct:
-            hops = [(caller, pods, HBONE_PORT) for pods in peer.pods]
-        elif ctx.get(self._hop.in_use, link):
-            relays = [gateway for gateway, _ in ends.gateways(ctx)]
-            hops = [(caller, relay, HOP_PORT) for relay in relays]
-            hops += [(relay, *gateway) for relay in relays for gateway in peer.gateways]
-        else:
-            hops = [(caller, *gateway) for gateway in peer.gateways]
-        return tuple(drop for hop in hops for drop in ends.drops(ctx, *hop))
+        def reaches_peer(candidates: Iterable[End]) -> bool:
+            return any(not self._is_cut_off(ctx, end, way) and may_call(end) for end in candidates)
+
+        pods = list(islice(filter(may_call, stopped), NETWORK_POLICY_DROPS.value))
+        if not pods and not members and stopped == ctx.find(self._ambient, namespace):
+            pods = list(stopped)  # the Service is here only to be called, and no Pod can
+        callers += _without_jobs(pods)
+        if not callers or not all(self._is_cut_off(ctx, end, way) for end in callers):
+            return pods, False
+        if reaches_peer(_without_jobs(ctx.find(self._ambient, namespace))):
+            return pods, False
+        if self._is_cut_off(ctx, ends.of_pods(ctx, namespace, "", ()), way):
+            return pods, True  # the owner has closed the whole namespace
+        # The policies select single Pods, and the real callers may all be in other namespaces.
+        others = (each for each in ctx.find(self._namespaces, ONLY) if each != namespace)
+        strangers = (self._some_pod(ctx, each) for each in others)
+        return pods, not (reaches_peer(ingresses) or reaches_peer(strangers))
+
+    def _some_pod(self, ctx: Context, namespace: str, labels: Labels = ()) -> End:
+        """Return a Pod of *namespace* of which only these *labels* are known."""
+        return replace(self._ends.of_pods(ctx, namespace, "", labels), has_more_labels=True)
+
+    def _is_cut_off(self, ctx: Context, caller: End, way: _Way) -> bool:
+        """Return whether *caller* misses an address of the peer's gateway, or all of its Pods."""
+        return len(ctx.ask(self._drops, (caller, way))) >= max(1, len(way.pods))
+
+    def _drops_of(self, ctx: Context, callers: Iterable[End], way: _Way) -> list[Drop]:
+        """Return the dropped connections of all *callers* to a peer."""
+        return [drop for caller in callers for drop in ctx.ask(self._drops, (caller, way))]
+
+    def _find_stopped(self, ctx: Context, question: tuple[str, _Way]) -> tuple[End, ...]:
+        """Return the ambient Pods of a namespace that have a drop on the way to a peer.
+
+        Unless that is all of them, leave out those that may call no neighbour. Each Service would judge them.
+        """
+        namespace, way = question
+        pods = ctx.find(self._ambient, namespace)
+        stopped = tuple(end for end in pods if ctx.ask(self._drops, (end, way)))
+        if len(stopped) == len(pods):
+            return stopped
+        neighbour = self._some_pod(ctx, namespace)
+        return tuple(end for end in stopped if not self._ends.drops(ctx, end, neighbour))
+
+    def _find_drops(self, ctx: Context, question: tuple[End, _Way]) -> tuple[Drop, ...]:
+        """Return the dropped connections of one caller to a peer."""
+        (caller, way), ends = question, self._ends
+        connections = [(caller, pod, HBONE_PORT) for pod in way.pods]
+        if not way.pods and (peer := ctx.get(ends.peers, way.link)):
+            relays = ends.gateways(ctx) if ctx.get(self._hop.in_use, way.link) else ()
+            connections = connections_to_gateways(caller, relays, peer.gateways)
+        return tuple(drop for connection in connections for drop in ends.drops(ctx, *connection))
 
 
-def _problems(_ctx: Context, _key: str, result: _Result) -> dict[str, Diagnostic]:
-    return {key: each for to in result.problems for key, each in keyed([to], to.message).items()}
+def _without_jobs(pods: Iterable[End]) -> Iterator[End]:
+    """Leave out the Pods of Jobs. If they counted, the calls of others would move with each run."""
+    return (end for end in pods if not any(key.endswith("job-name") for key, _ in end.labels))

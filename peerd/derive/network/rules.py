@@ -39,6 +39,11 @@ class End(Record, frozen=True, order=True):
     ports: tuple[tuple[str, int], ...] = ()  # the named TCP ports
     ranges: tuple[str, ...] = ()  # its addresses, or ranges that hold them; empty: they are not known
     has_more_labels: bool = False  # `labels` are only those that are known
+    has_lasting_ranges: bool = True  # false for the Pod of a peer, whose successor has another address
+
+
+Connection = tuple[End, End, int]
+"""A source, a destination and its port."""
 
 
 class Drop(Record, frozen=True):
@@ -113,7 +118,9 @@ def _is_port(entry: NetworkPolicyPort, port: int, destination: End) -> bool:
 def _is_peer(peer: NetworkPolicyPeer, home: str, other: End, where: str) -> bool | None:
     """Selectors match only Pods of this cluster. Without a namespaceSelector, only those of *home*."""
     if peer.ip_block is not None:
-        return _is_in_block(peer.ip_block, where)
+        is_inside = _is_in_block(peer.ip_block, where)
+        # Network plugins differ: on Cilium, an ipBlock matches no Pod of the cluster.
+        return None if is_inside and other.namespace else is_inside
     if not other.namespace or (peer.namespace_selector is None and peer.pod_selector is None):
         return False
     in_namespace: bool | None = other.namespace == home

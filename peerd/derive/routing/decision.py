@@ -22,6 +22,7 @@ from peerd.derive.problems import keyed
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
 from peerd.derive.routing.ranks import (
     BEST,
+    BLOCKED,
     DRAINED,
     FAILING,
     RECOVERING,
@@ -71,9 +72,8 @@ class Routing:
         exports: Summaries,
         steering: Collection[str, SteeringPolicy],
         istiod_has_ours: Callable[[Context, str], bool],
-        is_dropped: Callable[[Context, Import], bool],
+        blocked: Collection[tuple[str, str], bool],
     ) -> None:
-        self._is_dropped = is_dropped
         self._has_envoys = given.settings.mode.istiod_serves_only_envoys
         self._is_addon = given.settings.mode.has_mirrors
         self._cluster = given.settings.cluster_id
@@ -83,7 +83,7 @@ class Routing:
         self._hostnames = given.hostnames
         self._answering = given.gateways.answering
         self._is_usable = None if given.settings.mode.serves_ztunnels else istiod_has_ours
-        self.ranks = Ranks(engine, given.global_services)
+        self.ranks = Ranks(engine, given.global_services, blocked if self._is_addon else None)
         self._need_callers = engine.aggregate(
             "peers that must see the caller", (given.global_services.guarded_imports,), _needs_caller
         )
@@ -166,7 +166,7 @@ class Routing:
         *ranks* are for other callers than ztunnels.
         """
         ranks = ranks or self.ranks
-        route = self._route_by_health(ctx, imported, key, ranks)
+        route = self._route_by_health(ctx, ranks.judged(ctx, imported), key, ranks)
         if ranks.ready(imported):
             return route
         if ranks is self.ranks and imported.is_direct and self._ready_endpoints(ctx, imported):
@@ -191,11 +191,11 @@ class Routing:
             return Route(refusal, 0, last=not self._serves_locally(ctx, imported, key))
         is_needed = rank == RECOVERING and self._is_needed_while_recovering(ctx, imported, key, ranks)
         rank = BEST if is_needed else rank
-        if self._is_addon and rank == BEST and (waits := self._why_stand_by(ctx, imported, key)):
-            return Route(waits, 0)
+        if self._is_addon and rank == BEST and self._must_stand_by(ctx, imported, key):
+            return Route(Reason.STANDBY, 0)
         reason = Reason.SERVING if share == WHOLE else Reason.DRAINED
         if rank != DRAINED and not is_needed:
-            reason = _fault_of(imported) or reason
+            reason = Reason.NETWORK_POLICY if rank == BLOCKED else _fault_of(imported) or reason
         if rank != BEST and self._has_better(ctx, imported, key, rank, ranks):
             return Route(reason, 0)
         share, scale = self._share_after_draining(ctx, imported, (key, rank), ranks)
@@ -217,15 +217,6 @@ class Routing:
         return healthy < max(
             _HEALTHY_FOR_EACH_WAITING * recovering, policy.steering.min_ready if policy else 0
         )
-
-    def _why_stand_by(self, ctx: Context, imported: Import, key: str) -> Reason | None:
-        """Return why a peer gets no calls while we have ready Pods, if there is a reason.
-
-        Without such Pods, a peer behind a NetworkPolicy is tried anyway: the cluster may not enforce it.
-        """
-        if self._is_dropped(ctx, imported) and self._serves_locally(ctx, imported, key):
-            return Reason.NETWORK_POLICY
-        return Reason.STANDBY if self._must_stand_by(ctx, imported, key) else None
 
     def _must_stand_by(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether a peer must get no calls by an ordinary name while the local Pods serve it.

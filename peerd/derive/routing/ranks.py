@@ -5,14 +5,17 @@ A rank is like an Envoy priority: only the best rank that has endpoints gets cal
 
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Context, Engine, Total
+from peerd.derive.incremental.engine import Collection, Context, Engine, Total
+from peerd.derive.local.mesh import ONLY
 from peerd.model.federation import count_healthy
 from peerd.model.routing import WHOLE, Health, Reason
 
-# The ranks, from best to worst.
-BEST, RECOVERING, DRAINED, _DOUBTFUL, FAILING, _DRAINED_AND_FAILING = _RANKS = range(6)
+# The ranks, from best to worst. A blocked peer comes before a dead one: the cluster may enforce no policy.
+BEST, RECOVERING, DRAINED, _DOUBTFUL, BLOCKED, FAILING, _DRAINED_AND_FAILING = _RANKS = range(7)
 _RANK_OF_HEALTH = {
     Health.GOOD: BEST,
     Health.RECOVERING: RECOVERING,
@@ -29,10 +32,16 @@ def rank_of(imported: Import) -> int | None:
 
     A lower rank is better.
     """
-    rank = _RANK_OF_HEALTH.get(imported.health)
+    rank = _undrained_rank(imported)
     if rank is None or imported.origin.share:
         return rank
     return DRAINED if rank < DRAINED else _DRAINED_AND_FAILING
+
+
+def _undrained_rank(imported: Import) -> int | None:
+    """Return the rank that a peer's service would have without draining."""
+    rank = _RANK_OF_HEALTH.get(imported.health)
+    return max(rank, BLOCKED) if imported.is_blocked and rank is not None else rank
 
 
 def stand_in_key(key: str) -> str:
@@ -57,19 +66,42 @@ class Ranks:
     """Sums the peers' ready endpoints by hostname and health rank, for ztunnels or for sidecars.
 
     For ztunnels, a peer on our network outranks nobody until its Pods arrive. An old peerd sends none.
+    *blocked* has the keys of the imports that NetworkPolicies close to all known callers, in mode addon.
     """
 
-    def __init__(self, engine: Engine, names: GlobalServices, *, for_sidecars: bool = False) -> None:
+    def __init__(
+        self,
+        engine: Engine,
+        names: GlobalServices,
+        blocked: Collection[tuple[str, str], bool] | None,
+        *,
+        for_sidecars: bool = False,
+    ) -> None:
         self._for_sidecars = for_sidecars
         callers = "sidecars" if for_sidecars else "callers"
+        self.blocked = blocked
+        every: Collection[tuple[str, str], Import] = names.imports
+        of_drained: Collection[tuple[str, str], Import] = names.drained_imports
+        of_flat: Collection[tuple[str, str], Import] = names.flat_imports
+        if blocked is not None:
+            self._any_blocked = engine.distinct(
+                f"whether {callers} are blocked", (blocked,), lambda _: [ONLY]
+            )
+            self._any_blocked.common = True  # every import reads it
+            every, of_drained, of_flat = (
+                engine.derive(
+                    f"judged {table.name}, for {callers}", table, lambda ctx, _key, one: self.judged(ctx, one)
+                )
+                for table in (every, of_drained, of_flat)
+            )
         # Imports that also serve an ordinary name count once more, under that name.
         taken_over = engine.derive(
             f"imports that took a name over, for {callers}",
             names.taken_over,
-            lambda ctx, _key, local: self._renamed(ctx.same(names.imports), local.key),
-            joined=(names.imports,),
+            lambda ctx, _key, local: self._renamed(ctx.same(every), local.key),
+            joined=(every,),
         )
-        imports, drained = (names.imports, taken_over), (names.drained_imports, taken_over)
+        imports, drained = (every, taken_over), (of_drained, taken_over)
         self.capacity = engine.aggregate(f"capacity for {callers}", imports, self._capacity)
         # Most readers only ask whether a rank has any capacity, so hide all other changes from them.
         self._present = engine.view(f"ranks for {callers}", self.capacity, lambda _old, _new: True)
@@ -80,11 +112,18 @@ class Ranks:
             engine.derive(
                 f"{what} without Pods, for {callers}", table, self._if_pods_missing, joined=(self._pods,)
             )
-            for what, table in (("imports", names.flat_imports), ("takeovers", taken_over))
+            for what, table in (("imports", of_flat), ("takeovers", taken_over))
             if not for_sidecars
         ]
         missing = engine.aggregate(f"capacity without Pods, for {callers}", podless, self._capacity)
         self._empty = engine.derive(f"ranks without Pods, for {callers}", missing, self._if_all_pods_missing)
+
+    def judged(self, ctx: Context, imported: Import) -> Import:
+        """Return the import with `is_blocked` set, if NetworkPolicies close it to all known callers."""
+        if self.blocked is None or ctx.get(self._any_blocked, ONLY) is None:
+            return imported
+        is_blocked = ctx.get(self.blocked, (imported.origin.peer, imported.service.resource_name))
+        return replace(imported, is_blocked=True) if is_blocked else imported
 
     def has(self, ctx: Context, key: str, ranks: Iterable[int] = _RANKS) -> bool:
         """Return whether a peer of one of the *ranks* has endpoints for a name."""
@@ -122,7 +161,7 @@ class Ranks:
         The rank is the one that the peer would have without draining.
         """
         lost = WHOLE - imported.origin.share
-        rank = _RANK_OF_HEALTH.get(imported.health)
+        rank = _undrained_rank(imported)
         return self._count(imported, rank, lost * self.ready(imported)) if lost else ()
 
     def _count(self, imported: Import, rank: int | None, amount: int) -> _Sums:
@@ -143,7 +182,9 @@ class Ranks:
         """Return the import under the ordinary name *key*, or None if this kind of caller cannot use it."""
         if imported is None or (self._for_sidecars and not imported.service.sidecars):
             return None
-        return Import(imported.origin, key, imported.service, pairing=imported.pairing)
+        return Import(
+            imported.origin, key, imported.service, pairing=imported.pairing, is_blocked=imported.is_blocked
+        )
 
 
 def _keys(imported: Import) -> Iterator[str]:

@@ -48,7 +48,7 @@ class RoutingTables:
             exports=exports,
             steering=self.steering.table,
             istiod_has_ours=istiod_has_ours,
-            is_dropped=self.outbound.keeps_from,
+            blocked=self.outbound.blocked,
         )
         calling_back = grants = None
         if given.settings.mode.has_mirrors:

@@ -1,6 +1,6 @@
 """Problems of callers that a NetworkPolicy keeps from other clusters."""
 
-from peerd.model.problems.base import Area, Error
+from peerd.model.problems.base import Area, Error, Warn
 
 DROPS = "NetworkPolicy {policies} drops connections from {sources} to port {port} of {destinations}"
 ALLOW = "allow them in a NetworkPolicy, such as the one that `peerd check` prints"
@@ -11,4 +11,5 @@ class NetworkPolicyProblem(Area):
 
     guide = "apps/share-a-service.md#open-your-networkpolicies"
 
-    NetworkPolicyDropsCaller = Error[str, str, int, str](DROPS, ALLOW)
+    NetworkPolicyDropsCaller = Warn[str, str, int, str](DROPS, f"if these Pods call the Service, {ALLOW}")
+    NetworkPolicyFailsCalls = Error[str, str, int, str](f"calls fail, because {DROPS}", ALLOW)

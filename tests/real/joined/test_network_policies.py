@@ -201,6 +201,11 @@ def explain(clusters, lane):
     return json.loads(done.stdout)
 
 
+def passes(explanation):
+    """`explain` cannot know that this network plugin lets an ipBlock admit the gateway's Pods."""
+    return explanation["result"] == "ok" or "applies an ipBlock to Pods" in explanation["verdict"]
+
+
 def compare(clusters, lanes):
     """Call in each lane, and ask `explain`. Return the printed policies of each closed lane, by cluster."""
 
@@ -222,8 +227,8 @@ def compare(clusters, lanes):
         if printed:
             assert not explanation["success"]
             closed[lane] = printed
-        elif explanation["result"] != "ok":  # the probes have not yet seen that the way is open again
-            until(lambda lane=lane: explain(clusters, lane)["result"] == "ok", explanation["verdict"], 60, 3)
+        elif not passes(explanation):  # the probes have not yet seen that the way is open again
+            until(lambda lane=lane: passes(explain(clusters, lane)), explanation["verdict"], 60, 3)
     return closed
 
 

@@ -64,7 +64,8 @@ def expression(key, operator, *values):
         ({"to": block("203.0.113.0/24", "203.0.113.4/30")["to"] + block("203.0.0.0/16")["to"]}, FAR, True),
         (block("0.0.0.0/0"), FAR_6, False),
         (block("2001:db8::/32", "2001:db8:1::/48"), FAR_6, True),
-        (block("10.2.0.0/16"), API, True),
+        (block("10.2.0.0/16"), API, None),  # on Cilium, it matches no Pod
+        (block("10.3.0.0/16"), API, False),
         (block("nonsense"), FAR, False),
         (block("10.0.0.0/8"), NAMED, None),
         (block("10.2.0.0/25"), End("Pods", ranges=("10.2.0.0/24",)), None),

@@ -129,7 +129,7 @@ CLOSED = {
 
 
 @pytest.mark.parametrize(("east", "west", "expected", "words"), CLOSED.values(), ids=CLOSED)
-@pytest.mark.provokes("NetworkPolicyCloses", "NetworkPolicyDropsCaller", "NetworkPolicyDropsPeers")
+@pytest.mark.provokes("NetworkPolicyCloses", "NetworkPolicyFailsCalls", "NetworkPolicyDropsPeers")
 def test_explain_and_the_status_name_the_policy_and_print_one_that_opens_the_way(east, west, expected, words):
     mesh, cluster = mesh_of(east, west), expected.split()[-1]
     explanation = mesh.explain(NAME)
@@ -166,9 +166,9 @@ def test_calls_that_worked_before_the_label_stay_in_their_cluster():
     mesh = mesh_of([OWN_POD, CLUSTER_OUT])
     explanation = mesh.explain(NAME)
     assert explanation.verdict == "The call works, and is answered in east."
-    assert (
-        "go to this cluster; west stands by, because a NetworkPolicy" in status(mesh, "east", ROUTED).message
-    )
+    routed = status(mesh, "east", ROUTED)
+    assert routed.status == "True"
+    assert "go to this cluster; west is closed to all known callers by a NetworkPolicy" in routed.message
     (warning,) = (step for step in explanation.steps if step.manifest)
     opened = mesh_of([OWN_POD, CLUSTER_OUT, yaml.safe_load(warning.manifest)])
     assert opened.explain(NAME).verdict == "The call works, and is answered in east, west."
@@ -208,10 +208,10 @@ def test_on_a_flat_network_selectors_do_not_match_the_pods_of_a_peer():
     flat = {"networks": {"east": "flat", "west": "flat"}}
     mesh = mesh_of([CLUSTER_OUT], [NEIGHBOURS_IN], **flat)
     out, into = (yaml.safe_load(step.manifest) for step in mesh.explain(NAME).steps if step.manifest)
-    assert out["spec"]["egress"][0]["to"] == [{"ipBlock": {"cidr": "10.1.0.1/32"}}]
-    assert into["spec"]["ingress"][0]["from"] == [{"ipBlock": {"cidr": "10.0.0.1/32"}}]
+    only_the_port = [{"ports": [{"port": 15008, "protocol": "TCP"}]}]
+    assert out["spec"]["egress"] == into["spec"]["ingress"] == only_the_port, "no Pod keeps its address"
     assert outcome(mesh_of([CLUSTER_OUT, out], [NEIGHBOURS_IN, into], **flat).explain(NAME)) == "works"
-    assert "10.1.0.0/24" in problems(mesh, "east")[0].manifest
+    assert yaml.safe_load(problems(mesh, "east")[0].manifest) == out
 
 
 def test_rules_that_cannot_be_read_are_named():
@@ -223,7 +223,7 @@ def test_rules_that_cannot_be_read_are_named():
 def test_the_policies_of_the_manual_open_a_cluster_that_denies_everything():
     def documented(page):
         text = re.search(r"```yaml\n(.*?)```", (DOCS / page).read_text("utf-8"), re.DOTALL)[1]
-        return list(yaml.safe_load_all(text.replace("203.0.113.7", "198.51.100.1")))
+        return list(yaml.safe_load_all(text))
 
     walls = [wall(direction, where=to) for direction in ("Ingress", "Egress") for to in ("shop", SYSTEM)]
     assert mesh_of(walls, walls).explain(NAME).fails
@@ -280,6 +280,15 @@ def test_the_policy_is_still_named_once_the_probes_have_failed():
     assert outcome(avoided) == "works"
     for explanation in (last, avoided):
         assert [step.cluster for step in explanation.steps if step.manifest] == ["west"]
+
+
+def test_an_ip_block_that_may_not_admit_the_gateway_is_named_when_the_probes_fail():
+    block = [wall("Ingress", {"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]})]
+    assert outcome(mesh_of(west=block).explain(NAME)) == "unknown pods west"
+    for east, expected in (([], "failed gateway west"), ([OWN_POD], "works")):
+        explanation = fail_probes(mesh_of(east, block)).explain(NAME)
+        assert outcome(explanation) == expected
+        assert any("NetworkPolicy shop/ingress may drop" in step.text for step in explanation.steps)
 
 
 def test_probes_that_fail_at_a_closed_waypoint_do_not_speak_for_a_call_that_goes_past_it():
