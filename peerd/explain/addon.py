@@ -11,10 +11,12 @@ from peerd.model.address import Service, Workload
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import TAKEOVER
 from peerd.model.problems.addon import AddonProblem as Addon
+from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.waypoints import WaypointProblem
 from peerd.model.routing import Reason
 
 _IN_SERIES = {
+    NetworkPolicyProblem.NetworkPolicyNeedsWaypoint.code,
     Addon.WaypointsInSeries.code,
     Addon.WaypointTakenForCaller.code,
     WaypointProblem.WaypointNotPassed.code,

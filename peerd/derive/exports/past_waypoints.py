@@ -57,12 +57,19 @@ class PastWaypoints:
 
     *hop* has a record while we have a local hop. Then a waypoint here is enough, and `returns` has the
     services whose own waypoint may pass. `last_callers` has the services whose waypoint is down, each with
-    the links whose waypoints still reach its Pods.
+    the links whose waypoints still reach its Pods. *walled* has a warning for each service whose Pods a
+    NetworkPolicy closes to the gateway.
     """
 
     def __init__(
-        self, engine: Engine, given: GivenWorkloads, exports: Summaries, hop: Collection[str, Any]
+        self,
+        engine: Engine,
+        given: GivenWorkloads,
+        exports: Summaries,
+        hop: Collection[str, Any],
+        walled: Collection[str, Diagnostic],
     ) -> None:
+        self._walled = walled
         self._mesh = given.mesh
         self._cluster = given.settings.cluster_id
         self._names = names = given.global_services
@@ -156,12 +163,13 @@ class PastWaypoints:
         if len(reached) < len(served):
             alike.clear()  # only our waypoint reaches all endpoints
         alike.intersection_update(self._exports.audiences.among(ctx, alike).names)  # their links are pinned
-        equals = [imported for imported in imports if imported.origin.cluster in alike]
+        wall = ctx.get(self._walled, export.resource_name)
+        equals = [imported for imported in imports if imported.origin.cluster in alike and not wall]
         rules = OwnersRules(ctx, self._names, scoped, equals, waypoints)
         harmless = self._exports.audiences.among(ctx, rules.harmless).clusters
         audience, our_hop = self._exports.audiences.among(ctx, rules.passing), ctx.get(self._our_hop, ONLY)
         hops = set(self._hops(ctx, imports))
-        if our_hop and audience.own_issuer and waypoints and len(reached) == len(served):
+        if our_hop and audience.own_issuer and waypoints and len(reached) == len(served) and not wall:
             hops.add((our_hop, audience.own_issuer))
         else:
             audience = Audience(audience.clusters)
@@ -173,6 +181,8 @@ class PastWaypoints:
                 for peer in imports
                 if peer.origin.cluster in audience.names and peer.service.protection.spreads
             )
+        if wall and alike:
+            way.problems.update(keyed([replace(wall, clusters=tuple(sorted(alike)))]))
         if audience.own_issuer:
             way.returns[export.resource_name] = True
         ungranted = [imported for imported in imports if imported.origin.cluster not in audience.names]

@@ -16,6 +16,7 @@ from peerd.derive.network.rules import Drop, End
 from peerd.limits import NETWORK_POLICY_DROPS
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.exports import ReachProblem
+from peerd.model.problems.network_policies import NetworkPolicyProblem
 
 FIELD = "(NetworkPolicies)"
 
@@ -24,6 +25,35 @@ def waypoint_pods(ctx: Context, ends: Ends, exports: Summaries, info: ServiceInf
     """Return the Pods of a Service's waypoints."""
     services = (each for to in waypoints_of(info) for each in exports.waypoint_services(ctx, to))
     return [group for service in services for group in ends.of_service(ctx, service)]
+
+
+def only_through_waypoint(
+    engine: Engine, given: GivenWorkloads, ends: Ends, exports: Summaries
+) -> Collection[str, Diagnostic]:
+    """Return a warning for each service with Pods that its waypoint may call, but our gateway may not.
+
+    The gateway must then lead no request past the waypoint. Probes end there, and would not see these fail.
+    """
+
+    def check(ctx: Context, key: str, scoped: ScopedService) -> Diagnostic | None:
+        if not scoped.waypoint or is_narrow(key) or not ends.has_policies(ctx):
+            return None
+        info = scoped.info
+        waypoints = [ends.of_group(ctx, each) for each in waypoint_pods(ctx, ends, exports, info)]
+        drops = (
+            drop
+            for pod in (
+                ends.of_group(ctx, each) for each in ends.of_service(ctx, info.key) if each.is_ambient
+            )
+            if not any(ends.drops(ctx, waypoint, pod) for waypoint in waypoints)
+            for gateway, _ in ends.gateways(ctx)
+            for drop in ends.drops(ctx, gateway, pod)
+        )
+        found = find_openings(islice(drops, NETWORK_POLICY_DROPS.value))
+        problem = NetworkPolicyProblem.NetworkPolicyNeedsWaypoint
+        return found[0].as_problem(problem, info.where, FIELD) if found else None
+
+    return engine.derive("Pods that only waypoints reach", given.global_services.scoped, check)
 
 
 class InboundDrops:

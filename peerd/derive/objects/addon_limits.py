@@ -222,6 +222,12 @@ def _check_assignment(_ctx: Context, key: str, assignment: LoadAssignment) -> di
         )
     if ambient := [to.cluster for to in assignment.peers if to.status.would_disable_mtls]:
         problems |= keyed([AddonProblem.PeerLacksSidecars(where, "spec.selector", some_of(ambient))])
+    called = (to for to in assignment.peers if to.cluster in assignment.fractions)
+    if ports := {str(port) for to in called for port in to.ztunnel.failing_ports}:
+        problems |= keyed([AddonProblem.PortNotInAllPeers(where, "spec.ports", host, some_of(ports))], host)
+    is_stuck = assignment.name.preference.stays_on_node and not assignment.name.serves_locally
+    if is_stuck and (ready := [to.cluster for to in assignment.peers if to.ready_pods]):
+        problems |= keyed([AddonProblem.CallsStayOnNode(where, "spec.internalTrafficPolicy", some_of(ready))])
     for to in assignment.peers:
         if to.status.subset_rule:
             problems |= keyed(

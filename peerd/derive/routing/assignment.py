@@ -125,6 +125,7 @@ class ZtunnelAssignment(Record, frozen=True):
     closed_ports: tuple[
         int, ...
     ] = ()  # the same for the local ports that the peer has closed to this cluster
+    failing_ports: tuple[int, ...] = ()  # the peer lacks these, but steering sends it calls all the same
 
     @property
     def has_all_ports(self) -> bool:

@@ -121,7 +121,7 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
         is_mirrored=is_mirrored,
         pods=pods,
         may_overlap=not name.local_endpoints and (bool(pods) or only_stands_by),
-        ztunnel=_unusable_ports(name, to),
+        ztunnel=_unusable_ports(name, to, facts.route),
         envoy=EnvoyAssignment(
             is_eligible=admits_envoys and not would_disable_mtls and (is_usable or not name.is_ordinary),
             sidecar_pods=tuple(pod for pod in endpoints if pod.sidecar) if name.is_ordinary else (),
@@ -142,16 +142,20 @@ def _in_family_of_service(name: NameFacts, pods: tuple[Workload, ...]) -> tuple[
     return tuple(pod for pod in pods if size in map(len, pod.addresses)) if size else pods
 
 
-def _unusable_ports(name: NameFacts, to: Import) -> ZtunnelAssignment:
+def _unusable_ports(name: NameFacts, to: Import, route: Route) -> ZtunnelAssignment:
     """Return the ports of the local Service that keep ztunnels from a peer: it lacks them, or closes them.
 
     istiod gives Envoys the endpoints of each port, but for ztunnels a peer has all ports of the Service.
-    Behind a local waypoint, no ztunnel chooses an endpoint, so the result is empty.
+    Behind a local waypoint, no ztunnel chooses an endpoint, so the result is empty. Nobody may call a missing
+    port yet, so it does not overrule steering.
     """
     theirs = {port.number for port in to.service.ports}
     ports = () if name.has_waypoint else name.ports
+    missing = tuple(port for port in ports if port not in theirs)
+    is_steered = name.plan is not None and route.is_called
     return ZtunnelAssignment(
-        missing_ports=tuple(port for port in ports if port not in theirs),
+        missing_ports=() if is_steered else missing,
+        failing_ports=missing if is_steered else (),
         closed_ports=tuple(port for port in ports if port in to.closed_ports),
     )
 
@@ -563,6 +567,8 @@ def _with_fraction(route: Route, fraction: float) -> Route:
 
 def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> Route:
     """Return a route that says why a peer gets no calls, although the rules of all modes give it some."""
+    if name.preference.stays_on_node and not name.serves_locally:
+        return Route(Reason.LEFT_OUT, 0)
     if name.istiod_has_flags and (peer.has_lower_priority or _stays_in_cluster(name)):
         return Route(Reason.FARTHER, peer.route.share)
     if not (ports := peer.ztunnel).has_all_ports:

@@ -9,7 +9,7 @@ from peerd.derive.exports.summaries import Summaries
 from peerd.derive.hop.targets import HopUpstreams
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.network.ends import Ends
-from peerd.derive.network.inbound import InboundDrops
+from peerd.derive.network.inbound import InboundDrops, only_through_waypoint
 from peerd.derive.network.outbound import OutboundDrops
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.drained_exports import DrainedExports
@@ -52,7 +52,8 @@ class RoutingTables:
         )
         calling_back = grants = None
         if given.settings.mode.has_mirrors:
-            self.past = PastWaypoints(engine, given, exports, hop.links.table)
+            walled = only_through_waypoint(engine, given, ends, exports)
+            self.past = PastWaypoints(engine, given, exports, hop.links.table, walled)
             calling_back, grants = self.past.last_callers, self.past.grants
             self.preferences = Preferences(engine, given, exports)
         self.inbound = InboundDrops(engine, given, ends, exports, grants)

@@ -36,6 +36,7 @@ class Preference(Record, frozen=True):
     zones: tuple[Locality, ...] = ()  # of our nodes
     waypoints: tuple[Locality, ...] = ()  # the places of our waypoint's Pods, if the name has one
     stays_on_node: bool = False
+    ports: tuple[int, ...] = ()  # the only ones that callers can use, if this is a local Service's name
 
     @property
     def callers(self) -> tuple[Locality, ...]:
@@ -88,7 +89,8 @@ class Preferences:
         waypoints = waypoints_of(own) if own and levels else ()
         services = (key for to in waypoints for key in self._exports.waypoint_services(ctx, to))
         localities = tuple(pods.locality for key in services for pods in self._exports.endpoints(ctx, key))
-        return shared(Preference(levels, scopes, ctx.find(self.zones, ONLY), localities))
+        ports = tuple(port.service_port for port in own.service.ports) if own and own.key == name.key else ()
+        return shared(Preference(levels, scopes, ctx.find(self.zones, ONLY), localities, ports=ports))
 
 
 def matching_levels(locality: Locality, caller: Locality) -> int:
@@ -114,7 +116,7 @@ def lower_priority_peers(peers: Sequence[Import], preference: Preference) -> dic
     return {
         far.origin.peer: closeness
         for closeness, far in ranked
-        if any(other > closeness and _can_replace(near, far) for other, near in ranked)
+        if any(other > closeness and _can_replace(near, far, preference.ports) for other, near in ranked)
     }
 
 
@@ -182,14 +184,14 @@ def is_usable(to: Import) -> bool:
     return bool(count_healthy(to.service.capacity)) and fits_mirror(to)
 
 
-def _can_replace(near: Import, far: Import) -> bool:
+def _can_replace(near: Import, far: Import, ports: tuple[int, ...]) -> bool:
     """Return whether the peer *near* can take all calls of the peer *far*.
 
-    No port and no kind of caller may lose its last path.
+    No port and no kind of caller may lose its last path. If *ports* are given, no other port counts.
     """
     return (
         is_usable(near)
-        and near.has_ports(far.service.ports)
+        and near.has_ports(port for port in far.service.ports if not ports or port.number in ports)
         and not near.refusal_of_envoys
         and near.bridged is far.bridged
         and bool(count_healthy(near.service.sidecars) or not count_healthy(far.service.sidecars))

@@ -135,8 +135,12 @@ class AddonProblem(Area):
         remedy="label the Service istio.io/global=true, and call its ordinary name",
     )
     PortNotInAllPeers = Warn[str, str](
-        "calls to {host} may fail on port {ports}, which only some peers have",
+        "calls to {host} may fail on port {ports}, which only some clusters have",
         "give the Service the same ports in all clusters",
+    )
+    CallsStayOnNode = Error[str](
+        "internalTrafficPolicy keeps calls on the caller's node, but only {clusters} has a ready Pod",
+        "remove that field, or run a Pod on each node here",
     )
     DistributionIgnored = Warn[str, str](
         "calls to {host} spread over all clusters: istiod does not know {distribution}",

@@ -13,3 +13,6 @@ class NetworkPolicyProblem(Area):
 
     NetworkPolicyDropsCaller = Warn[str, str, int, str](DROPS, f"if these Pods call the Service, {ALLOW}")
     NetworkPolicyFailsCalls = Error[str, str, int, str](f"calls fail, because {DROPS}", ALLOW)
+    NetworkPolicyNeedsWaypoint = Warn[str, str, int, str](
+        f"the waypoints of peers may not skip ours, because {DROPS}", f"to let requests spread, {ALLOW}"
+    )

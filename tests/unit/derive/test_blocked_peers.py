@@ -3,12 +3,14 @@
 from unittest.mock import patch
 
 import pytest
+import yaml
 
 from tests.support.builders.attached import labelled, waypoint
 from tests.support.builders.kube_objects import pod as pod_tree
 from tests.support.builders.network_policies import IN_CLUSTER, IN_NAMESPACE, network_policy, to_ranges
+from tests.support.rigs import two_waypoints
 from tests.support.rigs.addon import BY_RULE, GUARDED, IN_MESH, mesh_of, ours
-from tests.support.rigs.clusters import namespace, pod, put, service
+from tests.support.rigs.clusters import eastwest_gateway, namespace, pod, put, service
 from tests.support.rigs.routing import ADDRESSES, FAILING, SERVICE, change, notes, pods, scale
 
 CLIENT, BACKUP = pod("client", "client", "10.1.0.50"), pod("backup", "backup", "10.1.0.51")
@@ -84,3 +86,18 @@ def test_a_fail_over_judges_no_policy_again():
         return mesh.east.world.transformations, judge.call_count
 
     assert work(wall("backup"), wall("client", {})) == work()
+
+
+@pytest.mark.provokes("NetworkPolicyNeedsWaypoint")
+def test_no_request_goes_past_a_waypoint_that_alone_may_call_the_pods():
+    east, west = two_waypoints.linked()
+    west.apply([eastwest_gateway("198.51.100.9")])
+    assert two_waypoints.gateway(west) == "passes"
+    west.apply([ONLY_NEIGHBOURS])
+    two_waypoints.settle(east, west)
+    assert (two_waypoints.gateway(west), two_waypoints.calls_peer(east)) == ("enters", False)
+    assert reported(west) == {"NetworkPolicyNeedsWaypoint"}
+    two_waypoints.write(east, two_waypoints.UNREADY)
+    assert two_waypoints.calls_peer(east)
+    two_waypoints.write(west, yaml.safe_load(west.problems(SERVICE)[0].manifest))
+    assert (two_waypoints.gateway(west), reported(west)) == ("passes", set())

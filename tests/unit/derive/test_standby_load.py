@@ -36,6 +36,27 @@ def test_a_new_port_moves_no_call_of_envoys_and_the_status_names_it_for_ztunnels
     assert (mesh.percent(), warnings(mesh)) == ({"east": 14, "west": 86}, [])
 
 
+@everywhere
+@pytest.mark.parametrize("steering", [{"weights": "east=0,west=100"}, {"failover": "west", "min_ready": "4"}])
+def test_a_missing_port_does_not_overrule_steering(flat, steering):
+    mesh = one_here_and_six_in_west(ours(annotations=notes(**steering)), flat=flat)
+    before = mesh.percent()
+    mesh.east.apply([ours(ports=WITH_METRICS, annotations=notes(**steering))])
+    assert (mesh.percent(), warnings(mesh)) == (before, [])
+    assert before["west"] >= 75
+    assert Reported("PortNotInAllPeers", "9090") in mesh.east.problems(SERVICE)
+
+
+@pytest.mark.provokes("CallsStayOnNode")
+def test_a_service_that_keeps_calls_on_the_node_says_so_when_only_peers_have_pods():
+    mesh = one_here_and_six_in_west(ours(internalTrafficPolicy="Local"))
+    assert not mesh.east.problems(SERVICE)
+    scale(mesh, "east", 0)
+    assert Reported("CallsStayOnNode", "west") in mesh.east.problems(SERVICE)
+    conditions = service_conditions("east", [mesh.east.federation[f"shop/{ORDINARY}"]], {})
+    assert next(each.reason for each in conditions if each.type.endswith("Routed")) == "NoWay"
+
+
 def test_behind_our_waypoint_a_new_port_moves_no_call_at_all():
     gate = (put(tree["kind"], tree) for tree in waypoint())
     mesh = one_here_and_six_in_west(ours(GUARDED, WITH_METRICS), *gate)
