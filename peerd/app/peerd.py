@@ -51,7 +51,7 @@ class Peerd(Components):
     def __init__(self, config: ServeConfig, parts: Parts) -> None:
         super().__init__(config, parts, partial(debug_type, self))
         self._views = Views(self)
-        self._port_override = PortOverrideCheck(config, self.pipeline.submit)
+        self._port_override = PortOverrideCheck(config, self.pipeline.submit, config.id_at_ca)
         self._servers: list[Server] = []
         self._tasks: list[asyncio.Task[None]] = []
         self._errors: asyncio.Queue[BaseException] = asyncio.Queue()  # the errors of failed tasks

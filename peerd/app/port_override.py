@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from peerd.gateway.dialled_port import clusters_request, read_answer
+from peerd.gateway.dialled_port import NO_TUNNEL, clusters_request, read_answer
 from peerd.mirror.readers import is_ready_istiod
 from peerd.model import keys
 from peerd.model.changes import Change, ObjectChange, PortOverrideChange
@@ -25,9 +25,10 @@ from peerd.transport.named_channel import NamedChannel
 
 XDS_PORT = 15012
 _ANSWER_SECONDS = 5.0
-_START_SECONDS = 3.0
-_QUICK_TRIES = 3
-_QUICK_PAUSE, _SLOW_PAUSE = 1.0, 30.0  # seconds
+_START_SECONDS = 10.0
+_PAUSE_SECONDS = 1.0  # the pause grows by this after each failure
+_FIRST_TRIES = 4  # after these, a new replica reports that no istiod answers
+_TRIES = 30  # about seven minutes. Until then, an istiod counts as busy, and the last answer stays
 
 
 class _IstiodPod(NamedTuple):
@@ -37,13 +38,19 @@ class _IstiodPod(NamedTuple):
 
 
 class PortOverrideCheck:
-    """Follows the Pods of istiod, and gives their common answer to *emit*. Without a Pod, the last stays."""
+    """Follows the Pods of istiod, and gives their common answer to *emit*. Without a Pod, the last stays.
 
-    def __init__(self, config: ServeConfig, emit: Callable[[Sequence[Change]], None]) -> None:
-        self._config, self._emit = config, emit
+    *cluster* is istiod's name for this cluster, which it compares with that of our token.
+    """
+
+    def __init__(
+        self, config: ServeConfig, emit: Callable[[Sequence[Change]], None], cluster: str = ""
+    ) -> None:
+        self._config, self._emit, self._cluster = config, emit, cluster
         self._pods: dict[str, _IstiodPod] = {}
         self._answers: dict[str, PortOverride] = {}  # by template
         self._failures = Counter[str]()
+        self._ambient_revisions: set[str] = set()
         self._told: PortOverride | None = None
         self._changed, self._has_asked = asyncio.Event(), asyncio.Event()
 
@@ -68,9 +75,10 @@ class PortOverrideCheck:
         while True:
             self._changed.clear()
             await self._ask_all()
-            self._has_asked.set()
+            if self._told or not self._failures:
+                self._has_asked.set()
             tries = min(self._failures.values(), default=0)
-            pause = _QUICK_PAUSE if tries < _QUICK_TRIES else _SLOW_PAUSE
+            pause = _PAUSE_SECONDS * min(tries, _TRIES)
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause if tries else None):
                     await self._changed.wait()
@@ -83,13 +91,25 @@ class PortOverrideCheck:
         self._failures = Counter(
             {key: self._failures[key] + 1 for key in templates if key not in self._answers}
         )
-        answers = list(self._answers.values())
-        if max(self._failures.values(), default=0) >= _QUICK_TRIES:
+        answers = self._answers_that_count(pods)
+        if max(self._failures.values(), default=0) >= (_TRIES if self._told or answers else _FIRST_TRIES):
             answers.append(PortOverride(f"peerd cannot ask an istiod on port {XDS_PORT} ({max(errors)})"))
         worst = max(answers, key=lambda answer: (answer.dials_listed_port, answer.obstacle), default=None)
-        if worst is not None and worst != self._told and (worst.obstacle or not self._failures):
+        if worst is not None and worst != self._told:
             self._told = worst
             self._emit([PortOverrideChange(worst)])
+
+    def _answers_that_count(self, pods: Iterable[_IstiodPod]) -> list[PortOverride]:
+        """Return the answers of the revisions that have had ambient mode, or all if none has had it.
+
+        The other revisions serve only sidecars, which get none of the endpoints that spread requests.
+        """
+        answers = [
+            (pod.revision, self._answers[pod.template]) for pod in pods if pod.template in self._answers
+        ]
+        ambient = self._ambient_revisions
+        ambient.update(revision for revision, answer in answers if answer != NO_TUNNEL)
+        return [answer for revision, answer in answers if revision in ambient or not ambient]
 
     async def _ask(self, pod: _IstiodPod) -> str:
         """Record the answer of one istiod. Return the kind of error, or ""."""
@@ -112,8 +132,9 @@ class PortOverrideCheck:
         )
         try:
             async with asyncio.timeout(_ANSWER_SECONDS):
-                stream = await channel.open(DELTA_METHOD, {"authorization": f"Bearer {token}"})
-                await stream.send(clusters_request(config.system_namespace))
+                headers = {"authorization": f"Bearer {token}", "clusterid": self._cluster}
+                stream = await channel.open(DELTA_METHOD, headers)
+                await stream.send(clusters_request(config.system_namespace, self._cluster))
                 response = await stream.receive()
         finally:
             await channel.close()

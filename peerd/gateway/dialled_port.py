@@ -8,14 +8,16 @@ from peerd.model.mirror import PortOverride
 from peerd.model.resource import CLUSTER
 
 _OUTER_TUNNEL = "outer_connect_originate"  # the Envoy cluster that dials east-west gateways
+NO_TUNNEL = PortOverride(f"an istiod gives waypoints no Envoy cluster {_OUTER_TUNNEL}")
+"""The answer of a revision without ambient mode."""
 
 
-def clusters_request(namespace: str) -> bytes:
+def clusters_request(namespace: str, cluster: str) -> bytes:
     """Return the CDS request of a waypoint. No Pod has its address, so it gets no Service."""
     request = discovery_pb2.DeltaDiscoveryRequest(type_url=CLUSTER)
     request.node.id = f"waypoint~192.0.2.1~peerd.{namespace}~{namespace}.svc.cluster.local"
     labels = {"gateway.istio.io/managed": "istio.io-mesh-controller"}
-    request.node.metadata.update({"NAMESPACE": namespace, "LABELS": labels})
+    request.node.metadata.update({"NAMESPACE": namespace, "CLUSTER_ID": cluster, "LABELS": labels})
     return request.SerializeToString()
 
 
@@ -34,4 +36,4 @@ def _port_override(response: bytes) -> PortOverride:
             if cluster.original_dst_lb_config.upstream_port_override.value == HBONE_PORT:
                 return PortOverride()
             return PortOverride("an istiod makes Envoys dial each port that a gateway lists", True)
-    return PortOverride(f"an istiod gives waypoints no Envoy cluster {_OUTER_TUNNEL}")
+    return NO_TUNNEL

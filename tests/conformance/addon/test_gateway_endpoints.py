@@ -39,7 +39,7 @@ def test_both_names_get_many_endpoints_and_keep_the_plain_one(new_api_server, tm
             eventually_equal(subzones, [{"": 1}] * 2)
             with grpc.insecure_channel(f"127.0.0.1:{istiod.plain}") as channel:
                 requests = SimpleQueue()  # istiod may not answer once the requests have ended
-                requests.put(clusters_request(SYSTEM))
+                requests.put(clusters_request(SYSTEM, "east"))
                 response = next(channel.stream_stream(DELTA_METHOD)(iter(requests.get, None), PATIENCE))
                 requests.put(None)
             assert read_answer(response) == PortOverride()
