@@ -192,7 +192,12 @@ class Components:
             self._table(state / "revocations"),
             lambda problems: self.problems.replace("revocations", problems),
         )
-        return Gateways(lambda: self.trust_domain, revocations, active=bool(self.config.gateway_addr))
+        return Gateways(
+            lambda: self.trust_domain,
+            revocations,
+            active=bool(self.config.gateway_addr),
+            balances_envoys=self.config.mode.has_mirrors,
+        )
 
     def _for_gateways(self, commit: Commit) -> Iterator[ResourceChange]:
         yield from self.gateways.resources(commit)

@@ -7,6 +7,7 @@ route.
 
 import ipaddress
 import socket
+from collections.abc import Iterator
 
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.wrappers_pb2 import UInt32Value
@@ -19,12 +20,14 @@ from peerd.model.address import Locality
 from peerd.model.bridge import Way
 from peerd.model.gateway_config import (
     CHOSEN_CLUSTERS,
+    FOR_ENVOYS,
+    PAST_WAYPOINT,
     GatewayCluster,
     GatewayEndpoint,
     GatewayEndpoints,
     statistics_name,
 )
-from peerd.model.resource import CLUSTER, ENDPOINT, Resource
+from peerd.model.resource import CLUSTER, ENDPOINT, Resource, ResourceChange
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
 ADS = pb.ConfigSource(ads=pb.AggregatedConfigSource(), resource_api_version=pb.V3)
@@ -96,17 +99,37 @@ _HTTP2 = pb.UpstreamHttpOptions(
     )
 )
 
+_FEWEST_TUNNELS = pb.Cluster(
+    lb_policy=pb.Cluster.LEAST_REQUEST,
+    least_request_lb_config=pb.Cluster.LeastRequestLbConfig(
+        choice_count=UInt32Value(value=256),  # so many random choices nearly always include each Pod
+        # Endpoints with different weights, as in a canary of waypoints, keep exactly these.
+        active_request_bias=pb.Cluster.RuntimeDouble(default_value=0, runtime_key="peerd.request_bias"),
+    ),
+)
+
 _CLUSTER_TYPE = any_header(CLUSTER)
 _ENDPOINT_TYPE = any_header(ENDPOINT)
 
 
-def encode_cluster(cluster: GatewayCluster) -> Resource:
+def copy_for_envoys(name: str, cluster: GatewayCluster | None) -> Iterator[ResourceChange]:
+    """Yield the change of a cluster's copy for peers' Envoys (choose_balancer.lua). Sidecars need none."""
+    if "/" not in name.removeprefix(CHOSEN_CLUSTERS).removeprefix(PAST_WAYPOINT):
+        copy = None if cluster is None else encode_cluster(cluster, for_envoys=True)
+        yield ResourceChange(CLUSTER, FOR_ENVOYS + name, copy)
+
+
+def encode_cluster(cluster: GatewayCluster, *, for_envoys: bool = False) -> Resource:
+    """Encode a cluster with round robin, or its copy that prefers the Pod with the fewest tunnels."""
     own = pb.Cluster(
         name=cluster.authority,
         # Without this field, Envoy uses the text before the first dot as the cluster's name in statistics.
         alt_stat_name=statistics_name(cluster.authority.removeprefix(CHOSEN_CLUSTERS)),
         eds_cluster_config=pb.Cluster.EdsClusterConfig(service_name=cluster.endpoints),
     )
+    if for_envoys:
+        own.name = FOR_ENVOYS + own.name
+        own.MergeFrom(_FEWEST_TUNNELS)
     if cluster.way is not None:
         callees = [pb.StringMatcher(prefix=each) for each in cluster.callees]
         is_hbone = cluster.way is Way.FROM_SIDECARS
@@ -115,7 +138,7 @@ def encode_cluster(cluster: GatewayCluster) -> Resource:
             speak_http(own, _HTTP2)
     payload = _COMMON + own.SerializeToString(deterministic=True)
     version = version_of(payload)
-    return Resource(cluster.authority, version, frame(cluster.authority, version, _CLUSTER_TYPE, payload))
+    return Resource(own.name, version, frame(own.name, version, _CLUSTER_TYPE, payload))
 
 
 def speak_http(cluster: pb.Cluster, options: pb.UpstreamHttpOptions) -> None:
@@ -151,7 +174,8 @@ def _unseen(endpoints: GatewayEndpoints) -> bytes:
     fields that determine the order of the endpoints. That order depends on the gateway's place, so it is
     computed only when the endpoints are sent.
     """
-    parts = [f"{scope:d}".encode() for scope in endpoints.prefers]
+    parts = [FOR_ENVOYS.encode()]  # these clusters are new to a gateway that release 0.7 has configured
+    parts += [f"{scope:d}".encode() for scope in endpoints.prefers]
     parts += [host.encode() for host in endpoints.hosts]
     parts += [b"%d" % port for port in endpoints.ports]
     for place in endpoints.places:

@@ -15,6 +15,7 @@ from peerd.gateway.envoy_packing import resource
 from peerd.gateway.envoy_routes import (
     CALLER_HEADER,
     CLUSTER_HEADER,
+    FROM_ENVOY,
     LUA_FILTER,
     OTHER_NAMES,
     connect,
@@ -40,10 +41,6 @@ HEADERS = {
     _BAGGAGE: ",%REQ(baggage)%,",
 }
 """The listener sets these headers, whatever the caller has sent."""
-
-_FROM_ENVOY = pb.HeaderMatcher(
-    name="x-istio-source", string_match=pb.StringMatcher(safe_regex=pb.RegexMatcher(regex=".+"))
-)
 
 
 def attempts_cluster(keys: Sequence[str]) -> str:
@@ -81,7 +78,7 @@ def encode_routes(
 
 def virtual_host(route: HopRoute, authorities: Iterable[str]) -> pb.VirtualHost:
     near = [_forward(choices, *_from_place(place)) for place, choices in route.by_place]
-    of_envoys = [] if route.of_envoys is None else [_forward(route.of_envoys, _FROM_ENVOY)]
+    of_envoys = [] if route.of_envoys is None else [_forward(route.of_envoys, FROM_ENVOY)]
     return pb.VirtualHost(
         name=IMPORTED,
         domains=sorted(CHOSEN_CLUSTERS + each for each in authorities),

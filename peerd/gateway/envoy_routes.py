@@ -15,7 +15,7 @@ from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway.envoy_packing import packed, resource
 from peerd.limits import GATEWAY_ISSUERS
 from peerd.model.audience import Audience
-from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, TRUST_FILE
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, FOR_ENVOYS, PAST_WAYPOINT, TRUST_FILE
 from peerd.model.resource import ROUTE, Resource
 
 ROUTE_NAME = "hbone"
@@ -50,6 +50,11 @@ _OTHER_PLACE = pb.Extension(
     typed_config=packed(_RETRY_PRIORITY, pb.PreviousPrioritiesConfig(update_frequency=1)),
 )
 
+FROM_ENVOY = pb.HeaderMatcher(
+    name="x-istio-source", string_match=pb.StringMatcher(safe_regex=pb.RegexMatcher(regex=".+"))
+)
+"""Matches the tunnels of waypoints and ingress gateways. ztunnels do not send this header."""
+
 _VALID_AUTHORITY = pb.HeaderMatcher(
     name=":authority", string_match=pb.StringMatcher(safe_regex=pb.RegexMatcher(regex=AUTHORITY))
 )
@@ -68,11 +73,11 @@ def encode_route(
         audiences: who may call a name, by `<host>:<port>`.
     """
     first, last = refusals(revoked)
-    first.append(_if_script_says("past_waypoint", _forward(CLUSTER_HEADER)))  # watch_tunnel.lua
+    first.append(_if_script_says("past_waypoint", _forward_envoys(CLUSTER_HEADER)))  # watch_tunnel.lua
     first[-1].name = FROM_WAYPOINT
     first.append(_if_script_says("waypoint_refused", refusal(WAYPOINT_REFUSED, 503, connect())))
     if importers is None:
-        others = [_forward(":authority")]
+        others = [_forward_envoys(":authority"), _forward(":authority")]
     else:
         others = _checked(":authority", {OTHER_NAMES: ",".join(importers.issuers)})
     hosts = [pb.VirtualHost(name=ROUTE_NAME, domains=["*"], routes=[*first, *others, *last])]
@@ -112,14 +117,15 @@ def audience_lists(audiences: Mapping[str, Audience]) -> dict[str, str]:
 
 
 def _checked(cluster_header: str, lists: Mapping[str, str]) -> list[pb.Route]:
-    """Return two routes. Each request starts on the second, and only the script can move it to the first."""
+    """Return routes on whose last each request starts. Only the script can move it to one that forwards."""
     # The status is that of a name that is not exported, so that a caller cannot guess which names exist.
     refused = refusal(NOT_CHOSEN, 503, connect(_VALID_AUTHORITY))
     metadata = Struct()
     metadata.update(lists)
     refused.metadata.filter_metadata[LUA_FILTER].CopyFrom(metadata)
     add_script(refused, issuer_script())
-    return [_if_script_says("allowed", _forward(cluster_header)), refused]
+    forwards = _forward_envoys(cluster_header), _forward(cluster_header)
+    return [*(_if_script_says("allowed", route) for route in forwards), refused]
 
 
 def _if_script_says(key: str, route: pb.Route) -> pb.Route:
@@ -173,6 +179,22 @@ def _forward(cluster_header: str) -> pb.Route:
             retry_policy=retries("connect-failure", 3, _OTHER_PLACE),
         ),
     )
+
+
+def _forward_envoys(cluster_header: str) -> pb.Route:
+    """Return a route for the tunnels of Envoys, whose script may choose the cluster's copy for them."""
+    route = _forward(cluster_header)
+    route.match.headers.append(FROM_ENVOY)
+    source = script("choose_balancer", NAME_HEADER=cluster_header, FOR_ENVOYS=FOR_ENVOYS)
+    plugin = route.route.inline_cluster_specifier_plugin.extension
+    plugin.name = "envoy.router.cluster_specifier_plugin.lua"
+    plugin.typed_config.CopyFrom(
+        packed(
+            "extensions.router.cluster_specifiers.lua.v3.LuaConfig",
+            pb.LuaClusterSpecifier(source_code=source),
+        )
+    )
+    return route
 
 
 def retries(causes: str, count: int, priority: pb.Extension | None = None) -> pb.RetryPolicy:

@@ -86,11 +86,20 @@ class Gateways:
 
     Args:
         active: whether there is a gateway port.
+        balances_envoys: whether the tunnels of peers' Envoys prefer the Pod that has the fewest.
         trust_domain: returns our trust domain; gateways of other trust domains are not served.
         revocations: knows which certificates the gateways refuse.
     """
 
-    def __init__(self, trust_domain: Callable[[], str], revocations: Revocations, *, active: bool) -> None:
+    def __init__(
+        self,
+        trust_domain: Callable[[], str],
+        revocations: Revocations,
+        *,
+        active: bool,
+        balances_envoys: bool = False,
+    ) -> None:
+        self._balances_envoys = balances_envoys
         self._active = active
         self._trust_domain = trust_domain
         self._own: dict[str, OwnGateway] = {}
@@ -137,6 +146,8 @@ class Gateways:
             yield ResourceChange(
                 CLUSTER, name, None if cluster is None else envoy_clusters.encode_cluster(cluster)
             )
+            if self._balances_envoys:
+                yield from envoy_clusters.copy_for_envoys(name, cluster)
         for name, members in commit.gateway_endpoints:
             self._views.put(name, members)
             yield ResourceChange(

@@ -85,6 +85,9 @@ No authority has this form. So such a cluster is closed until Envoy has the rout
 PAST_WAYPOINT = "past-waypoint/"
 """The name prefix of Envoy clusters that lead to the Pods behind a waypoint. No authority has this form."""
 
+FOR_ENVOYS = "for-envoys/"
+"""The name prefix of the copies of Envoy clusters that count the tunnels of peers' Envoys to each Pod."""
+
 BRIDGE_GROUP = "bridges"
 """All gateways have the listeners of this group."""
 

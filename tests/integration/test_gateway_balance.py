@@ -1,18 +1,25 @@
-"""How a real Envoy distributes calls over endpoints: by weight, whatever their localities."""
+"""How a real Envoy distributes calls over endpoints: by weight, and the tunnels of Envoys by their number."""
 
+import asyncio
 from collections import Counter
+from contextlib import AsyncExitStack
+
+import pytest
 
 from peerd.demo.hbone import Caller, Receiver
 from peerd.model.address import Locality, parse_ip
 from peerd.model.gateway_config import GatewayEndpoint, GatewayPlace
 from tests.support.builders.identities import material
+from tests.support.fakes.hand_made import open_tunnel
 from tests.support.rigs.envoys import StaticEnvoy
 from tests.support.rigs.gateways import GATEWAY_IDENTITY
 from tests.support.rigs.ports import address_block
+from tests.support.waiting import until
 
 NAME = "reviews.shop.mesh.internal:80"
 REVIEWS = "spiffe://cluster.local/ns/shop/sa/reviews"
 FRONT = "spiffe://cluster.local/ns/web/sa/front"
+OF_ENVOY = {"x-istio-source": "gateway"}
 HERE, NEAR, FAR = Locality("r1", "a"), Locality("r1", "b"), Locality("r2", "c")
 
 
@@ -46,3 +53,52 @@ async def test_calls_are_spread_by_weight_over_all_places(tmp_path):
             await receiver.stop()
     # One worker thread handles the whole connection, and it distributes the calls exactly by weight.
     assert {each: round(answers[each] / 20) for each in weights} == weights
+
+
+@pytest.fixture
+async def uneven(tmp_path):
+    """Seven Pods behind a gateway. Six have three idle tunnels of Envoys each, and the last has none."""
+    block = address_block()
+    pods = [f"{block}.{10 + number}" for number in range(7)]
+    gateway = StaticEnvoy(tmp_path, {NAME: pods})
+    caller = material(gateway.ca, FRONT)
+
+    async def say_address(reader, writer):
+        writer.write(writer.get_extra_info("sockname")[0].encode())
+        try:
+            await reader.read()
+        finally:
+            writer.close()
+
+    async def connect(headers, stays):
+        """Open a tunnel, and return the number of its Pod."""
+        async with AsyncExitStack() as own:
+            tunnel = await own.enter_async_context(open_tunnel(gateway.hbone, caller, NAME, headers))
+            number = pods.index((await tunnel.read()).decode())
+            if stays:
+                await kept[number].enter_async_context(own.pop_all())
+        return number
+
+    async def last_has_none():
+        return await gateway.counter("envoy_cluster_upstream_cx_active") == 18
+
+    async with AsyncExitStack() as stack:
+        for pod in pods:
+            await stack.enter_async_context(await asyncio.start_server(say_address, pod, 15008))
+        await stack.enter_async_context(gateway.running(concurrency=2))
+        kept = [await stack.enter_async_context(AsyncExitStack()) for _ in pods]
+        assert Counter([await connect(OF_ENVOY, True) for _ in range(21)]) == dict.fromkeys(range(7), 3)
+        await kept[6].aclose()
+        await until(last_has_none)
+        yield connect
+
+
+async def test_the_lasting_tunnels_of_envoys_go_to_the_pod_that_has_the_fewest(uneven):
+    await asyncio.sleep(10)  # the gateway forgets that tunnels have ended
+    assert [await uneven(OF_ENVOY, True) for _ in range(3)] == [6] * 3
+
+
+@pytest.mark.parametrize("headers", [{}, OF_ENVOY], ids=["ztunnel", "envoy"])
+async def test_short_tunnels_do_not_all_go_to_that_pod(uneven, headers):
+    pods = Counter([await uneven(headers, False) for _ in range(140)])
+    assert max(pods.values()) < 2 * 20

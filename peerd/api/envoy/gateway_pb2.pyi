@@ -581,6 +581,12 @@ class Lua(_message.Message):
     default_source_code: InlineString
     def __init__(self, default_source_code: _Optional[_Union[InlineString, _Mapping]] = ...) -> None: ...
 
+class LuaClusterSpecifier(_message.Message):
+    __slots__ = ("source_code",)
+    SOURCE_CODE_FIELD_NUMBER: _ClassVar[int]
+    source_code: InlineString
+    def __init__(self, source_code: _Optional[_Union[InlineString, _Mapping]] = ...) -> None: ...
+
 class LuaPerRoute(_message.Message):
     __slots__ = ("source_code",)
     SOURCE_CODE_FIELD_NUMBER: _ClassVar[int]
@@ -701,7 +707,12 @@ class WeightedCluster(_message.Message):
     def __init__(self, clusters: _Optional[_Iterable[_Union[WeightedCluster.Entry, _Mapping]]] = ...) -> None: ...
 
 class RouteAction(_message.Message):
-    __slots__ = ("cluster", "cluster_header", "weighted_clusters", "timeout", "retry_policy", "upgrade_configs")
+    __slots__ = ("cluster", "cluster_header", "weighted_clusters", "inline_cluster_specifier_plugin", "timeout", "retry_policy", "upgrade_configs")
+    class ClusterSpecifierPlugin(_message.Message):
+        __slots__ = ("extension",)
+        EXTENSION_FIELD_NUMBER: _ClassVar[int]
+        extension: TypedExtensionConfig
+        def __init__(self, extension: _Optional[_Union[TypedExtensionConfig, _Mapping]] = ...) -> None: ...
     class UpgradeConfig(_message.Message):
         __slots__ = ("upgrade_type", "connect_config")
         class ConnectConfig(_message.Message):
@@ -715,16 +726,18 @@ class RouteAction(_message.Message):
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_HEADER_FIELD_NUMBER: _ClassVar[int]
     WEIGHTED_CLUSTERS_FIELD_NUMBER: _ClassVar[int]
+    INLINE_CLUSTER_SPECIFIER_PLUGIN_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_FIELD_NUMBER: _ClassVar[int]
     RETRY_POLICY_FIELD_NUMBER: _ClassVar[int]
     UPGRADE_CONFIGS_FIELD_NUMBER: _ClassVar[int]
     cluster: str
     cluster_header: str
     weighted_clusters: WeightedCluster
+    inline_cluster_specifier_plugin: RouteAction.ClusterSpecifierPlugin
     timeout: _duration_pb2.Duration
     retry_policy: RetryPolicy
     upgrade_configs: _containers.RepeatedCompositeFieldContainer[RouteAction.UpgradeConfig]
-    def __init__(self, cluster: _Optional[str] = ..., cluster_header: _Optional[str] = ..., weighted_clusters: _Optional[_Union[WeightedCluster, _Mapping]] = ..., timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., retry_policy: _Optional[_Union[RetryPolicy, _Mapping]] = ..., upgrade_configs: _Optional[_Iterable[_Union[RouteAction.UpgradeConfig, _Mapping]]] = ...) -> None: ...
+    def __init__(self, cluster: _Optional[str] = ..., cluster_header: _Optional[str] = ..., weighted_clusters: _Optional[_Union[WeightedCluster, _Mapping]] = ..., inline_cluster_specifier_plugin: _Optional[_Union[RouteAction.ClusterSpecifierPlugin, _Mapping]] = ..., timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., retry_policy: _Optional[_Union[RetryPolicy, _Mapping]] = ..., upgrade_configs: _Optional[_Iterable[_Union[RouteAction.UpgradeConfig, _Mapping]]] = ...) -> None: ...
 
 class DirectResponseAction(_message.Message):
     __slots__ = ("status",)
@@ -864,7 +877,7 @@ class CompositeCluster(_message.Message):
     def __init__(self, clusters: _Optional[_Iterable[_Union[CompositeCluster.Entry, _Mapping]]] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "per_connection_buffer_limit_bytes", "lb_policy", "circuit_breakers", "dns_lookup_family", "outlier_detection", "upstream_bind_config", "transport_socket", "alt_stat_name", "upstream_connection_options", "load_assignment", "original_dst_lb_config", "typed_extension_protocol_options", "cluster_type")
+    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "per_connection_buffer_limit_bytes", "lb_policy", "circuit_breakers", "dns_lookup_family", "outlier_detection", "upstream_bind_config", "transport_socket", "alt_stat_name", "upstream_connection_options", "load_assignment", "original_dst_lb_config", "typed_extension_protocol_options", "least_request_lb_config", "cluster_type")
     class DiscoveryType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         STATIC: _ClassVar[Cluster.DiscoveryType]
@@ -880,8 +893,10 @@ class Cluster(_message.Message):
     class LbPolicy(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         ROUND_ROBIN: _ClassVar[Cluster.LbPolicy]
+        LEAST_REQUEST: _ClassVar[Cluster.LbPolicy]
         CLUSTER_PROVIDED: _ClassVar[Cluster.LbPolicy]
     ROUND_ROBIN: Cluster.LbPolicy
+    LEAST_REQUEST: Cluster.LbPolicy
     CLUSTER_PROVIDED: Cluster.LbPolicy
     class DnsLookupFamily(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
@@ -889,6 +904,20 @@ class Cluster(_message.Message):
         V4_PREFERRED: _ClassVar[Cluster.DnsLookupFamily]
     AUTO: Cluster.DnsLookupFamily
     V4_PREFERRED: Cluster.DnsLookupFamily
+    class RuntimeDouble(_message.Message):
+        __slots__ = ("default_value", "runtime_key")
+        DEFAULT_VALUE_FIELD_NUMBER: _ClassVar[int]
+        RUNTIME_KEY_FIELD_NUMBER: _ClassVar[int]
+        default_value: float
+        runtime_key: str
+        def __init__(self, default_value: _Optional[float] = ..., runtime_key: _Optional[str] = ...) -> None: ...
+    class LeastRequestLbConfig(_message.Message):
+        __slots__ = ("choice_count", "active_request_bias")
+        CHOICE_COUNT_FIELD_NUMBER: _ClassVar[int]
+        ACTIVE_REQUEST_BIAS_FIELD_NUMBER: _ClassVar[int]
+        choice_count: _wrappers_pb2.UInt32Value
+        active_request_bias: Cluster.RuntimeDouble
+        def __init__(self, choice_count: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., active_request_bias: _Optional[_Union[Cluster.RuntimeDouble, _Mapping]] = ...) -> None: ...
     class OriginalDstLbConfig(_message.Message):
         __slots__ = ("use_http_header", "http_header_name", "upstream_port_override")
         USE_HTTP_HEADER_FIELD_NUMBER: _ClassVar[int]
@@ -928,6 +957,7 @@ class Cluster(_message.Message):
     LOAD_ASSIGNMENT_FIELD_NUMBER: _ClassVar[int]
     ORIGINAL_DST_LB_CONFIG_FIELD_NUMBER: _ClassVar[int]
     TYPED_EXTENSION_PROTOCOL_OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    LEAST_REQUEST_LB_CONFIG_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_TYPE_FIELD_NUMBER: _ClassVar[int]
     name: str
     type: Cluster.DiscoveryType
@@ -945,8 +975,9 @@ class Cluster(_message.Message):
     load_assignment: ClusterLoadAssignment
     original_dst_lb_config: Cluster.OriginalDstLbConfig
     typed_extension_protocol_options: _containers.MessageMap[str, _any_pb2.Any]
+    least_request_lb_config: Cluster.LeastRequestLbConfig
     cluster_type: TypedExtensionConfig
-    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., per_connection_buffer_limit_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., dns_lookup_family: _Optional[_Union[Cluster.DnsLookupFamily, str]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., upstream_bind_config: _Optional[_Union[BindConfig, _Mapping]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ..., load_assignment: _Optional[_Union[ClusterLoadAssignment, _Mapping]] = ..., original_dst_lb_config: _Optional[_Union[Cluster.OriginalDstLbConfig, _Mapping]] = ..., typed_extension_protocol_options: _Optional[_Mapping[str, _any_pb2.Any]] = ..., cluster_type: _Optional[_Union[TypedExtensionConfig, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., per_connection_buffer_limit_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., dns_lookup_family: _Optional[_Union[Cluster.DnsLookupFamily, str]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., upstream_bind_config: _Optional[_Union[BindConfig, _Mapping]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ..., load_assignment: _Optional[_Union[ClusterLoadAssignment, _Mapping]] = ..., original_dst_lb_config: _Optional[_Union[Cluster.OriginalDstLbConfig, _Mapping]] = ..., typed_extension_protocol_options: _Optional[_Mapping[str, _any_pb2.Any]] = ..., least_request_lb_config: _Optional[_Union[Cluster.LeastRequestLbConfig, _Mapping]] = ..., cluster_type: _Optional[_Union[TypedExtensionConfig, _Mapping]] = ...) -> None: ...
 
 class Endpoint(_message.Message):
     __slots__ = ("address",)

@@ -5,6 +5,7 @@ import contextlib
 import json
 import re
 from collections.abc import AsyncIterator
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -178,16 +179,15 @@ class StaticEnvoy:
         }
         (self._directory / "rules.pb").write_bytes(DiscoveryResponse(version_info="0").SerializeToString())
         (self._directory / "listeners.pb").write_bytes(self._listeners())
-        for authority_, addresses in self._clusters.items():
+        for (authority_, addresses), for_envoys in product(self._clusters.items(), (False, True)):
             places = self._places or (
                 GatewayPlace(
                     Locality(), tuple(GatewayEndpoint(parse_ip(a) or b"", 15008, 1) for a in addresses)
                 ),
             )
             load = encode_endpoints(GatewayEndpoints("fixed", places))
-            cluster = _as_tree(
-                Cluster(), decode_frame(encode_cluster(GatewayCluster(authority_, "fixed")).frame).payload
-            )
+            encoded = encode_cluster(GatewayCluster(authority_, "fixed"), for_envoys=for_envoys)
+            cluster = _as_tree(Cluster(), decode_frame(encoded.frame).payload)
             cluster |= {
                 "type": "STATIC",
                 "load_assignment": _as_tree(ClusterLoadAssignment(), decode_frame(load.frame).payload),

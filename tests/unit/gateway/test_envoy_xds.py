@@ -5,7 +5,7 @@ import pytest
 from peerd.derive.commit import Commit
 from peerd.gateway.envoy_xds import Gateways, check_gateway, gateway_rules
 from peerd.gateway.revocations import Revocations
-from peerd.model.gateway_config import GatewayListener, ListenerKind, OwnGateway
+from peerd.model.gateway_config import GatewayCluster, GatewayListener, ListenerKind, OwnGateway
 from peerd.model.identity import Caller, CallerKind, SpiffeId
 from peerd.model.resource import CLUSTER, ENDPOINT, LISTENER, ROUTE
 from peerd.transport.base import PeerCertificate, StatusCode, StreamClosed
@@ -99,6 +99,16 @@ def test_each_gateway_is_given_its_own_listeners():
 
 def test_clusters_are_sent_before_the_listeners_that_name_them():
     assert list(gateway_rules()) == [CLUSTER, ENDPOINT, LISTENER, ROUTE]
+
+
+@pytest.mark.parametrize("prefix", ["", "chosen/", "past-waypoint/"])
+def test_the_copy_of_a_cluster_for_envoys_comes_and_goes_with_it(prefix):
+    own = Gateways(lambda: "cluster.local", Revocations("istio-system"), active=True, balances_envoys=True)
+    name = f"{prefix}reviews.shop.mesh.internal:80"
+    for cluster in (GatewayCluster(name, "shop/reviews:80"), None):
+        changes = own.resources(Commit(1, gateway_clusters=((name, cluster),)))
+        exists = {each.name: each.resource is not None for each in changes if each.type_url == CLUSTER}
+        assert exists == dict.fromkeys((name, f"for-envoys/{name}"), cluster is not None)
 
 
 def test_without_a_port_nothing_is_encoded():

@@ -1,0 +1,24 @@
+-- Chooses how a tunnel of a peer's waypoint or ingress gateway gets its Pod (envoy_routes.py).
+--
+-- Envoys keep their tunnels open, so a new one should go to the Pod that has the fewest. But tunnels that end
+-- soon would then all go to a new or failing Pod. So Pods take turns while tunnels end as fast as they open.
+
+local WINDOW_SECONDS = 10
+local MAY_END = 3 -- in one window, for one name and one worker
+
+local window, seen = nil, {}
+
+function envoy_on_route(handle)
+  local round_robin = handle:headers():get(NAME_HEADER)
+  local least_request = FOR_ENVOYS .. round_robin
+  local cluster = handle:getCluster(least_request)
+  if not cluster then return round_robin end
+
+  local now, open = math.floor(os.time() / WINDOW_SECONDS), cluster:numConnections()
+  if now ~= window then window, seen = now, {} end
+  local name = seen[round_robin] or { added = 0, lowest = open }
+  seen[round_robin], name.lowest = name, math.min(name.lowest, open)
+  if name.added - (open - name.lowest) >= MAY_END then return round_robin end
+  name.added = name.added + 1
+  return least_request
+end
