@@ -1,4 +1,7 @@
-"""What a running peerd does for the local hop: it probes the replicas, and dials peers through them."""
+"""What a running peerd does for the local hop: it probes the replicas, and dials peers through them.
+
+Its prober also checks the cluster IP of our gateway, which mixed global names use.
+"""
 
 from collections.abc import Callable, Sequence
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from peerd.limits import MIRRORS, hit
 from peerd.mirror.kubeconfigs import (
-    IDENTITY_MIRROR,
+    OWN_MIRRORS,
     WAKE,
     MirrorCredentials,
     SecretEntry,
@@ -116,7 +116,7 @@ class SecretReconciler:
         A key with the value None is removed. No key ever gets another value, because istiod would lose calls.
         """
         now, present = self._clock.monotonic(), self._entries or {}
-        names = sorted(peers.keys() - {IDENTITY_MIRROR}, key=lambda name: (name not in self._by_name, name))
+        names = sorted(peers.keys() - OWN_MIRRORS, key=lambda name: (name not in self._by_name, name))
         if len(names) > MIRRORS.value:
             hit(MIRRORS)
         credentials = self._current_credentials()
@@ -125,7 +125,7 @@ class SecretReconciler:
             for key, entry in self.entries_of(WAKE).items()
             if entry and entry.credentials == credentials and now - self._added[entry.reader_key] < _WAKE_FOR
         }
-        for name in (*names[: MIRRORS.value], *(peers.keys() & {IDENTITY_MIRROR})):
+        for name in (*names[: MIRRORS.value], *sorted(peers.keys() & OWN_MIRRORS)):
             credentials = credentials or new_credentials(self.url, self._request, self._clock.time())
             desired = self._desired_entry(name, credentials)
             wanted |= next_entries(
@@ -188,7 +188,7 @@ class SecretReconciler:
         It has a second cluster id if the Secret's annotation reserves the name for a real remote secret.
         """
         return desired_entry(
-            name, credentials, use_second_id=name != IDENTITY_MIRROR and bool({name, "*"} & self._second_ids)
+            name, credentials, use_second_id=name not in OWN_MIRRORS and bool({name, "*"} & self._second_ids)
         )
 
     def _all_credentials(self) -> set[MirrorCredentials]:

@@ -11,7 +11,7 @@ from peerd.kube.lease import Permit
 from peerd.kube.watched_server import WatchedServer
 from peerd.limits import MIRRORS
 from peerd.mirror.api import MirrorApi
-from peerd.mirror.kubeconfigs import IDENTITY_MIRROR, WAKE, mirror_name
+from peerd.mirror.kubeconfigs import LOCAL_MIRROR, OWN_MIRRORS, WAKE, mirror_name
 from peerd.mirror.overlap import EndpointOverlap
 from peerd.mirror.peer_state import PeerSyncState
 from peerd.mirror.probe_notes import ExchangeNotes, ProbeNotes
@@ -25,7 +25,7 @@ from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import IstiodFlags, istiod_versions
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.mirror import Mirror
+from peerd.model.mirror import LOCAL, Mirror
 from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS, MirrorsView, MirrorView, mirror_secret
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.routing import ProbeNote
@@ -217,8 +217,10 @@ class Mirrors:
         The Secret records this for all replicas. Only a gap that lasts changes an earlier verdict.
         """
         taken, now = {}, self._clock.monotonic()
-        for name, links in self._links.items():
-            cluster = self._clusters[links[0]]
+        clusters = {name: self._clusters[links[0]] for name, links in self._links.items()}
+        if self._reconciler.entries_of(LOCAL_MIRROR):
+            clusters[LOCAL_MIRROR] = LOCAL
+        for name, cluster in clusters.items():
             is_read = any(map(self.readers.count, filter(None, self._reconciler.entries_of(name).values())))
             if now - max(self._untaken_since.get(name, now), self._no_istiod_at) > _UNREAD:
                 if is_read:
@@ -267,13 +269,10 @@ class Mirrors:
     def _peers(self) -> dict[str, PeerSyncState]:
         """Return the sync state of each mirror that the Secret should list, by name.
 
-        Once the identity mirror has had Pods, it stays until the last link goes.
+        Once one of our own mirrors has had Pods, it stays until the last link goes.
         """
-        names = list(self._links)
-        if names and (
-            self._reconciler.entries_of(IDENTITY_MIRROR) or self._store.count(IDENTITY_MIRROR, ["pods"])
-        ):
-            names.append(IDENTITY_MIRROR)
+        own = (to for to in OWN_MIRRORS if self._reconciler.entries_of(to) or self._store.count(to, ["pods"]))
+        names = [*self._links, *sorted(own)] if self._links else []
         return {name: self._peer_state(name) for name in names}
 
     def _skip_pause(self, now: float) -> None:

@@ -25,6 +25,9 @@ LINK_PREFIX = "istio-remote-peer-"
 GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport", "Service", "Gateway")
 """The kinds that derivation generates. Services of earlier versions are only deleted."""
 
+SECOND_PREFIX = f"{GENERATED_PREFIX}peers."
+"""The name prefix of a SecondServiceEntry."""
+
 DETOUR_PREFIX = f"{GENERATED_PREFIX}-"
 DETOUR_CLASS = "peerd-detour"
 """No controller knows this class, so none starts a proxy for such a Gateway."""
@@ -139,6 +142,13 @@ class GeneratedServiceEntry(Record, frozen=True):
         return f"{self.service.partition('/')[0]}/{self.hosts[0]}"
 
 
+class SecondServiceEntry(Record, frozen=True):
+    """A hidden ServiceEntry that adds the peers to the host of the `first`, which selects the local Pods."""
+
+    entry: GeneratedServiceEntry
+    first: str  # `ServiceEntry/<namespace>/<name>`
+
+
 def recorded_addresses(tree: Mapping[str, Any]) -> dict[str, list[bytes]]:
     """Return the addresses of each host of a generated ServiceEntry. Parts of an unknown form are ignored."""
 
@@ -198,4 +208,10 @@ class DetourGateway(Record, frozen=True):
     host: str
 
 
-Generated = GeneratedServiceEntry | GeneratedWorkloadEntry | GeneratedServiceImport | DetourGateway
+Generated = (
+    GeneratedServiceEntry
+    | SecondServiceEntry
+    | GeneratedWorkloadEntry
+    | GeneratedServiceImport
+    | DetourGateway
+)

@@ -16,6 +16,9 @@ MirrorKey = tuple[str, str, str, str]
 IDENTITIES = "(identities)"
 """Stands for the cluster of the mirror that has the identities of all peers. No peer can have this id."""
 
+LOCAL = "(local)"
+"""Likewise for the mirror whose Pods stand for ours, behind our own gateway."""
+
 NO_PORT = (("peerd.none", 1),)
 """No Service has a port of this name. So Envoys accept the identities in such a slice, but do not call it."""
 

@@ -12,6 +12,7 @@ class PrivateNetwork(StrEnum):
     SIDECARS = "peerd-sidecars."
     SPREAD = "peerd-spread."
     IDENTITIES = "peerd-identities."
+    LOCAL = "peerd-local."
 
 
 def is_private_network(name: str) -> bool:

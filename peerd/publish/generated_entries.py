@@ -150,6 +150,7 @@ class GeneratedEntries(Allocator):
         """
         self._objects.start(unknown, unsynced)
         now = self._clock.monotonic()
+        self._objects.order_second_entries(now)
         self._open_since = {key: self._open_since.get(key, now) for key in self._objects.left_open}
         self._allocations.allocate()  # this replica may have acquired the Lease meanwhile
 

@@ -33,6 +33,7 @@ class Facts(Record, frozen=True):
     waypoint: str
     labels: tuple[tuple[str, str], ...]  # those by which it may be selected
     selector: tuple[tuple[str, str], ...]
+    created: str
 
     @property
     def topics(self) -> tuple[Hashable, ...]:
@@ -77,6 +78,7 @@ def facts_of(tree: Mapping[str, Any]) -> Facts:
         waypoint=labels.get(USE_WAYPOINT, ""),
         labels=tuple(sorted(label for label in labels.items() if label[0] not in _SELECT_NOTHING)),
         selector=tuple(sorted(selector.items())),
+        created=tree["metadata"].get("creationTimestamp") or "",
     )
 
 

@@ -20,6 +20,7 @@ from peerd.model.generated import (
     GeneratedServiceImport,
     GeneratedWorkloadEntry,
     Outside,
+    SecondServiceEntry,
     argo_cd_annotations,
 )
 from peerd.model.keys import (
@@ -65,6 +66,8 @@ def manifest(generated: Generated, takeover: Takeover | None = None, clusters: s
     """
     if isinstance(generated, GeneratedServiceEntry):
         return _service_entry(generated, takeover, clusters)
+    if isinstance(generated, SecondServiceEntry):
+        return _service_entry(generated.entry, None, "")
     if isinstance(generated, GeneratedServiceImport):
         return _service_import(generated)
     if isinstance(generated, DetourGateway):
@@ -190,7 +193,9 @@ def _import_port(port: FederatedPort) -> dict[str, Any]:
 
 
 def _metadata(
-    generated: Generated, labels: Iterable[tuple[str, str]], annotations: dict[str, str]
+    generated: GeneratedServiceEntry | GeneratedWorkloadEntry | GeneratedServiceImport | DetourGateway,
+    labels: Iterable[tuple[str, str]],
+    annotations: dict[str, str],
 ) -> dict[str, Any]:
     all_labels = {**dict(labels), GENERATED_LABEL: GENERATED_VALUE}
     return {

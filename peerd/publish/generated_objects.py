@@ -30,6 +30,7 @@ from peerd.model.changes import GeneratedChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName, Takeover
 from peerd.model.generated import (
+    SECOND_PREFIX,
     DetourGateway,
     Generated,
     GeneratedServiceEntry,
@@ -49,6 +50,7 @@ from peerd.publish.generated_manifests import (
     ref_of,
 )
 from peerd.publish.generated_quota import Quota
+from peerd.publish.second_entries import SecondEntries
 from peerd.publish.service_conditions import list_clusters
 
 _WITH_STATUS = (SERVICE_IMPORT, GATEWAY)
@@ -81,6 +83,7 @@ class GeneratedObjects:
         self._quota = Quota()
         self._addresses = EntryAddresses()
         self._handover = Handover(self._wanted, self._live)
+        self._second = SecondEntries(self._wanted, self._live)
         self._has_news = False  # for the handover
 
     # -- what is wanted ----------------------------------------------------------------------------------
@@ -236,6 +239,11 @@ class GeneratedObjects:
             for key in keys:
                 self._request(key)
 
+    def order_second_entries(self, now: float) -> None:
+        """Write or delete the second ServiceEntries whose time has come. Call this every second or so."""
+        for key in self._second.due(now):
+            self._request(key)
+
     # -- for others --------------------------------------------------------------------------------------
 
     def is_wanted(self, key: str) -> bool:
@@ -309,8 +317,10 @@ class GeneratedObjects:
             not self._may_import or (generated is not None and self._silent and live is not None)
         ):
             return  # a silent peer may still export the service: the ServiceImport stays as it is
+        if is_second := ref.name.startswith(SECOND_PREFIX):
+            generated = self._second.to_write(key)
         if generated is None:
-            if live is None or not self._may_be_wanted(key, live.gateway):
+            if live is None or is_second or not self._may_be_wanted(key, live.gateway):
                 self._writer.ensure(ref, None, order=order_of(ref), turn=self._turn(key, None))
             return
         if not self._quota.admit(key, self._causes(key, generated), exists=live is not None):

@@ -29,7 +29,7 @@ class BridgeRefusals:
     ) -> None:
         self._scoped = refusals.scoped
         self._endpoints = given.kinds
-        self._refusals = refusals
+        self._at_endpoints = given.policies.at
         self._inexact = given.policies.inexact  # the policies that ztunnels do not get as written
         self._has_revocations = given.inputs.has_revocations
         self._is_envoy_old = is_older_envoy(given.settings.envoy_image, _READS_SERIALS)
@@ -60,7 +60,7 @@ class BridgeRefusals:
         for kind in ctx.find(self._endpoints.kinds, scoped.info.key):
             if not kind.has_ztunnel and not kind.has_sidecar:
                 continue
-            policies = self._refusals.policies_of(ctx, kind)
+            policies = self._at_endpoints(ctx, kind.namespace, kind.policies)
             # A sidecar also sees HTTP, so it may admit what a ztunnel would refuse.
             inexact = (ctx.get(self._inexact, each.resource_name) for each in policies)
             if kind.has_sidecar and any(inexact):

@@ -67,6 +67,8 @@ class PastWaypoints:
         given: GivenWorkloads,
         exports: Summaries,
         hop: Collection[str, Any],
+        *,
+        mixed: Collection[str, Any],
         walled: Collection[str, Diagnostic],
     ) -> None:
         self._walled = walled
@@ -75,6 +77,7 @@ class PastWaypoints:
         self._names = names = given.global_services
         self._announces = given.settings.sends_digests
         self._exports = exports
+        self._mixed = mixed  # the global names whose requests our waypoint may send on to peers
         self._info = given.info.table
         self._imports = engine.index("imports behind a waypoint", names.imports, _if_behind_waypoint)
         self._gateways = engine.derive("identities of peers' gateways", given.inputs.views, _gateway_of_peer)
@@ -208,6 +211,7 @@ class PastWaypoints:
             way.endpoints[name] = GatewayEndpoints(name, members, hosts=hosts)
             for host in hosts:
                 authority = f"{PAST_WAYPOINT}{host}:{port.number}"
+                sends_on = host == export.local_host or ctx.get(self._mixed, f"{export.namespace}/{host}")
                 way.clusters[authority] = GatewayCluster(
                     authority,
                     name,
@@ -215,9 +219,7 @@ class PastWaypoints:
                     waypoints=tuple(sorted(waypoints)),
                     hops=tuple(sorted(hops)),
                     same_policies=tuple(peer.issuer for peer in harmless),
-                    refused=tuple(
-                        caller for caller in refused if caller.hides_callers or host == export.local_host
-                    ),
+                    refused=tuple(caller for caller in refused if caller.hides_callers or sends_on),
                 )
         return way
 

@@ -3,9 +3,8 @@
 Behind a waypoint, Pods see only the waypoint's identity. So services with a waypoint are not judged.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
-from peerd.derive.exports.endpoint_kinds import Kind
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.summaries import waypoints_of
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -13,7 +12,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.admission import Callers, reads_addresses, refusing
 from peerd.derive.problems import keyed
-from peerd.model.authorization import Action, Authorization, PolicyScope
+from peerd.model.authorization import Action, Authorization
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import RemotePeer, Trust
 from peerd.model.printable import some
@@ -43,8 +42,7 @@ class Refusals:
         self._mesh = given.mesh
         self._listed = engine.derive("listed trust domains", given.inputs.trust, _listed)
         self._endpoints = given.kinds
-        self._policies = given.policies.wire
-        self._unselective = engine.index("policies without a selector", given.policies.wire, _scopes)
+        self._policies = given.policies
         domains = engine.distinct("trust domains of peers", (given.peers.table,), _domain)
         self._domains = engine.index("all trust domains of peers", domains, lambda _key, _domain: (ONLY,))
         beyond = engine.derive("peers in other networks", given.peers.table, self._in_other_network)
@@ -65,7 +63,7 @@ class Refusals:
         kinds = [kind for kind in ctx.find(self._endpoints.kinds, scoped.info.key) if kind.has_ztunnel]
         targets = [
             (policies, port.target_port)
-            for kind, policies in ((kind, self.policies_of(ctx, kind)) for kind in kinds)
+            for kind, policies in ((to, self._policies.at(ctx, to.namespace, to.policies)) for to in kinds)
             for port in kind.entry.ports
         ]
         if not any(policies for policies, _ in targets):
@@ -88,11 +86,6 @@ class Refusals:
         readers = [*filter(reads_addresses, (*denying, *_refusers(targets, domains, in_blocks=False)))]
         uses_gateway = ctx.get(self._uses_gateway, ONLY) is not None
         return Refusal(where, policy_names(readers)) if readers and uses_gateway else None
-
-    def policies_of(self, ctx: Context, kind: Kind) -> list[Authorization]:
-        listed = (ctx.get(self._policies, name) for name in kind.policies)
-        general = (*ctx.find(self._unselective, kind.namespace), *ctx.find(self._unselective, ""))
-        return [*filter(None, listed), *general]
 
 
 def _refusers(
@@ -146,12 +139,6 @@ def _of_service(_ctx: Context, _key: str, refusal: Refusal) -> dict[str, Diagnos
 
 def policy_names(policies: Iterable[Authorization]) -> tuple[str, ...]:
     return tuple(sorted({policy.resource_name for policy in policies}))
-
-
-def _scopes(_key: str, policy: Authorization) -> Iterator[str]:
-    """Yield the namespace to whose workloads *policy* applies; empty for the whole mesh."""
-    if policy.scope is not PolicyScope.WORKLOAD_SELECTOR:
-        yield policy.namespace if policy.scope is PolicyScope.NAMESPACE else ""
 
 
 def _domain(peer: RemotePeer) -> list[str]:

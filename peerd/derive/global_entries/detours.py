@@ -1,23 +1,20 @@
 """Lets istiod's ztunnels reach other networks by a global name, in mode addon.
 
 istiod gives a ServiceEntry no endpoints in other networks. But ztunnel calls a waypoint in another network
-through that network's gateway, and asks there for the hostname that was called. So while no local Pod is
-ready, the ServiceEntry's waypoint is a *detour*: a waypoint Gateway whose Service exists only in the peers'
-mirrors, with the peers as its endpoints. No proxy runs for it.
+through that network's gateway, and asks there for the hostname that was called. So while such peers get
+calls, the ServiceEntry's waypoint is a *detour*: a waypoint Gateway whose Service exists only in the mirrors,
+with the clusters' gateways as its endpoints. No proxy runs for it.
 """
 
 from collections.abc import Iterable
 
-from msgspec.structs import replace
-
-from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.names.generated_names import detour_name, private_selector
+from peerd.derive.names.generated_names import detour_name
 from peerd.derive.names.istiod_scope import IstiodScope
 from peerd.derive.problems import keyed
-from peerd.derive.routing.decision import Routing
+from peerd.derive.routing.tables import RoutingTables
 from peerd.model import keys
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.diagnostic import Diagnostic
@@ -30,11 +27,10 @@ _NO_WAYPOINT = (keys.USE_WAYPOINT, "none")
 
 
 class GlobalDetours:
-    """Switches the ServiceEntry of each global name between local Pods and peers, and makes its detour.
+    """Makes the detour of each global name that may need one.
 
-    `entries` has the ServiceEntries after that switch. `table` has the detours' Gateways by object, and
-    `by_name` has them by the resource name of the ServiceEntry's first host. `near` has the hostnames with
-    ready endpoints of peers on the local network.
+    `table` has the detours' Gateways by object, and `by_name` has them by the resource name of the
+    ServiceEntry's first host. `near` has the hostnames with ready endpoints of peers on the local network.
     """
 
     def __init__(
@@ -44,11 +40,11 @@ class GlobalDetours:
         *,
         entries: Collection[str, GeneratedServiceEntry],
         flat: Collection[str, Workload],
-        routing: Routing,
+        tables: RoutingTables,
     ) -> None:
         self._names = given.global_services
         self._mesh = given.mesh
-        self._routing = routing
+        self._routing, self._mixed = tables.routing, tables.mixed.table
         self._scope = IstiodScope(given)
         self._settings = given.settings
         self._istio_gateways = engine.index(
@@ -56,7 +52,6 @@ class GlobalDetours:
         )
         self.near = engine.aggregate("names with peers on our network", (flat,), served_names)
         self.by_name = engine.derive_many("detours of global names", entries, self._detour_gateway)
-        self.entries = engine.derive("entries with their detours", entries, self._with_failover)
         self.table = engine.derive_many("objects of detours", self.by_name, _keyed_by_object)
         self.diagnostics = engine.derive_many(
             "global names without a detour", entries, self._check_reachability
@@ -77,7 +72,7 @@ class GlobalDetours:
             ctx, entry.service
         )
 
-    def _has_no_local_endpoints(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
+    def has_no_local_endpoints(self, ctx: Context, entry: GeneratedServiceEntry) -> bool:
         """Return whether this cluster has no ready endpoint for the ServiceEntry's hostname."""
         return self._routing.local_state(ctx, entry.service, entry.name_key) is Reason.NO_ENDPOINTS
 
@@ -91,7 +86,7 @@ class GlobalDetours:
         """
         if not entry.ports or _NO_WAYPOINT not in entry.labels:
             return {}
-        if not self._has_no_local_endpoints(ctx, entry):
+        if not self.has_no_local_endpoints(ctx, entry) and ctx.get(self._mixed, entry.name_key) is None:
             # If the detour is created in advance, a fail-over needs only one write. It costs an object,
             # so that is done only if the Service's owner has asked for the global name.
             name = ctx.get(self._names.names, entry.name_key)
@@ -103,22 +98,6 @@ class GlobalDetours:
         detour = detour_name(entry.hosts[0])
         host = self._names.local_host(detour, entry.namespace)
         return {entry.name_key: DetourGateway(entry.namespace, detour, host)}
-
-    def _with_failover(self, ctx: Context, _key: str, entry: GeneratedServiceEntry) -> GeneratedServiceEntry:
-        """Return *entry* as it is while a local Pod is ready, and otherwise switched over to the peers.
-
-        It then selects the peers' WorkloadEntries. Unless a peer on the local network serves it, its detour
-        also becomes its waypoint. It never selects both local Pods and peers: with the Pods' labels, the
-        WorkloadEntries would become endpoints of Services too.
-        """
-        if not entry.ports or not self._has_no_local_endpoints(ctx, entry):
-            return entry
-        entry = replace(entry, selector=private_selector(entry.hosts[0]), outside=None)
-        detour = ctx.get(self.by_name, entry.name_key)
-        if detour is None or ctx.get(self.near, entry.name_key) is not None:
-            return entry
-        bound = {keys.USE_WAYPOINT: detour.name, keys.INGRESS_USE_WAYPOINT: "false"}
-        return replace(entry, labels=labels.freeze(bound))
 
     def _check_reachability(
         self, ctx: Context, _key: str, entry: GeneratedServiceEntry

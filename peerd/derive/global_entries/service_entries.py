@@ -29,6 +29,7 @@ from peerd.derive.names.global_names import GlobalName, target_port
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.segments import Segments
 from peerd.derive.problems import keyed
+from peerd.derive.routing.mixed_names import MixedNames
 from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.model import keys
 from peerd.model.address import ip_text
@@ -106,7 +107,9 @@ class GlobalServiceEntries:
         segments: Segments,
         placement: EntryPlacements,
         weighted: Collection[str, SteeringPlan],
+        mixed: MixedNames,
     ) -> None:
+        self._mixed = mixed
         self._settings = given.settings
         self._mesh = given.mesh
         self._segments = segments
@@ -330,7 +333,7 @@ class GlobalServiceEntries:
             return "PreferSameNode"
         if self._settings.mode.has_istiod and ctx.get(self._weighted, name.key) is not None:
             return "Any"  # a preference would come before the weights
-        return _DISTRIBUTIONS.get(self._global_services.distribution(ctx, name).lower(), "PreferClose")
+        return _DISTRIBUTIONS.get(self._mixed.distribution(ctx, name).lower(), "PreferClose")
 
     def _waypoint_metadata(
         self, ctx: Context, local: ServiceInfo | None, placement: EntryPlacement

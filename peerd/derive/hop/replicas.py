@@ -8,7 +8,7 @@ from peerd.derive.imports.entrances import hbone_port
 from peerd.derive.imports.health import address_text
 from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Context, Engine
-from peerd.derive.local.mesh import ONLY
+from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.problems import keyed
 from peerd.model.address import GatewayAddress, Locality, NetworkAddress, ip_text, parse_ip
@@ -87,7 +87,7 @@ class HopReplicas:
             HopReplica(
                 pod.name,
                 self._with_probed_health(
-                    ctx, self._as_network_gateway(ctx, gateway, pod.addresses[0], HOP_PORT)
+                    ctx, as_network_gateway(self._mesh.of(ctx), gateway, pod.addresses[0], HOP_PORT)
                 ),
                 ctx.get(self._inputs.localities, pod.node),
                 hbone_port(gateway),
@@ -111,28 +111,11 @@ class HopReplicas:
             return {}
         if all((port.port, port.target_port) != (HBONE_PORT, HOP_PORT_NAME) for port in service.spec.ports):
             return {}
-        return {ONLY: self._as_network_gateway(ctx, gateway, address, HBONE_PORT)}
-
-    def _as_network_gateway(
-        self, ctx: Context, gateway: Gateway, address: bytes, port: int
-    ) -> NetworkGateway:
-        """Describe an IP address and port of the hop as a gateway of the local network, with its identity."""
-        mesh = self._mesh.of(ctx)
-        return NetworkGateway(
-            network=mesh.network,
-            address=GatewayAddress(NetworkAddress(mesh.network, address), port),
-            namespace=gateway.metadata.namespace,
-            service_account=gateway_service_account(gateway),
-            trust_domain="" if mesh.identity_domain == "cluster.local" else mesh.identity_domain,
-            gateway=gateway.key,
-            value=ip_text(address),
-        )
+        return {ONLY: as_network_gateway(self._mesh.of(ctx), gateway, address, HBONE_PORT)}
 
     def _with_probed_health(self, ctx: Context, hop: NetworkGateway) -> NetworkGateway:
-        """Return *hop* with the health that probes found for its address. Without a result, it is healthy."""
-        probed = ctx.same(self._inputs.probes) or Probed()
-        health = {result.address: result.health for result in probed.addresses}
-        return msgspec.structs.replace(hop, health=health.get(address_text(hop), Health.GOOD))
+        """Return *hop* with the health that probes found for its address."""
+        return msgspec.structs.replace(hop, health=probed_health(hop, ctx.same(self._inputs.probes)))
 
     def _check_backends(self, _ctx: Context, key: str, hop: _HopBackends) -> dict[str, Diagnostic]:
         """Report the worst fault of a Gateway's hop: no ready Pod, an unusable Service, or failing Pods."""
@@ -147,6 +130,25 @@ class HopReplicas:
         else:
             return {}
         return keyed((problem,), "hop replicas")
+
+
+def as_network_gateway(mesh: MeshFacts, gateway: Gateway, address: bytes, port: int) -> NetworkGateway:
+    """Describe an IP address and port of our *gateway* as a way into the local network, with its identity."""
+    return NetworkGateway(
+        network=mesh.network,
+        address=GatewayAddress(NetworkAddress(mesh.network, address), port),
+        namespace=gateway.metadata.namespace,
+        service_account=gateway_service_account(gateway),
+        trust_domain="" if mesh.identity_domain == "cluster.local" else mesh.identity_domain,
+        gateway=gateway.key,
+        value=ip_text(address),
+    )
+
+
+def probed_health(address: NetworkGateway, probed: Probed | None) -> Health:
+    """Return the health that probes found for an *address* of our gateway. Without a result, it is good."""
+    health = {result.address: result.health for result in (probed or Probed()).addresses}
+    return health.get(address_text(address), Health.GOOD)
 
 
 def _probe_targets(_ctx: Context, key: str, hop: _HopBackends) -> dict[tuple[str, str, str], NetworkGateway]:

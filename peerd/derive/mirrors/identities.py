@@ -5,6 +5,8 @@ callers could dial it while they still refuse its certificate. This mirror's net
 slices have no port of the Service. So istiod takes the accounts of its Pods, but makes no endpoint of them.
 """
 
+from collections.abc import Sequence
+
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.mirrors.sizes import cap_for_identities, identity_bytes
@@ -41,7 +43,7 @@ class _WantedIdentities(Record, frozen=True):
     """A Service, and the identities with which the peer behind each link may serve it."""
 
     target: MirrorTarget
-    by_link: dict[str, tuple[str, ...]]
+    by_link: dict[str, tuple[str, ...]]  # the empty link is this cluster
     omitted_links: tuple[str, ...] = ()  # their identities do not fit into the mirror
 
     @property
@@ -78,7 +80,11 @@ class IdentityMirror:
         accepted = engine.derive("identities that fit", wanted, self._within_limit)
         omitted = engine.distinct("links without identities", (accepted,), lambda each: each.omitted_links)
         self.diagnostics = engine.derive_many("identities that do not fit", omitted, _report)
-        self.objects = engine.derive_many("objects for identities", accepted, _objects)
+        self.objects = engine.derive_many(
+            "objects for identities",
+            accepted,
+            lambda _c, _k, to: identity_objects(IDENTITIES, to.target, to.identities),
+        )
         in_use = engine.distinct("any link with a mirror", (links,), lambda _: [IDENTITIES])
         self.network = engine.derive("network of identities", in_use, lambda _ctx, _key, _any: _NETWORK)
 
@@ -95,7 +101,7 @@ class IdentityMirror:
             if (size := identity_bytes(wanted.target, set(identities) - listed)) <= cap:
                 kept[link], cap = identities, cap - size
                 listed.update(identities)
-            else:
+            elif link:
                 omitted.append(link)
         return _WantedIdentities(wanted.target, kept, tuple(omitted))
 
@@ -104,6 +110,8 @@ def _wanted(_ctx: Context, key: str, assignment: LoadAssignment) -> _WantedIdent
     """Return a hostname's Service and the identities that may serve it behind peers' gateways, or None."""
     peers = (peer for peer in assignment.peers if not peer.is_direct and may_get_calls(key, peer))
     by_link = {peer.link: peer.identities for peer in peers if peer.identities}
+    if assignment.name.local_identities:
+        by_link[""] = assignment.name.local_identities
     return _WantedIdentities(assignment.name.target, by_link) if assignment.name.target and by_link else None
 
 
@@ -118,20 +126,19 @@ def _report(_ctx: Context, link: str, _record: object) -> dict[str, Diagnostic]:
     return keyed([AddonProblem.IdentityMirrorIsFull(f"Gateway/{link}", "(imports)")])
 
 
-def _objects(_ctx: Context, _key: str, accepted: _WantedIdentities) -> dict[MirrorKey, Mirrored]:
-    """Return one Service of the identity mirror, with a Pod for each identity and their EndpointSlice.
+def identity_objects(
+    mirror: str, target: MirrorTarget, identities: Sequence[str]
+) -> dict[MirrorKey, Mirrored]:
+    """Return one Service of a *mirror*, with a Pod for each identity and their EndpointSlice.
 
     The slice has no port of the Service, so Envoys accept these identities but get no endpoint.
     """
-    target, identities = accepted.target, accepted.identities
     if not identities:
         return {}
     for_ztunnels = (
         not target.has_waypoint
     )  # placeholder_pods.py says why they must get no Pod behind a waypoint
-    objects: dict[MirrorKey, Mirrored] = {
-        (IDENTITIES, "services", target.namespace, target.name): target.service
-    }
+    objects: dict[MirrorKey, Mirrored] = {(mirror, "services", target.namespace, target.name): target.service}
     endpoints = []
     for identity in identities:
         spiffe_id, name = (
@@ -140,11 +147,11 @@ def _objects(_ctx: Context, _key: str, accepted: _WantedIdentities) -> dict[Mirr
         )
         address = unused_address_for(name)
         service = target.name if for_ztunnels and spiffe_id.namespace == target.namespace else ""
-        objects[IDENTITIES, "pods", spiffe_id.namespace, name] = MirrorPod(
+        objects[mirror, "pods", spiffe_id.namespace, name] = MirrorPod(
             (address,), shared(spiffe_id.service_account), shared(Locality()), _LABELS, service=service
         )
         endpoints.append(MirrorEndpoint(address, spiffe_id.namespace, name))
-    objects[IDENTITIES, "endpointslices", target.namespace, f"{target.name}.accounts"] = MirrorSlice(
+    objects[mirror, "endpointslices", target.namespace, f"{target.name}.accounts"] = MirrorSlice(
         target.name, NO_PORT, tuple(endpoints), for_ztunnels
     )
     return objects

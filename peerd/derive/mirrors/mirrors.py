@@ -12,6 +12,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.mirrors.addressable_pods import AddressablePods
 from peerd.derive.mirrors.gateway_entries import entry_selector, gateway_entries, missing_entries
 from peerd.derive.mirrors.identities import IdentityMirror
+from peerd.derive.mirrors.local_mirror import LocalMirror
 from peerd.derive.mirrors.networks import MirrorNetworks
 from peerd.derive.mirrors.placeholder_pods import PlaceholderPods
 from peerd.derive.mirrors.same_network_pods import SameNetworkPods, port_name
@@ -53,6 +54,7 @@ class MirrorContents:
         *,
         same_network_pods: Collection[tuple[str, str], Workload],
         missing_families: Collection[str, str],
+        local: LocalMirror,
     ) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
@@ -66,7 +68,9 @@ class MirrorContents:
         addressable = AddressablePods(engine, given, mirrored_assignments, same_network_pods)
         same_network = SameNetworkPods(engine, given, mirrored_assignments, addressable.table)
         identities = IdentityMirror(engine, assignments, networks.mirrors)
-        of_ztunnels = engine.union("networks of all mirrors", networks.of_ztunnels, identities.network)
+        of_ztunnels = engine.union(
+            "networks of all mirrors", networks.of_ztunnels, identities.network, local.network
+        )
         self.weighted_pods = same_network.weighted
         objects = (
             engine.derive_many(
@@ -74,6 +78,7 @@ class MirrorContents:
             ),
             *same_network.objects,
             identities.objects,
+            *local.objects,
             networks.gateways,
         )
         namespaces = engine.aggregate("namespaces in mirrors", objects, self._namespace_of)

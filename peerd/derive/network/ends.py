@@ -104,6 +104,10 @@ class Ends:
         )
         return [each for each in found if each.is_sure]
 
+    def policies_of(self, ctx: Context, pods: End) -> tuple[NetworkPolicy, ...]:
+        """Return the policies that may select *pods*."""
+        return ctx.ask(self._selecting, pods)
+
     def of_service(self, ctx: Context, service: str) -> tuple[Group, ...]:
         """Return the Pods that the Service with the resource name *service* selects."""
         return ctx.find(self._by_service, service)

@@ -93,6 +93,19 @@ def selects(policy: NetworkPolicy, direction: Direction, pods: End) -> bool | No
     return direction in types and _matches(spec.pod_selector, pods.labels, has_more=pods.has_more_labels)
 
 
+def admits_all_pods(policy: NetworkPolicy, destination: End, port: int) -> bool:
+    """Return whether an ingress rule of *policy* opens a port to each Pod that the cluster could have."""
+    everybody = LabelSelector()
+    return any(
+        not rule.peers
+        or any(
+            peer.namespace_selector == everybody == (peer.pod_selector or everybody) for peer in rule.peers
+        )
+        for rule in policy.spec.ingress
+        if not rule.ports or any(_is_port(entry, port, destination) for entry in rule.ports)
+    )
+
+
 def _allows(
     policy: NetworkPolicy, direction: Direction, other: End, where: str, target: tuple[int, End]
 ) -> bool | None:

@@ -6,12 +6,13 @@ from msgspec.structs import replace
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.global_entries.mixing_problems import SAME_NETWORK
 from peerd.derive.imports.health import healthiest
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.imports.network_gateways import remote_network
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import SERVICE, ServiceInfo
+from peerd.derive.local.services import LOCAL_NODE, SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import PREFER_REGION, GlobalName, global_load_balancing
 from peerd.derive.names.istiod_scope import IstiodScope
@@ -56,6 +57,7 @@ class AddonLimits:
         self._gateways = given.gateways
         self._mesh = given.mesh
         self._routing = tables.routing
+        self._mixing = tables.mixed.requests
         self._hops = tables.hop.in_use
         labelled = engine.filter(
             "Services with the label for ingress",
@@ -141,15 +143,21 @@ class AddonLimits:
         return not self._routing.has_waypoint(ctx, name.key) and not all(to.is_direct for to in imports)
 
     def _of_global_name(self, ctx: Context, scoped: ScopedService, name: GlobalName) -> Iterator[Diagnostic]:
-        imports = self._names.imports_of(ctx, name.key)
-        is_spread = name.distribution.lower() == "any" or any(to.is_direct for to in imports)
-        field = self._takes_our_calls(ctx, name.key) or (DISTRIBUTION.field if is_spread else "")
-        if not field:
+        """Report the peers that a global name would call in other modes, although our Service does not ask.
+
+        mixing_problems.py reports for a Service that asks.
+        """
+        if ctx.get(self._mixing, name.key) is not None:
             return
-        fix = f"{how_to_share(RunMode.ADDON, scoped.diagnostics)}, and call its ordinary name"
-        if scoped.info.source != SERVICE:
-            fix = "share a Service instead, and call its ordinary name"
-        yield AddonProblem.GlobalNameStaysHere(scoped.info.where, field, name.host, fix)
+        place = scoped.info.where, DISTRIBUTION.field, name.host
+        if near := [to.origin.cluster for to in self._names.imports_of(ctx, name.key) if to.is_direct]:
+            fix = f"{how_to_share(RunMode.ADDON, scoped.diagnostics)}, and call its ordinary name"
+            if scoped.info.source != SERVICE:
+                fix = "share a Service instead, and call its ordinary name"
+            yield AddonProblem.GlobalNameStaysHere(*place, some_of(near), SAME_NETWORK.cause, fix)
+        elif name.distribution.lower() == "any" and scoped.info.service.load_balancing != LOCAL_NODE:
+            cause, fix = "only a peer's Service has the traffic distribution Any", "set it here too"
+            yield AddonProblem.GlobalNameStaysHere(*place, "other clusters", cause, fix)
 
     def _of_labels(self, ctx: Context, scoped: ScopedService) -> Iterator[Diagnostic]:
         """Report a takeover that only peerd knows of."""

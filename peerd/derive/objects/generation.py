@@ -6,9 +6,11 @@ from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.global_entries.detours import GlobalDetours, served_names
 from peerd.derive.global_entries.istiod_weights import IstiodWeights
 from peerd.derive.global_entries.lost_fields import lost_ports
+from peerd.derive.global_entries.mixing_problems import MixingProblems
 from peerd.derive.global_entries.peer_entries import PeerGatewayEndpoints
 from peerd.derive.global_entries.placement import EntryPlacements
 from peerd.derive.global_entries.remote_sidecars import RemoteSidecars
+from peerd.derive.global_entries.routed_entries import RoutedEntries
 from peerd.derive.global_entries.service_entries import EntrySelector, GlobalServiceEntries
 from peerd.derive.global_entries.waypoint_loops import WaypointLoops
 from peerd.derive.global_entries.workload_entries import RemoteWorkloadEntries
@@ -16,6 +18,7 @@ from peerd.derive.incremental.engine import Collection, Engine
 from peerd.derive.mirrors.bridge_ports import check_bridge_ports
 from peerd.derive.mirrors.envoy_names import names_called_by_envoys
 from peerd.derive.mirrors.ip_families import check_gateway_families
+from peerd.derive.mirrors.local_mirror import LocalMirror
 from peerd.derive.mirrors.mirrors import MirrorContents
 from peerd.derive.mirrors.services import MirrorTargets
 from peerd.derive.mirrors.sizes import MirrorSizes
@@ -29,6 +32,7 @@ from peerd.derive.objects.other_ingresses import OtherIngresses
 from peerd.derive.objects.service_imports import ServiceImports
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.load_assignments import LoadAssignments
+from peerd.derive.routing.local_gateway import LocalGateway
 from peerd.derive.routing.standby_load import StandbyLoad
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import Weights
@@ -54,7 +58,7 @@ class Generation:
         self._engine, self._given, self._placement = engine, given, placement
         self._tables, self._flat, self._weights = tables, flat, weights
         self._services = GlobalServiceEntries(
-            engine, given, segments=segments, placement=placement, weighted=weights.plans
+            engine, given, segments=segments, placement=placement, weighted=weights.plans, mixed=tables.mixed
         )
         self.tables: list[Collection[str, Any]] = [ServiceImports(engine, given).table]
         self.diagnostics: list[Collection[str, Diagnostic]] = []
@@ -66,14 +70,15 @@ class Generation:
 
     def for_addon(
         self, same_network_pods: Collection[tuple[str, str], Workload]
-    ) -> tuple[Collection[str, LoadAssignment], MirrorContents]:
+    ) -> tuple[Collection[str, LoadAssignment], MirrorContents, LocalGateway]:
         called = self._for_any_istiod()
         engine, given, tables, routing = self._engine, self._given, self._tables, self._tables.routing
-        detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, routing=routing)
+        detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, tables=tables)
+        gateway = LocalGateway(engine, given, tables, detours.by_name)
         sidecars = RemoteSidecars(engine, given, routing, near=detours.near)
         of_peers = (tables.remote.wire, self._flat, sidecars.table)
         targets = MirrorTargets(engine, given, detours.by_name).table
-        wanted = LoadAssignments(engine, given, tables, targets, of_peers)
+        wanted = LoadAssignments(engine, given, tables, targets, of_peers, local_gateway=gateway)
         called_by_envoys = names_called_by_envoys(engine, given, wanted.envoys, wanted.table)
         sizes = MirrorSizes(engine, wanted.table, called_by_envoys)
         assignments = sizes.assignments
@@ -86,6 +91,7 @@ class Generation:
             spreading,
             same_network_pods=same_network_pods,
             missing_families=wanted.families.missing,
+            local=LocalMirror(engine, assignments, gateway.address),
         )
         peers = PeerGatewayEndpoints(
             engine, given, assignments, mirrors.networks.switched_off, spreading.table
@@ -94,8 +100,9 @@ class Generation:
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
         heavy = engine.aggregate("names with heavy Pods", (mirrors.weighted_pods,), served_names)
         local = OrdinaryNameEntries(engine, given, self._placement, heavy)
-        entries = engine.union("all generated service entries", detours.entries, local.table)
-        self.tables += [entries, detours.table, mirrors.entries]
+        routed = RoutedEntries(engine, self._services.table, detours, assignments)
+        entries = engine.union("all generated service entries", routed.table, local.table)
+        self.tables += [entries, routed.second, detours.table, mirrors.entries]
         self._add_workload_entries(self._services.targets, endpoints)
         self._add_workload_entries(local.targets, mirrors.weighted_pods)
         limits = AddonLimits(engine, given, tables, assignments)
@@ -105,11 +112,12 @@ class Generation:
             spreading.diagnostics,
             check_gateway_families(engine, given, assignments, called_by_envoys),
             OtherIngresses(engine, given, tables.exports).diagnostics,
+            MixingProblems(engine, tables, assignments, gateway.obstacles).diagnostics,
             StandbyLoad(engine, given, tables, assignments).diagnostics,
         ]
         if given.settings.global_names:
             self.diagnostics.append(engine.derive_many("lost ports", given.global_services.names, lost_ports))
-        return assignments, mirrors
+        return assignments, mirrors, gateway
 
     def for_split(self) -> None:
         called = self._for_any_istiod()

@@ -3,7 +3,7 @@
 authorization.py converts one AuthorizationPolicy, and peer_authentication.py converts one PeerAuthentication.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from peerd.derive import labels
 from peerd.derive.given import Given
@@ -23,7 +23,7 @@ from peerd.derive.policy.targets import selector_of
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN, TrustDomains
 from peerd.derive.policy.unlisted_domains import accepted_domains
 from peerd.derive.problems import keyed, name_of
-from peerd.model.authorization import Authorization
+from peerd.model.authorization import Authorization, PolicyScope
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube.gateway import Gateway
@@ -81,6 +81,7 @@ class Policies:
             engine.derive_many("sent doubtful peer authentications", doubtful, _sent),
             engine.derive_many("the strict policy", everywhere, self._strict),
         )
+        self._unselective = engine.index("policies without a selector", self.wire, _scopes)
         self.diagnostics = (
             *(IstiodGaps(engine, given).diagnostics if given.settings.mode.istiod_serves_ztunnels else ()),
             engine.derive_many("trust domain diagnostics", self._domains, self._unused_alias),
@@ -93,6 +94,11 @@ class Policies:
                 "peer authentication diagnostics", derived, lambda _ctx, _key, info: keyed(info.diagnostics)
             ),
         )
+
+    def at(self, ctx: Context, namespace: str, listed: Iterable[str]) -> list[Authorization]:
+        """Return the policies that ztunnel applies to a workload of *namespace* with these *listed* ones."""
+        general = (*ctx.find(self._unselective, namespace), *ctx.find(self._unselective, ""))
+        return [*filter(None, (ctx.get(self.wire, name) for name in listed)), *general]
 
     def is_ours(self, ctx: Context, namespace: str, marks: Mapping[str, str]) -> bool:
         is_ours = labels.in_revision(marks, self._mesh.of(ctx).revision)
@@ -195,3 +201,9 @@ def _authenticated(policy: PeerAuthentication) -> Selection | None:
     """Return the selected namespace and labels; None if the policy is for a whole namespace or the mesh."""
     selector = selector_of(policy)
     return (policy.metadata.namespace, selector) if selector else None
+
+
+def _scopes(_key: str, policy: Authorization) -> Iterator[str]:
+    """Yield the namespace to whose workloads *policy* applies; empty for the whole mesh."""
+    if policy.scope is not PolicyScope.WORKLOAD_SELECTOR:
+        yield policy.namespace if policy.scope is PolicyScope.NAMESPACE else ""

@@ -78,6 +78,10 @@ class NameFacts(Record, frozen=True):
     plan: SteeringPlan | None
     hop: HopFacts | None  # None if this cluster has no hop
     override_routes: tuple[ClusterRoute, ...]  # replace all routes while it is closed or our waypoint is down
+    is_mixed: bool  # a global name that has peers beside its ready local Pods (mixed_names.py)
+    local_identities: tuple[str, ...]  # of the local Pods, if its detour could lead to them
+    in_local_mirror: bool  # its detour does lead to them, through our own gateway
+    istiod_has_local_mirror: bool
 
     def is_from_owner(self, rule: TrafficObject, root_namespace: str) -> bool:
         """Return whether a route or rule comes from the Service's owner, or from the mesh's operator."""
@@ -90,7 +94,9 @@ class NameFacts(Record, frozen=True):
 
         It is false for most global names: local Pods serve them, and istiod gets nothing of their peers.
         """
-        has_peers = self.is_ordinary or self.has_entries or self.target or not self.serves_locally
+        has_peers = (
+            self.is_ordinary or self.is_mixed or self.has_entries or self.target or not self.serves_locally
+        )
         return bool(has_peers or self.hop or self.override_routes or self.preference.scopes)
 
 
@@ -114,7 +120,7 @@ class EntryAssignment(Record, frozen=True):
     weight_if_healthy: int
     keeps_locality: bool
     is_switched: bool  # its network loses its gateway while a healthier peer exists
-    is_selected: bool  # the ServiceEntry selects it, because no local Pod serves the hostname
+    is_selected: bool  # a ServiceEntry selects it: the hostname is mixed, or no local Pod serves it
 
 
 class ZtunnelAssignment(Record, frozen=True):

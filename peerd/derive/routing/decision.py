@@ -19,6 +19,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.problems import keyed
+from peerd.derive.routing.mixed_names import MixedNames
 from peerd.derive.routing.peer_waypoints import PeerWaypoints
 from peerd.derive.routing.ranks import (
     BEST,
@@ -71,6 +72,7 @@ class Routing:
         *,
         exports: Summaries,
         steering: Collection[str, SteeringPolicy],
+        mixed: MixedNames,
         istiod_has_ours: Callable[[Context, str], bool],
         blocked: Collection[tuple[str, str], bool],
     ) -> None:
@@ -80,6 +82,7 @@ class Routing:
         self._global_services = given.global_services
         self._exports = exports
         self._steering = steering
+        self._mixed = mixed
         self._hostnames = given.hostnames
         self._answering = given.gateways.answering
         self._is_usable = None if given.settings.mode.serves_ztunnels else istiod_has_ours
@@ -219,14 +222,15 @@ class Routing:
         )
 
     def _must_stand_by(self, ctx: Context, imported: Import, key: str) -> bool:
-        """Return whether a peer must get no calls by an ordinary name while the local Pods serve it.
+        """Return whether a peer must get no calls by an ordinary or mixed name while local Pods serve it.
 
         istiod would mix it with the local Pods, and two waypoints could pass a request back and forth.
         """
-        info = ctx.get(self._hostnames.table, key)
+        info = ctx.get(self._mixed.merged, key)
         if info is None or not self._serves_locally(ctx, imported, key):
             return False
-        return self.waypoints is not None and bool(self.waypoints.standby_cause(ctx, info, imported))
+        host = key.partition("/")[2]
+        return self.waypoints is not None and bool(self.waypoints.standby_cause(ctx, info, imported, host))
 
     def choose(
         self, ctx: Context, imported: Import, names: Sequence[ServicePorts], ranks: Ranks | None = None
@@ -292,8 +296,8 @@ class Routing:
         candidates = list(self._candidates(ctx, name, keys[-1]))
         steering = policy.steering
         if info is not None and own is Reason.SERVING:
-            if self._is_addon and key != info.key:
-                return {}  # the name's ServiceEntry selects only our Pods (detours.py)
+            if self._is_addon and ctx.get(self._mixed.merged, key) is None:
+                return {}  # the name's ServiceEntry selects only our Pods (routed_entries.py)
             if info.service.has_waypoint and not self._is_addon:
                 # Our waypoint would also send on the calls that peers have steered to us, maybe in a circle.
                 steering = Steering(steering.failover)
@@ -309,7 +313,7 @@ class Routing:
     def _candidates(self, ctx: Context, name: GlobalName, key: str) -> Iterator[SteeringCandidate]:
         """Yield the peers that would get calls without steering. *key* names the hostname or its stand-in."""
         names = self._global_services
-        balancing = global_load_balancing(names.distribution(ctx, name))
+        balancing = global_load_balancing(self._mixed.distribution(ctx, name))
         prefers_network = balancing is not None and Scope.NETWORK in balancing.routing_preference
         served = ctx.get(names.local_ports, name.key) or ctx.get(names.ports, name.key)
         ports = frozenset(port.service_port for port in (() if served is None else served.ports))

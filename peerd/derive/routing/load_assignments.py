@@ -27,14 +27,17 @@ from peerd.derive.routing.assignment import (
     NameFacts,
     PeerServiceFacts,
 )
+from peerd.derive.routing.local_gateway import LocalGateway
 from peerd.derive.routing.mirror_sync import MirrorSync
 from peerd.derive.routing.rules import assign_load, assign_locally
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.traffic_distribution import is_usable
 from peerd.derive.routing.unusual_routes import routes_of_imports
 from peerd.derive.workloads.endpoints import by_service
+from peerd.limits import SELECTED_ACCOUNTS
 from peerd.model.address import Workload, WorkloadStatus
 from peerd.model.bridge import Way
+from peerd.model.mirror import LOCAL
 from peerd.model.record import shared
 from peerd.model.routing import USUAL, WHOLE, Health, Reason
 
@@ -52,7 +55,10 @@ class LoadAssignments:
         tables: RoutingTables,
         targets: Collection[str, MirrorTarget],
         workloads: Sequence[Collection[str, Workload]],
+        *,
+        local_gateway: LocalGateway,
     ) -> None:
+        self._local_gateway = local_gateway
         self._given, self._tables, self._targets = given, tables, targets
         self._scope = IstiodScope(given)
         self.envoys = EnvoyCalls(engine, given)
@@ -70,6 +76,8 @@ class LoadAssignments:
             tables.override_routes,
             targets,
             given.hostnames.table,
+            tables.mixed.table,
+            local_gateway.obstacles,
         )
         facts = engine.derive("facts of names", names.names, self._name_facts, joined=joined)
         self.table = engine.derive("deliveries", facts, self._assign, joined=(self._routes,))
@@ -105,8 +113,12 @@ class LoadAssignments:
         return assign_load(name, peers)
 
     def _name_facts(self, ctx: Context, key: str, name: GlobalName) -> NameFacts | None:
-        """Return the local facts that routing needs for a hostname; None if only this cluster serves it."""
-        if not name.peers and ctx.same(self._tables.override_routes) is None:
+        """Return the local facts that routing needs for a hostname; None if only this cluster serves it.
+
+        A mixed name keeps its facts without a peer, because ztunnels may still be on its detour.
+        """
+        request = ctx.same(self._tables.mixed.table)
+        if not name.peers and request is None and ctx.same(self._tables.override_routes) is None:
             return None
         given, tables, names = self._given, self._tables, self._given.global_services
         service, info = f"{name.namespace}/{name.name}", ctx.same(given.hostnames.table)
@@ -114,23 +126,32 @@ class LoadAssignments:
         serves = tables.routing.local_state(ctx, service, key) is Reason.SERVING
         plan, flags = ctx.same(tables.routing.plans), ctx.get(given.inputs.istiod, ONLY)
         config = given.mesh.of(ctx).config
-        attached = tuple(names.traffic.of(ctx, own, name.host)) if own else ()
+        request = request if serves else None
+        merged = request.service if request else own  # the Service whose Pods istiod merges with the peers
+        attached = tuple(names.traffic.of(ctx, merged, name.host)) if merged else ()
         traffic = tuple(dict.fromkeys(attached + names.traffic.of_ingresses(ctx, name.host))) if own else ()
         localities = [(str(rule), to) for rule in traffic for to in rule.areas]
         of_mesh = distributed_to(config.locality_lb_setting) if own else ()
         localities += [(MESH_LOCALITY_RULE, to) for to in of_mesh]
         passes_through = own and (not own.service.addresses or any(rule.passes_through for rule in attached))
         kinds = ctx.find(given.kinds.kinds, key) if passes_through else ()
-        scoped = ctx.get(names.scoped, service) if own and serves else None
+        scoped = ctx.get(names.scoped, service) if merged and serves else None
         definition = scoped and scoped.definition
         override = ctx.get(given.inputs.port_override, ONLY)
+        ports = [port.number for port in definition.ports] if definition else []
+        if request and name.common_ports:
+            ports = [port for port in ports if port in name.common_ports]  # its ServiceEntry has no others
+        identities = self._local_identities(ctx, service)
+        in_local_mirror = bool(
+            request and request.moves_ztunnels and identities and not ctx.same(self._local_gateway.obstacles)
+        )
         return NameFacts(
             cluster=given.settings.cluster_id,
             service=service,
             is_ordinary=info is not None,
             serves_locally=serves,
-            local_endpoints=tables.exports.endpoints(ctx, key) if own else (),
-            ports=shared(tuple(port.number for port in definition.ports)) if definition else (),
+            local_endpoints=tables.exports.endpoints(ctx, merged.key) if merged else (),
+            ports=shared(tuple(ports)),
             has_waypoint=tables.routing.has_waypoint(ctx, key),
             target=ctx.same(self._targets),
             # istiod keeps a copy of each entry for each peer, so entries exist in advance only on request.
@@ -146,11 +167,27 @@ class LoadAssignments:
             lacks_scope_rule=self._scope.lacks_rules(ctx),
             may_spread=override is not None and not override.obstacle,
             selects_entries=flags is None or all(istiod.selects_entries for istiod in flags.istiods),
-            preference=tables.preferences.of(ctx, name, own, plan),
+            preference=tables.preferences.of(ctx, name, own, plan, is_mixed=request is not None),
             plan=plan,
             hop=self._hop_facts(ctx, name) if ctx.same(tables.hop.names) else None,
             override_routes=ctx.same(tables.override_routes) or (),
+            is_mixed=request is not None,
+            local_identities=identities,
+            in_local_mirror=in_local_mirror,
+            istiod_has_local_mirror=in_local_mirror
+            and self._mirror_sync.gap(ctx, LOCAL) is not Reason.NOT_TAKEN,
         )
+
+    def _local_identities(self, ctx: Context, service: str) -> tuple[str, ...]:
+        """Return the identities of the local Pods, if the hostname's detour could come to lead to them.
+
+        ztunnels accept them in advance, or the first calls of a mixed name could fail.
+        """
+        target = ctx.same(self._targets)
+        if not (target and target.is_detour and ctx.get(self._local_gateway.address, ONLY)):
+            return ()
+        export = ctx.get(self._tables.exports.table, service)
+        return export.identities[: SELECTED_ACCOUNTS.value] if export else ()
 
     def _envoys_can_call(self, ctx: Context, name: GlobalName) -> bool:
         """Return whether a waypoint, an ingress gateway or a sidecar may call a global name.

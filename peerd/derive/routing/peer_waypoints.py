@@ -46,25 +46,26 @@ class PeerWaypoints:
             engine.derive_many("sessions that are not sticky", names.scoped, self._check_sessions),
         )
 
-    def standby_cause(self, ctx: Context, info: ServiceInfo, imported: Import) -> str:
+    def standby_cause(self, ctx: Context, info: ServiceInfo, imported: Import, host: str) -> str:
         """Return why a peer may get calls only while the local Service *info* has no ready Pod, or "".
 
-        The result is a clause for the Service's status.
+        *host* is the name that is called. The result is a clause for the Service's status.
         """
         if self._would_relay(ctx, info, imported):
             return (
                 "it restricts who may call it (export-to), and our waypoint would relay other clusters' calls"
             )
-        if self._loses_sessions(ctx, info, imported):
-            rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, info.service.hostname)
+        if self._loses_sessions(ctx, info, imported, host):
+            rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, host)
             return f"{rule} has sticky sessions"
-        if not self._waits_for_grant(ctx, info, imported):
+        if not self._waits_for_grant(ctx, info, imported, host):
             return ""
         if imported.service.protection.restricted:
             return "it restricts who may call it (export-to), so our waypoint may not pass its waypoint"
-        if self._may_bypass(ctx, info, imported):
+        is_alias = host in imported.aliases
+        if self._may_bypass(ctx, info, imported) and not is_alias:
             return "an ingress gateway skips our waypoint, and would enter the peer's"
-        return "our waypoint may not pass its waypoint"
+        return "our waypoint may not pass its waypoint" + (" by an alias" if is_alias else "")
 
     def loses_policy(self, ctx: Context, imported: Import, key: str) -> bool:
         """Return whether calls to a peer's service would skip a policy. *key* is any of its hostnames."""
@@ -76,11 +77,13 @@ class PeerWaypoints:
         """Return the `<namespace>/<host>` of the Service of each waypoint that a local service uses."""
         return [key for to in waypoints_of(info) for key in self._exports.waypoint_services(ctx, to)]
 
-    def _waits_for_grant(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
+    def _waits_for_grant(self, ctx: Context, info: ServiceInfo, imported: Import, host: str) -> bool:
         """Return whether both clusters have a waypoint, and some local Envoy may not bypass the peer's."""
         if not info.service.has_waypoint or not imported.service.waypoint:
             return False
-        return not self._may_bypass(ctx, info, imported) or self._is_skipped_by_ingress(ctx, info)
+        if host in imported.aliases:
+            return True  # a grant covers only the ordinary name and the global name
+        return not self._may_bypass(ctx, info, imported) or self._is_skipped_by_ingress(ctx, info, host)
 
     def _relaying_parents(self, ctx: Context, imported: Import) -> list[ServiceInfo]:
         """Return the local services whose routes could relay other clusters' calls to a restricted peer.
@@ -108,12 +111,12 @@ class PeerWaypoints:
             (WaypointProblem.WaypointWouldRelay(info.where, *about) for info in relays), " ".join(key)
         )
 
-    def _loses_sessions(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
+    def _loses_sessions(self, ctx: Context, info: ServiceInfo, imported: Import, host: str) -> bool:
         """Return whether sticky sessions would break in a peer: no proxy there would hash over its Pods.
 
         Local Envoys can hash only over the peer's gateway.
         """
-        rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, info.service.hostname)
+        rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, host)
         if rule is None or imported.is_direct:
             return False
         told, ours = imported.service.protection, self._rules(ctx, info)
@@ -149,12 +152,11 @@ class PeerWaypoints:
             return False
         return not self._grants(ctx, scoped.info).isdisjoint(told.grants)
 
-    def _is_skipped_by_ingress(self, ctx: Context, info: ServiceInfo) -> bool:
+    def _is_skipped_by_ingress(self, ctx: Context, info: ServiceInfo, host: str) -> bool:
         """Return whether an ingress gateway skips policies or routes of a service's local waypoint.
 
         It has the same endpoints as the waypoint, but no grant. So a peer would treat its requests otherwise.
         """
-        host = info.service.hostname
         if info.service.ingress_use_waypoint or not ctx.get(self._names.traffic.behind_ingress, host):
             return False
         objects = self._names.traffic.of(ctx, info, host)
@@ -194,7 +196,9 @@ class PeerWaypoints:
         rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, info.service.hostname)
         imports = self._names.imports_of(ctx, info.key) if rule else ()
         serving = (to for to in imports if to.service.capacity or to.service.sidecars)
-        clusters = [to.origin.cluster for to in serving if self._loses_sessions(ctx, info, to)]
+        clusters = [
+            to.origin.cluster for to in serving if self._loses_sessions(ctx, info, to, info.service.hostname)
+        ]
         if not clusters:
             return {}
         return keyed(
@@ -208,7 +212,7 @@ class PeerWaypoints:
         """
         info = scoped.info
         imports = self._names.imports_of(ctx, info.key) if scoped.waypoint else ()
-        waiting = [imported for imported in imports if self._waits_for_grant(ctx, info, imported)]
+        waiting = [to for to in imports if self._waits_for_grant(ctx, info, to, info.service.hostname)]
         if not waiting or not self._grants(ctx, info):
             return {}
         if any(self._may_bypass(ctx, info, imported) for imported in waiting):

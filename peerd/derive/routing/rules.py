@@ -120,7 +120,7 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
         is_direct=is_direct,
         is_mirrored=is_mirrored,
         pods=pods,
-        may_overlap=not name.local_endpoints and (bool(pods) or only_stands_by),
+        may_overlap=not (name.is_ordinary and name.local_endpoints) and (bool(pods) or only_stands_by),
         ztunnel=_unusable_ports(name, to, facts.route),
         envoy=EnvoyAssignment(
             is_eligible=admits_envoys and not would_disable_mtls and (is_usable or not name.is_ordinary),
@@ -267,7 +267,7 @@ def _round_weights_to_pods(name: NameFacts, peers: list[PeerAssignment]) -> list
         whole = plan.whole_weight(local_pods) or MIRROR_WEIGHT.value
         wanted_weights = {peer.link: whole * (peer.route.part or 0) for peer in called}
         exact = {peer.link: round(ALL_PEERS * (peer.route.part or 0)) for peer in called}
-    mirrored = [peer for peer in called if peer.is_mirrored and wanted_weights[peer.link]]
+    mirrored = [peer for peer in called if (peer.is_mirrored or name.is_mixed) and wanted_weights[peer.link]]
     wanted_weights = {peer.link: wanted_weights[peer.link] for peer in mirrored}
     if local_pods:
         real = sum(len(peer.pods) for peer in called if peer.is_direct)
@@ -362,7 +362,7 @@ def _shrink_standby_weights(name: NameFacts, peers: list[PeerAssignment]) -> lis
         and name.serves_locally
         and (name.preference.levels or name.preference.stays_on_node)
     )
-    if not is_preferred or any(rule.chooses_cluster for rule in name.traffic_rules):
+    if not is_preferred or any(rule.chooses_cluster for rule in name.traffic_rules or name.attached_rules):
         return peers  # a DestinationRule can replace the preference in Envoys, or eject our Pods
     far = {peer.link: peer for peer in peers if not peer.is_direct}
     min_pods = {link: peer.min_pods for link, peer in far.items()}
@@ -426,6 +426,8 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
         """Return the weight of a peer's WorkloadEntry if the peer has this *route*."""
         if peer.hop.balances:
             return 1
+        if name.is_mixed:  # each local Pod has the weight 1
+            return peer.envoy.weight if route == peer.route else route.weight(peer.ready_pods)
         if plan is not None:
             weight = weight_of(peer.facts.imported, route)
             return ceil(weight / (1 if route.part is None else divisor)) or int(peer.link in plan.standbys)
@@ -441,21 +443,21 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
         return EntryAssignment(
             weight=weight,
             weight_if_healthy=weight if if_healthy == peer.route else entry_weight(peer, if_healthy),
-            keeps_locality=not (lower_priority or plan or peer.hop.balances),
+            keeps_locality=not (plan or peer.hop.balances or (lower_priority and not name.is_mixed)),
             is_switched=bool(peer.hop.bypass_reason) if by_hop else len(peers) > 1,
-            is_selected=not name.serves_locally,
+            is_selected=name.is_mixed or not name.serves_locally,
         )
 
     return [peer if peer.is_direct else peer.with_envoy(entry=entry_of(peer)) for peer in peers]
 
 
 def _limit_mirrors_of_unused_detour(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """Keep only two or three peers mirrored for a global name, while the local Pods serve it.
+    """Keep only two or three peers mirrored for a global name, while the local Pods alone serve it.
 
     Its detour (the helper Service that leads ztunnels to other networks) then gets calls only in the moment
     of a switch. The peers stay when they fail, because a new Service costs istiod a full push.
     """
-    if name.is_ordinary or not name.serves_locally:
+    if name.is_ordinary or name.is_mixed or not name.serves_locally:
         return peers
     mirrored = sorted((peer for peer in peers if peer.is_mirrored), key=lambda peer: peer.link)
     working = [peer for peer in mirrored if peer.weight]
@@ -484,7 +486,8 @@ def _effective_weight(name: NameFacts, peer: PeerAssignment) -> int:
         return 0
     if name.has_waypoint:
         return peer.envoy.entry.weight if peer.envoy.entry and not peer.hop.balances else peer.weight
-    return peer.ztunnel_weight if peer.is_direct or peer.is_mirrored else 0
+    # For ztunnels, istiod takes a mixed name's endpoints only from the ServiceEntry with the local Pods.
+    return peer.ztunnel_weight if peer.is_mirrored or (peer.is_direct and not name.is_mixed) else 0
 
 
 def weights_for_caller(name: NameFacts, peers: Sequence[PeerAssignment], caller: Locality) -> dict[str, int]:
@@ -530,10 +533,11 @@ def _call_fractions(name: NameFacts, peers: list[PeerAssignment]) -> dict[str, f
 def _stays_in_cluster(name: NameFacts) -> bool:
     """Return whether no call of the hostname goes to a peer, whatever the weights are.
 
-    That is so with `internalTrafficPolicy: Local`, and for a global name that local Pods serve: its
-    ServiceEntry selects the local Pods or the peers, never both.
+    That is so with `internalTrafficPolicy: Local`, and for a global name that local Pods serve, unless it is
+    mixed. Without a waypoint, ztunnels then also need the way through our own gateway.
     """
-    return name.preference.stays_on_node or (name.serves_locally and not name.is_ordinary)
+    mixes = name.is_mixed and (name.has_waypoint or (name.in_local_mirror and name.istiod_has_local_mirror))
+    return name.preference.stays_on_node or (name.serves_locally and not name.is_ordinary and not mixes)
 
 
 def _effective_routes(

@@ -60,8 +60,8 @@ class StandbyLoad:
 
     def _cause(self, ctx: Context, info: ServiceInfo, name: NameFacts, peer: PeerAssignment) -> str:
         """Return why callers leave the peer out while there is a ready local Pod, or "" if they call it."""
-        imported = peer.facts.imported
-        if self._waypoints and (cause := self._waypoints.standby_cause(ctx, info, imported)):
+        imported, host = peer.facts.imported, info.service.hostname
+        if self._waypoints and (cause := self._waypoints.standby_cause(ctx, info, imported, host)):
             return cause
         if ports := unusable_ports_text(peer.ztunnel.missing_ports, peer.ztunnel.closed_ports):
             return f"it {ports}"

@@ -13,6 +13,7 @@ from peerd.derive.network.inbound import InboundDrops, only_through_waypoint
 from peerd.derive.network.outbound import OutboundDrops
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.drained_exports import DrainedExports
+from peerd.derive.routing.mixed_names import MixedNames
 from peerd.derive.routing.policy_conflicts import PolicyConflicts
 from peerd.derive.routing.remote_endpoints import RemoteEndpoints
 from peerd.derive.routing.steering_policies import SteeringPolicies
@@ -41,21 +42,25 @@ class RoutingTables:
         )
         self.steering = SteeringPolicies(engine, given)
         ends, self.ingresses = Ends(engine, given), Ingresses(engine, given)
+        self.ends, self.mixed = ends, MixedNames(engine, given, self.steering.table)
         self.outbound = OutboundDrops(engine, given, ends, exports=exports, hop=hop, ingresses=self.ingresses)
         self.routing = routing = Routing(
             engine,
             given,
             exports=exports,
             steering=self.steering.table,
+            mixed=self.mixed,
             istiod_has_ours=istiod_has_ours,
             blocked=self.outbound.blocked,
         )
         calling_back = grants = None
         if given.settings.mode.has_mirrors:
             walled = only_through_waypoint(engine, given, ends, exports)
-            self.past = PastWaypoints(engine, given, exports, hop.links.table, walled)
+            self.past = PastWaypoints(
+                engine, given, exports, hop.links.table, mixed=self.mixed.table, walled=walled
+            )
             calling_back, grants = self.past.last_callers, self.past.grants
-            self.preferences = Preferences(engine, given, exports)
+            self.preferences = Preferences(engine, given, exports, self.mixed)
         self.inbound = InboundDrops(engine, given, ends, exports, grants)
         self.conflicts = PolicyConflicts(engine, given.global_services)
         self.stand_ins = stand_ins = StandIns(engine, given, routing, self.for_machines, calling_back)

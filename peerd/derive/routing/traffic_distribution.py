@@ -17,6 +17,7 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
+from peerd.derive.routing.mixed_names import MixedNames
 from peerd.derive.routing.remote_endpoints import fill_locality
 from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.limits import SELECTED_ACCOUNTS
@@ -47,7 +48,8 @@ class Preference(Record, frozen=True):
 class Preferences:
     """Reads the traffic distribution of each hostname. `zones` has the zones of the local nodes."""
 
-    def __init__(self, engine: Engine, given: GivenNames, exports: Summaries) -> None:
+    def __init__(self, engine: Engine, given: GivenNames, exports: Summaries, mixed: MixedNames) -> None:
+        self._mixed = mixed
         self._names = given.global_services
         self._namespaces = given.inputs.namespaces
         self._exports = exports
@@ -66,16 +68,23 @@ class Preferences:
         return "PreferNetwork" if scoped and scoped.reach.takeover and not scoped.is_selected else ""
 
     def of(
-        self, ctx: Context, name: GlobalName, own: ServiceInfo | None, plan: SteeringPlan | None
+        self,
+        ctx: Context,
+        name: GlobalName,
+        own: ServiceInfo | None,
+        plan: SteeringPlan | None,
+        *,
+        is_mixed: bool,
     ) -> Preference:
         """Return a hostname's traffic distribution, split into what proxies apply and what peerd applies.
 
         *own* is the local Service, if *name* is its ordinary name. A steering *plan* replaces peerd's part.
         """
         if own is None:
-            own, scopes = self._names.own_service(ctx, name), _scopes(self._names.distribution(ctx, name))
+            own, scopes = self._names.own_service(ctx, name), _scopes(self._mixed.distribution(ctx, name))
             # Its ServiceEntry has PreferClose or Any. With a peer on our network, ztunnels take no detour.
-            levels = 3 if scopes and not (plan and plan.weighted) else int(not (own and waypoints_of(own)))
+            prefers_network = not (is_mixed or (own and waypoints_of(own)))
+            levels = 3 if scopes and not (plan and plan.weighted) else int(prefers_network)
             scopes = scopes if Scope.REGION in scopes else ()
         elif (known := own.service.load_balancing or LoadBalancing()).mode is Mode.UNSPECIFIED:
             levels, scopes = 0, _scopes(self.annotated(ctx, own) or self._default(ctx, own))

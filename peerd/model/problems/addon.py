@@ -129,8 +129,8 @@ class AddonProblem(Area):
         " can make a Service there global",
         "add a rule with the scope GLOBAL for Services with the label istio.io/global=true",
     )
-    GlobalNameStaysHere = Warn[str, str](
-        "calls to {host} stay in this cluster while it has ready Pods, whatever this field says",
+    GlobalNameStaysHere = Warn[str, str, str, str](
+        "calls to {host} do not go to {clusters} while this cluster has ready Pods: {cause}",
         "{fix}",
         remedy="label the Service istio.io/global=true, and call its ordinary name",
     )

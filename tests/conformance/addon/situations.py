@@ -8,14 +8,15 @@ from peerd.model.keys import CLUSTER, REGION, ZONE
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror import PortOverride
 from peerd.model.routing import Health, Probed, ProbedAddress
-from tests.support.builders.drafts import BY_RULE, EAST, Draft, Site
+from tests.support.builders.drafts import BY_RULE, EAST, Draft, Site, running_gateway
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
+from tests.support.rigs.clusters import put
 from tests.support.rigs.drafted import Drafted
 from tests.support.rigs.hop import hop_of_addon
 from tests.support.rigs.routing import notes
 
 SERVICES = 20
-_DISTRIBUTIONS = "", "", "", "PreferClose", "PreferClose", "PreferNetwork", "PreferRegion"
+_DISTRIBUTIONS = "", "", "", "Any", "Any", "PreferClose", "PreferClose", "PreferNetwork", "PreferRegion"
 
 
 @dataclass
@@ -25,6 +26,7 @@ class Situation:
     draft: Draft
     subset: dict[str, str]
     is_plain: bool  # nothing but the numbers of Pods decides
+    is_mixed: bool  # it asks that its global name spreads over our Pods and the peers like its ordinary name
 
 
 class RandomMesh:
@@ -53,6 +55,8 @@ class RandomMesh:
         self.east = self.clusters.east
         probes = [self._probed(site, link) for site, link in links.items()]
         self.east.apply([*probes, *(hop_of_addon() if random.random() < 0.3 else ())])
+        self.has_gateway = random.random() < 0.8
+        self.east.apply(put(tree["kind"], tree) for tree in running_gateway(ready=self.has_gateway))
         self.east.apply([PortOverrideChange(PortOverride("" if random.random() < 0.8 else "no answer"))])
 
     def _nodes(self):
@@ -90,7 +94,10 @@ class RandomMesh:
                 draft.waypoint(site)
         is_troubled = any(self._drained[site] or self.health[site] is not Health.GOOD for site in sites[1:])
         subset = self._subset(draft, random.choice(sites)) if random.random() < 0.3 else {}
-        return Situation(draft, subset, not (is_troubled or guarded or steering or wish))
+        spreads = distribution == "Any" or (not wish and "peering.peerd.io/weights" in steering)
+        has_pods = bool(draft.selected(EAST, "app"))
+        is_mixed = spreads and has_pods and labels != BY_RULE and not subset
+        return Situation(draft, subset, not (is_troubled or guarded or steering or wish), is_mixed)
 
     def _steering(self, sites):
         random, names = self._random, [site.name for site in sites]

@@ -124,6 +124,13 @@ def faults(mesh, callers, situation):
     draft = situation.draft
     for host in hosts(draft):
         yield from wrong_shares(mesh, f"{draft.name}/{host}", callers.of_pods(draft, host))
+    if situation.is_mixed:
+        ordinary, mixed = (callers.of_pods(draft, host) for host in hosts(draft))
+        is_flat = any(not site.is_far for site in draft.services if site != EAST)
+        is_excused = "waypoint" not in draft.services[EAST] and (is_flat or not mesh.has_gateway)
+        says_why = "GlobalNameStaysHere" in mesh.east.codes(f"Service/{draft.name}/app")
+        if differ(ordinary, mixed, 2) and not (is_excused and says_why):
+            yield f"{draft.name}: the ordinary name has {ordinary}, but the global name {mixed}"
     if situation.is_plain:
         pods, real = (
             Counter({site.name: len(members) for site, members in draft.members.items()}),

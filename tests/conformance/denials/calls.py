@@ -5,6 +5,7 @@ import re
 from contextlib import suppress
 
 from peerd.model.address import ip_text
+from peerd.model.private_networks import PrivateNetwork
 from peerd.transport.pipes import HboneError, SocketPipe, TlsPipe
 from peerd.transport.tls import client_context
 from peerd.transport.tunnels import Http2
@@ -82,7 +83,11 @@ class Callers:
         ztunnel, client = self._ztunnel, self._client
         target = max(
             ztunnel.request(client, host, port),
-            key=lambda to: (to.path == DOUBLE_HBONE, to.workload.cluster_id),
+            key=lambda to: (
+                to.path == DOUBLE_HBONE,
+                not to.workload.network.startswith(PrivateNetwork.LOCAL),
+                to.workload.cluster_id,
+            ),
         )
         if target.problem:
             raise RefusedError(target.problem)

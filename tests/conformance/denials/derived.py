@@ -2,10 +2,12 @@
 
 import json
 
+from peerd.model.generated import SECOND_PREFIX
 from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, service_payload
 from peerd.xds.core.address import address_payload, decode_address
 from tests.support.builders.audiences import key_of
+from tests.support.builders.drafts import EAST, running_gateway
 from tests.support.builders.kube_objects import kube_object
 from tests.support.oracles.beside import manifests, objects
 from tests.support.oracles.istiod_model.envoys import remote_endpoints
@@ -26,6 +28,7 @@ class Derived:
             }
             self._trees[site] = trees = [*batch.trees(site), peer.link(annotations=notes)]
             changes = [
+                *(put(tree["kind"], tree) for tree in running_gateway() if site == EAST),
                 istiods_of((1, 31, 0)),
                 config_map(json.dumps(AMBIENT_PROFILE | batch.mesh[site])),
                 eastwest_gateway(site.gateway),
@@ -45,7 +48,8 @@ class Derived:
         generated = manifests(self.clusters[site].generated).items()
         written = [kube_object(key.partition("/")[0], "") | tree for key, tree in generated]
         for number, entry in enumerate((tree for tree in written if tree["kind"] == "ServiceEntry"), 1):
-            entry["spec"]["addresses"] = [f"240.240.{site.number}.{number}"]
+            if not entry["metadata"]["name"].startswith(SECOND_PREFIX):
+                entry["spec"]["addresses"] = [f"240.240.{site.number}.{number}"]
         return [*self._trees[site], *written]
 
     def problems(self, setup):

@@ -7,9 +7,10 @@ from random import Random
 from typing import NamedTuple
 
 from tests.conformance.denials.policies import ALIAS, ODD_PATHS, PLAIN_REQUESTS, Request, draw_policies
-from tests.support.builders.drafts import BY_RULE, EAST, PLAIN, Draft, Site
+from tests.support.builders.drafts import ANY, BY_RULE, EAST, PLAIN, Draft, Site
 
 BATCH = 15  # set-ups
+FIRST_MIXED = 40  # the first batch with mixed global names. Earlier ones stay as they were recorded
 WAYS = STRAIGHT, EQUAL, UNEQUAL = "straight", "equal waypoint", "unequal waypoint"
 AUTHORIZER_PORT = 9000
 _BOUND = {"istio.io/use-waypoint": "waypoint"}
@@ -58,7 +59,7 @@ class Question(NamedTuple):
 class Setup(Draft):
     """`traits` say in words what was drawn."""
 
-    def __init__(self, chance, number, west, way):
+    def __init__(self, chance, number, west, way, *, is_mixed):
         super().__init__("shop", number)
         self.app, self.backend = f"app-{number}", f"backend-{number}"
         self._chance, self._west, self._way = chance, west, way
@@ -66,7 +67,8 @@ class Setup(Draft):
         self.global_host = f"{self.app}.{self.name}.mesh.internal"
         self.traits = {
             "unequal policies": chance.choice(("none", "none", "others")),
-            "east has Pods": chance.random() < 0.25,
+            "east has Pods": chance.random() < 0.25 or is_mixed,
+            "east mixes": is_mixed,
             "route": chance.choice(("", "", "", "", "backend", "backend", "backend", "app", "mirror")),
             "route in": chance.choice(("both",) * 4 + ("east", "west")),
             "backend": chance.choice(("bare", "bare", "same policies", "own policies", "no waypoint")),
@@ -110,8 +112,11 @@ class Setup(Draft):
                 "istio.io/ingress-use-waypoint": str(is_used).lower(),
             }
             of_backend = {} if traits["backend"] == "no waypoint" else bound
+            notes = ANY if site == EAST and traits["east mixes"] else None
             for name, labels in ((self.app, bound | of_app), (self.backend, of_backend)):
-                self.service(site, name, BY_RULE | labels, ports=ports, selector={"app": self.app})
+                self.service(
+                    site, name, BY_RULE | labels, ports=ports, selector={"app": self.app}, annotations=notes
+                )
             self.pods(site, 1, self.app, account="app", ready=site != EAST or traits["east has Pods"])
 
     def _references(self, *names):
@@ -184,7 +189,10 @@ class Batch:
         self.way = way
         chance, self.seed, self.west = Random(seed), seed, owner_of(seed)
         self.sites = EAST, self.west
-        self.setups = [Setup(chance, number, self.west, way) for number in range(1, BATCH + 1)]
+        self.setups = [
+            Setup(chance, number, self.west, way, is_mixed=seed >= FIRST_MIXED and number % 3 == 0)
+            for number in range(1, BATCH + 1)
+        ]
         self.edge = _edge(self.sites)
         of_west = _mesh(chance)
         self.mesh = {self.west: of_west, EAST: _mesh(chance) if chance.random() < 0.5 else of_west}

@@ -8,6 +8,8 @@ from tests.support.builders.audiences import key_of
 from tests.support.builders.kube_objects import HTTP, SYSTEM, kube_object, namespace
 
 BY_RULE = {"istio.io/global": "true"}
+ANY = {"networking.istio.io/traffic-distribution": "Any"}
+GATEWAY_IP = "10.1.255.1"
 DISCOVERED = {"mesh": "one"}
 OF_WAYPOINT = {
     "gateway.istio.io/managed": "istio.io-mesh-controller",
@@ -60,6 +62,20 @@ EAST = Site("east", 1, "east-net", "us")  # it calls
 WEST = Site("west", 2, "west-net", "us")
 NORTH = Site("north", 3, "north-net", "eu")
 NEAR = Site("near", 4, "east-net", "us")
+
+
+def running_gateway(*, ready=True):
+    """Return east's own east-west Gateway, with its Service and its Pod."""
+    spec = {
+        "gatewayClassName": "istio-eastwest",
+        "listeners": [{"name": "a", "port": 15008, "protocol": "HBONE"}],
+    }
+    pod = kube_objects.pod("eastwest", "eastwest", "10.1.255.2", namespace=SYSTEM, ambient=False, ready=ready)
+    pod["metadata"]["labels"]["gateway.networking.k8s.io/gateway-name"] = "eastwest"
+    service = kube_objects.service(
+        "eastwest", ports=[{"port": 15008}], namespace=SYSTEM, clusterIP=GATEWAY_IP
+    )
+    return [kube_object("Gateway", "eastwest", SYSTEM, spec=spec), service, pod]
 
 
 @dataclass(frozen=True)

@@ -1,8 +1,10 @@
 """Gives drafted meshes to peerd's derivation, and to a real API server."""
 
+import time
 from copy import deepcopy
 
 from peerd.model.changes import IstiodChange
+from peerd.model.generated import SECOND_PREFIX
 from peerd.model.mode import RunMode
 from peerd.xds.core.address import address_payload, decode_address
 from tests.support.apiserver import crds
@@ -84,7 +86,10 @@ class Stored:
     def show(self, trees):
         """Write only what has changed."""
         old, self._trees = self._trees, _by_key(trees)
-        for key, tree in self._trees.items():
+        second = [key for key in self._trees if key not in old and key[2].startswith(SECOND_PREFIX)]
+        for key, tree in sorted(self._trees.items(), key=lambda item: item[0] in second):
+            if key in second[:1]:
+                time.sleep(1)  # like peerd, make them younger than the first entries
             if old.get(key) != tree:
                 self._write(key, deepcopy(tree), is_new=key not in old)
         for key in old.keys() - self._trees.keys():

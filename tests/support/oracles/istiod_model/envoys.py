@@ -39,7 +39,9 @@ class Envoys:
     def __init__(self, objects, remotes):
         self._held = held = Held(tuple(objects), "istio-system")
         self._services = {f"{s.key.name}.{s.key.namespace}.svc.cluster.local": s for s in held.all(Service)}
-        self._entries = {host: entry for entry in held.all(ServiceEntry) for host in entry.spec.hosts}
+        self._entries = {
+            host: entry for entry in reversed(held.all(ServiceEntry)) for host in entry.spec.hosts
+        }
         self._pods = {(pod.key.namespace, pod.key.name) for pod in held.all(Pod)}
         self._endpoints = defaultdict(list)
         for host, port, endpoint in (*_of_entries(held, remotes), *_of_clusters(held, remotes)):
