@@ -73,6 +73,9 @@ BRIDGE_COMPARISONS = Limit("bridge_comparisons", 50_000, "comparisons",
 ROUTE_PARENTS = Limit("route_parents", 64, "services",
     "Peers assume that the further ones have other policies, so their routes do not lead to this cluster.",
     "The services behind a waypoint whose routes lead to one global Service.")
+ROLLOUT_WAYPOINTS = Limit("rollout_waypoints", 2_000, "pairs",
+    "Further ones get no rollout window.",
+    "Pairs of a peer and a Service or its route parent.")
 BRIDGE_CALLERS = Limit("bridge_callers", 500, "entries",
     "The bridge of the Service stays closed. A problem names the Service.",
     "Counts the entries of the annotation peering.peerd.io/bridge. One entry can admit a whole namespace.")

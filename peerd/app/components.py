@@ -16,6 +16,7 @@ from peerd.app.peer_paths import PeerPaths
 from peerd.app.pin_events import PinEvents
 from peerd.app.pipeline import Pipeline, derivation_settings, gateway_namespaces
 from peerd.app.renewals import Renewals
+from peerd.app.rollout_timer import RolloutTimer
 from peerd.app.trust_watch import TrustWatch
 from peerd.derive.addresses import choose_allocation
 from peerd.derive.commit import Commit
@@ -155,6 +156,12 @@ class Components:
             events=PinEvents(publishing.events, permit, parts.clock, config.system_namespace)
             if publishing
             else None,
+        )
+        self._rollouts = RolloutTimer(
+            parts.clock,
+            self.world.inputs.services.values,
+            lambda link: self._ready.is_set() and link not in self.federation.unsynced(),
+            self.pipeline.submit,
         )
         self.view = OwnView(
             self.federation.table,
@@ -303,6 +310,7 @@ class Components:
         self._hop.committed(commit)
         self.federation.committed(commit)
         self._renewals.pins.configure(commit.peers)
+        self._rollouts.committed(commit)
         self.dials.committed(commit)
         self.paths.committed(commit)
         self.history.committed(commit, is_starting=not self._ready.is_set())

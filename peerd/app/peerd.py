@@ -68,6 +68,8 @@ class Peerd(Components):
         self.pipeline.submit(self.federation.restore())
         self._renewals.restore()
         self._run(self.pipeline.run())
+        if self.config.mode.has_mirrors:
+            self._run(self._rollouts.run())
         self._follow_objects()
         self._run(self._source.run(self.objects))
         self._run(self.identity.follow_ca(self._trust.ca_changed))

@@ -18,6 +18,7 @@ from peerd.derive.world import World
 from peerd.model.changes import Change, ObjectChange
 from peerd.model.config import ServeConfig
 from peerd.model.federation import GatewayNamespaces
+from peerd.model.key_values import seconds
 from peerd.model.kube.gateway import EAST_WEST_CLASS, REMOTE_CLASS
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
@@ -66,6 +67,7 @@ def derivation_settings(config: ServeConfig) -> Settings:
         only_asked_names=config.global_names == "asked",
         has_namespaces=config.source.startswith("kube"),
         sends_digests=config.share_view != "off",
+        rollout_seconds=seconds(config.rollout_window),
     )
 
 

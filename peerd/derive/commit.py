@@ -23,6 +23,7 @@ from peerd.model.generated import Generated
 from peerd.model.hop import HopCallers, HopRelay, HopRoute, HopTarget
 from peerd.model.mirror import Mirror, Mirrored, MirrorKey, MirrorUse
 from peerd.model.record import Record
+from peerd.model.rollout import RolloutKey, WaypointComparison
 from peerd.model.routing import Affected, ClusterRoute, ProbedLink, ProbedService
 from peerd.model.trust_domains import Refusal
 
@@ -81,6 +82,8 @@ class Commit(Record, frozen=True):
     affected: tuple[tuple[str, Affected | None], ...] = ()
     # Why a peer would refuse our ztunnels' certificates, by the link's key.
     refusals: tuple[tuple[str, Refusal | None], ...] = ()
+    # The waypoints that have a rollout window. Its times return to derivation as a `RolloutChange`.
+    compared_waypoints: tuple[tuple[RolloutKey, WaypointComparison | None], ...] = ()
     # The network of this cluster; always set.
     network: str = ""
 

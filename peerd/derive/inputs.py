@@ -48,6 +48,7 @@ from peerd.model.changes import (
     PortOverrideChange,
     ProbeChange,
     RenewalChange,
+    RolloutChange,
     TakeoverChange,
     TrustChange,
 )
@@ -71,6 +72,7 @@ from peerd.model.kube.networking import NetworkPolicy
 from peerd.model.mesh import Settings
 from peerd.model.mirror import PortOverride
 from peerd.model.record import shared
+from peerd.model.rollout import Rollout, RolloutKey
 from peerd.model.routing import Probed
 
 _RECENT_PODS = 256  # a list is sorted by name, so similar Pods follow each other
@@ -131,6 +133,7 @@ class Inputs:
         self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
         self.own_issuer: Input[str, str] = engine.input("issuer of this cluster")
         self.renewed: Input[KnownCluster, tuple[str, ...]] = engine.input("successors of pinned CAs")
+        self.rollouts: Input[RolloutKey, Rollout] = engine.input("rollout windows")
         self.has_revocations: Input[str, bool] = engine.input("whether any certificate is revoked")
         # Kinds that enter unchanged.
         self._by_kind: dict[str, Input[str, Any]] = {
@@ -188,7 +191,8 @@ class Inputs:
         | FailedTunnelsChange
         | MirrorSyncChange
         | PortOverrideChange
-        | RenewalChange,
+        | RenewalChange
+        | RolloutChange,
     ) -> Iterator[_Put]:
         if isinstance(change, MirrorSyncChange):
             yield self.taken, ONLY, change.taken
@@ -196,6 +200,8 @@ class Inputs:
             yield self.port_override, ONLY, change.override
         elif isinstance(change, RenewalChange):
             yield self.renewed, change.pin, change.issuers
+        elif isinstance(change, RolloutChange):
+            yield self.rollouts, change.key, change.rollout
         elif isinstance(change, PeerChange):
             yield self.views, str(change.peer), change.view
         elif isinstance(change, GatewayHistoryChange):

@@ -12,6 +12,7 @@ from peerd.model.generated import IstiodFlags
 from peerd.model.kube.meta import KubeObject, ObjectKey
 from peerd.model.mirror import PortOverride
 from peerd.model.record import Record
+from peerd.model.rollout import Rollout, RolloutKey
 from peerd.model.routing import Probed
 
 
@@ -122,6 +123,13 @@ class RenewalChange(Record, frozen=True):
     issuers: tuple[str, ...] | None
 
 
+class RolloutChange(Record, frozen=True):
+    """A peer's waypoint counts as equal to ours. None: only while it is equal."""
+
+    key: RolloutKey
+    rollout: Rollout | None
+
+
 Change = (
     ObjectChange
     | ImportChange
@@ -137,4 +145,5 @@ Change = (
     | PortOverrideChange
     | TrustChange
     | RenewalChange
+    | RolloutChange
 )

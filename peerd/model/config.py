@@ -475,6 +475,16 @@ class ServeConfig(Record, frozen=True):
             may_be_empty=True,
         ),
     ] = ""
+    rollout_window: Annotated[
+        str,
+        Setting(
+            "DURATION",
+            "The default of the annotation peering.peerd.io/rollout-window. New policies can reach a peer's"
+            " requests this late.",
+            "10m",
+            form=forms.WINDOW,
+        ),
+    ] = "0s"
     share_view: Annotated[
         str,
         Setting(

@@ -3,6 +3,8 @@
 from enum import Enum
 from functools import total_ordering
 
+from msgspec.structs import replace
+
 from peerd.model.record import Record
 
 UNLISTED = "Unlisted"
@@ -49,6 +51,10 @@ class Diagnostic(Record, frozen=True, order=True):
     def status_text(self) -> str:
         """How a condition or an Event shows it."""
         return f"{self.message}; {self.fix} [{self.severity.value} {self.code}]"
+
+    def as_warning(self) -> "Diagnostic":
+        """Return this problem for the time in which no known call fails because of it."""
+        return replace(self, severity=Level.WARNING)
 
     def __str__(self) -> str:
         place = f"{self.where}: " if self.where else ""

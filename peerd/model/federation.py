@@ -13,6 +13,7 @@ from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
 from peerd.model.protection import UNPROTECTED, Protection
 from peerd.model.record import Record
+from peerd.model.rollout import Rollout
 from peerd.model.routing import ClusterRoute, Effect, Health, Reason
 from peerd.model.steering import Steering
 
@@ -174,6 +175,8 @@ class FederatedName(Record, frozen=True):
     effect: Effect = Effect.NONE
     steered_by: str = ""  # the cluster whose annotations decide where calls go
     routes: RouteStatus = RouteStatus()
+    lacks_window: bool = False  # a peer's waypoint passes ours only for as long as both are equal
+    rollouts: tuple[Rollout, ...] = ()  # the running rollout windows; at most STATUS_NAMES
 
 
 class ServingCluster(Record, frozen=True, order=True):

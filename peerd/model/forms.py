@@ -95,6 +95,7 @@ LINKING = Form(
     600,
 )
 DURATION = Form(r"\d{1,9}[smhd]?", "is not a duration", "write 90s, 10m, 24h or 7d; 0 means for ever", 10)
+WINDOW = Form(r"0|\d{1,4}[sm]|\d{1,2}h", "is not a short duration", "write 90s, 10m or 2h; 0s means none", 5)
 NETWORK = Form(
     r"[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?",
     "is not the name of a network",

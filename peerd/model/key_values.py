@@ -84,9 +84,9 @@ def percentage(text: str) -> int:
     return int(text)
 
 
-def seconds(text: str) -> int:
-    if not text.isascii() or not forms.fits(forms.DURATION, text):
-        raise ValueError(f"{text!r:.80} {forms.DURATION.problem}")
+def seconds(text: str, form: forms.Form = forms.DURATION) -> int:
+    if not text.isascii() or not forms.fits(form, text):
+        raise ValueError(f"{text!r:.80} {form.problem}")
     return int(text.rstrip("smhd")) * _SECONDS.get(text[-1], 1)
 
 

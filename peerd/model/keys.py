@@ -4,6 +4,7 @@ Readers, the search for typos (derive/typos.py) and docs/reference/annotations.m
 """
 
 from collections.abc import Callable, Mapping
+from functools import partial
 
 from peerd.model import forms
 from peerd.model import key_values as values
@@ -93,6 +94,11 @@ POLICY_GAPS = Key(
     "`allow`: keep a name open although [it skips a policy](../apps/waypoints.md#accept-a-gap)."
     " Default: `close`",
     example="allow")
+ROLLOUT_WINDOW = Key(
+    "peering.peerd.io/rollout-window", SERVICES, partial(values.seconds, form=forms.WINDOW), 0,
+    "How long waypoints [still count as equal](../apps/waypoints.md#allow-time-for-a-rollout)",
+    example="10m", may_be_empty=False,
+    restriction=Restriction(0, "there is no rollout window", "rolloutwindow", harmless="(?!)"))
 BRIDGE: Key[tuple[Callers, ...]] = Key(
     "peering.peerd.io/bridge", ("Service",), values.callers, (),
     "The service accounts that may call over [the bridge for sidecars](../optional/sidecars.md), or `*`",

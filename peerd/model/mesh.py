@@ -38,6 +38,7 @@ class Settings(Record, frozen=True):
     global_names: bool = True  # whether services have other names than their ordinary one
     only_asked_names: bool = False  # a Service needs a scope label or a ServiceExport to get them
     sends_digests: bool = True  # whether peers get the digests of our services' policies
+    rollout_seconds: int = 0  # the rollout window of a service without that annotation
 
 
 class ScopeRule(KubeRecord, frozen=True):

@@ -89,7 +89,7 @@ def status_shows(problem: Diagnostic, status: str) -> bool:
     A status has the code after each problem. If it has none, only the problem's sentence can be compared.
     """
     if re.search(r"\[(error|warning|info) \w+\]", status):
-        return f"[{problem.severity.value} {problem.code}]" in status
+        return f" {problem.code}]" in status
     return problem.message in status
 
 

@@ -8,7 +8,7 @@ from operator import or_
 
 from peerd.model.record import Record
 
-CLOSING_RULES = 1
+CLOSING_RULES = 2
 """Raise this when a release closes more Services. Its commands then list them before an upgrade."""
 
 
@@ -86,6 +86,9 @@ class Protection(Record, frozen=True):
     enforcement: Enforcement | None = None
     route_parents: tuple[Enforcement, ...] = ()  # of the other services whose routes lead to this one
     open_by_grant: tuple[str, ...] = ()  # those of `closed` that the waypoints in `grants` may still call
+    counted_equal: tuple[int, ...] = ()  # a `grant_for` each cluster and service that may differ now, sorted
+    follows_rollouts: bool = False  # it uses the `counted_equal` of its peers
+    refuses_waypoints: bool = False  # its policies refuse requests from a peer's waypoint that has no grant
 
     @property
     def meaning(self) -> int:

@@ -144,7 +144,7 @@ _TEXTS = {
     Reason.PARTLY_TAKEN: "may get no calls from some proxies, because their istiod does not use its mirror",
     Reason.NO_SCOPE_RULE: "gets no calls, because the callers' mesh configuration has no serviceScopeConfigs",
     Reason.CLOSED: "gets no calls by this name, because they would skip a policy or find no endpoint",
-    Reason.OTHER_POLICIES: "has other policies at its waypoint than we have at ours",
+    Reason.OTHER_POLICIES: "gets no calls, because they would skip or mislead the policy of a waypoint",
     Reason.WHOLE_PRINCIPAL: "has a policy for a whole principal, which would miss our callers",
     Reason.NETWORK_POLICY: "is closed to all known callers by a NetworkPolicy of ours",
     Reason.STANDBY: "stands by",

@@ -1,6 +1,7 @@
 """What the conditions of a global Service say, as data for programs that cannot ask peerd."""
 
 from peerd.model.record import Record
+from peerd.model.rollout import Rollout
 
 
 class ServiceDetails(Record, frozen=True, rename="camel", omit_defaults=True):
@@ -16,3 +17,4 @@ class ServiceDetails(Record, frozen=True, rename="camel", omit_defaults=True):
     bridged: bool = False
     no_global_names: bool = False  # the cluster gives this Service none
     only_asked_names: bool = False  # the cluster has `global-names: asked`
+    rollouts: tuple[Rollout, ...] = ()  # the running rollout windows, which a new peerd continues

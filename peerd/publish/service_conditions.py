@@ -10,7 +10,7 @@ import msgspec
 
 from peerd.derive.names.clusterset import DOMAIN
 from peerd.derive.names.sharing_advice import how_to_share
-from peerd.limits import STATUS_NAMES, hit
+from peerd.limits import STATUS_MESSAGE_CHARACTERS, STATUS_NAMES, hit
 from peerd.model import keys
 from peerd.model.bridge import Bridge
 from peerd.model.diagnostic import Diagnostic, Level
@@ -21,7 +21,7 @@ from peerd.model.problems.exports import ReachProblem
 from peerd.model.problems.names import ConflictProblem, ServiceExportProblem
 from peerd.model.problems.network_policies import NetworkPolicyProblem
 from peerd.model.problems.process import ProcessProblem
-from peerd.model.problems.waypoints import ClosedProblem
+from peerd.model.problems.waypoints import ClosedProblem, RefusedProblem
 from peerd.model.routing import REFUSALS, Effect, Reason
 from peerd.model.service_details import ServiceDetails
 from peerd.publish.conditions import PROBLEM, Condition, false, problem, true
@@ -85,9 +85,12 @@ def service_conditions(
         ]
     routed = _routed(names)
     if any(name.own for name in names):
-        conditions += [_conflict(diagnostics), _closed(diagnostics) or _reachable(names, routed)]
+        conditions += [
+            _conflict(diagnostics),
+            _closed(diagnostics) or _with_window_hint(_reachable(names, routed), names),
+        ]
     if routed is not None:
-        conditions.append(_with_drops(routed, diagnostics))
+        conditions.append(_with_failures(routed, diagnostics))
     if refused := [each for each in diagnostics if condition_of(each) == TAKEOVER]:
         conditions.append(false(TAKEOVER, "Refused", _text(refused)))
     if left_open := [each for each in diagnostics if each.code == ProcessProblem.NameStillOpen.code]:
@@ -176,7 +179,10 @@ def _details(cluster: str, names: Sequence[FederatedName]) -> Condition:
         bridged=any(each.bridge for each in names),
         no_global_names=all(name.is_local for name in names),
         only_asked_names=name.only_asked_names,
+        rollouts=max((each.rollouts for each in names), key=len),
     )
+    while details.rollouts and len(msgspec.json.encode(details)) > STATUS_MESSAGE_CHARACTERS.value:
+        details = msgspec.structs.replace(details, rollouts=details.rollouts[:-1])  # a cut text is no JSON
     return true(DETAILS, "Json", msgspec.json.encode(details).decode())
 
 
@@ -244,14 +250,14 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     return true(ROUTED, reason, "; ".join([f"calls to {name.host} go to {called}", *causes]))
 
 
-def _with_drops(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
-    """Make `Routed` false while a NetworkPolicy drops calls that go to a peer."""
-    drops = sorted(
-        each for each in diagnostics if each.code == NetworkPolicyProblem.NetworkPolicyFailsCalls.code
-    )
-    if routed.status != "True" or not drops:
-        return routed
-    return false(ROUTED, "NetworkPolicy", f"{routed.message}; {drops[0].message}")
+def _with_failures(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
+    """Make `Routed` false while a NetworkPolicy drops the calls to a peer, or the peer refuses them."""
+    for each in sorted(diagnostics) if routed.status == "True" else ():
+        is_dropped = each.code == NetworkPolicyProblem.NetworkPolicyFailsCalls.code
+        if is_dropped or RefusedProblem.has(each):
+            reason = "NetworkPolicy" if is_dropped else "Refused"
+            return false(ROUTED, reason, f"{routed.message}; {each.message}")
+    return routed
 
 
 def _by_routes(name: FederatedName) -> Condition:
@@ -298,6 +304,17 @@ def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Cond
     if bridge is not None:
         return true(REACHABLE, "Bridged", _bridged(bridge))
     return true(REACHABLE, "InMesh", "other clusters reach all of its Pods")
+
+
+def _with_window_hint(reachable: Condition, names: Sequence[FederatedName]) -> Condition:
+    """Name the rollout window before an edit needs it. Its absence is no problem."""
+    if reachable.status != "True" or not any(name.lacks_window for name in names):
+        return reachable
+    hint = (
+        "requests between clusters depend on equal waypoints, so an edit in one cluster can move or fail them"
+        f" unless you set {keys.ROLLOUT_WINDOW}"
+    )
+    return true(REACHABLE, reachable.reason, f"{reachable.message}; {hint}")
 
 
 def _bridged(bridge: Bridge) -> str:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import msgspec
 
 from peerd.derive.addresses import VIRTUAL_RANGES
-from peerd.derive.attachments.envoy_policies import EnvoyPolicy, PolicyGroup
+from peerd.derive.attachments.envoy_policies import EnvoyPolicies, EnvoyPolicy, PolicyGroup
 from peerd.derive.attachments.protections import ATTACHED_FIELD, OwnProtection, Protections
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, SERVICE_ENTRY, ServiceInfo
@@ -76,7 +76,7 @@ class ClosedNames:
         )
         self.diagnostics = (
             engine.derive_many("problems of closures", self.table, _problems),
-            engine.derive_many("problems of closed ports", scoped, self._misjudged),
+            engine.derive_many("what dry runs would close", scoped, self._try_dry_runs),
             engine.derive_many("problems of misread callers", misread, lambda _c, _k, each: keyed((each,))),
         )
 
@@ -94,10 +94,27 @@ class ClosedNames:
             hosts.add(scoped.definition.host)
         return msgspec.structs.replace(told, closed=tuple(sorted(hosts)))
 
-    def _misjudged(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
-        is_guarded = scoped.definition is not None and scoped.waypoint
-        own = ctx.get(self._protections.table, scoped.info.key) if is_guarded else None
-        return {f"misjudged {key} {at}": each for at, each in enumerate(() if own is None else own.misjudged)}
+    def _try_dry_runs(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """Return a warning for each port and name that is open now, and that a dry run would close."""
+        info, policies = scoped.info, self._policies.with_dry_runs(ctx) if scoped.definition else None
+        if policies is None or self._protections.allows_gaps(ctx, info):
+            return {}
+        own, closure = ctx.get(self._protections.table, info.key), ctx.get(self.table, key)
+        groups = [group for each in self._protections.at_waypoint(ctx, info, policies) for group in each]
+        found = [
+            problem
+            for ports, problem in self._protections.misjudged(info, groups)
+            if ports.difference(() if own is None else own.closed_ports)
+        ]
+        for name in _names(scoped, ctx.get(self._narrow, key)) if scoped.has_global_names else ():
+            if closure is None or name.host not in closure.hosts:
+                found += (each for closes, each in self._missed_policies(ctx, info, name, policies) if closes)
+        return {
+            f"dry run {key} {at}": WaypointProblem.DryRunWouldClose(
+                info.where, each.field, each.message, each.fix
+            )
+            for at, each in enumerate(islice(dict.fromkeys(found), STATUS_NAMES.value))
+        }
 
     def _keeps_ordinary_name(self, ctx: Context, info: ServiceInfo) -> bool:
         """Whether peers still reach the ordinary name when the global name is closed."""
@@ -134,18 +151,21 @@ class ClosedNames:
         """Yield what calls by *name* would skip. Without global names, peers call the ordinary one."""
         info = scoped.info
         if scoped.has_global_names:
-            yield from self._missed_policies(ctx, info, name)
+            yield from self._missed_policies(ctx, info, name, self._policies)
         hosts = name.pattern if scoped.has_global_names else f"for other clusters, {info.service.hostname}"
         for waypoint in self._skipped(ctx, info):
             yield True, ClosedProblem.NameSkipsPodWaypoint(info.where, ATTACHED_FIELD, hosts, waypoint)
 
-    def _missed_policies(self, ctx: Context, info: ServiceInfo, name: _Name) -> Iterator[_Gap]:
+    def _missed_policies(
+        self, ctx: Context, info: ServiceInfo, name: _Name, policies: EnvoyPolicies
+    ) -> Iterator[_Gap]:
         at = info.where, ATTACHED_FIELD, name.pattern
-        common, own = self._policies.of_service(ctx, info)
+        common, own = policies.of_service(ctx, info)
         if own:
-            yield from self._missing_targets(ctx, info, name, common, own[0])
+            of_entry = policies.at(ctx, Place(SERVICE_ENTRY, info.object.namespace, name.entry))
+            yield from self._missing_targets(info, name, [*common, *of_entry], own[0])
         by_name = (policy for group in (*common, *own) for policy in group.by_name)
-        for policy in dict.fromkeys((*by_name, *self._policies.of_sidecars(ctx, info))):
+        for policy in dict.fromkeys((*by_name, *policies.of_sidecars(ctx, info))):
             if not policy.key:
                 yield True, ClosedProblem.PolicyKindForbidden(*at, policy.kind)
             elif policy.unreadable:
@@ -158,11 +178,10 @@ class ClosedNames:
                     yield each.refuses, problem(*at, str(policy), each.field, values)
 
     def _missing_targets(
-        self, ctx: Context, info: ServiceInfo, name: _Name, common: Sequence[PolicyGroup], own: PolicyGroup
+        self, info: ServiceInfo, name: _Name, groups: Sequence[PolicyGroup], own: PolicyGroup
     ) -> Iterator[_Gap]:
         """A second policy with the same rules is as good as a second target."""
         at = info.where, ATTACHED_FIELD, name.host
-        groups = [*common, *self._policies.at(ctx, Place(SERVICE_ENTRY, info.object.namespace, name.entry))]
         missing = [each for each in own.policies if not _is_covered(each, groups)]
         reference = entry_reference(name.entry)
         # Once any ALLOW applies, a further one can only admit more.

@@ -13,9 +13,7 @@ from peerd.derive.policy.conditions import ADDRESS, PORT, Condition
 from peerd.derive.policy.remote_calls import UNKNOWN, Seen, meaning_of
 from peerd.derive.problems import some_of
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.problems.waypoints import ClosedProblem, WaypointProblem
-
-_OR_EQUAL = "; or give each calling cluster the same waypoint and policies"
+from peerd.model.problems.waypoints import OR_EQUAL, ClosedProblem, WaypointProblem
 
 
 def misjudged_ports(
@@ -73,11 +71,11 @@ def _edit(condition: Condition, *, is_whole: bool) -> str:
     if condition.attribute == ADDRESS:
         return "choose the Service by spec.targetRefs, not by its address"
     if condition.attribute != PORT:
-        return "name callers by principals or namespaces, or judge addresses at the ingress" + _OR_EQUAL
+        return "name callers by principals or namespaces, or judge addresses at the ingress" + OR_EQUAL
     if condition.negated:
         edit = "give the listed ports a Service of their own, to which that rule does not apply"
     elif is_whole:
         edit = "remove that field, which lists all ports of this Service, and keep a copy for other Services"
     else:
         edit = "give the listed ports a Service of their own, with that rule but without that field"
-    return edit + _OR_EQUAL
+    return edit + OR_EQUAL

@@ -2,12 +2,14 @@
 
 import re
 from collections.abc import Iterable, Sequence
+from copy import copy
 
 import msgspec
 
 from peerd.derive import labels
 from peerd.derive.given import Given
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.local.waypoints import Waypoint
@@ -15,7 +17,15 @@ from peerd.derive.policy import conditions
 from peerd.derive.policy.conditions import Condition, conditions_of
 from peerd.derive.policy.normal_forms import hash_of, of_authorization, pack, unpack
 from peerd.derive.policy.remote_calls import JWT_FIELDS, UNKNOWN, Seen, meaning_of
-from peerd.derive.policy.targets import GATEWAY, GATEWAY_CLASS, PODS, WAYPOINT_CLASS, Place, targets_of
+from peerd.derive.policy.targets import (
+    GATEWAY,
+    GATEWAY_CLASS,
+    PODS,
+    WAYPOINT_CLASS,
+    Place,
+    is_dry_run,
+    targets_of,
+)
 from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.model import keys
 from peerd.model.differences import Digest
@@ -74,6 +84,10 @@ class EnvoyPolicy(Record, frozen=True):
 
     def may_refuse(self, waypoint: SpiffeId) -> bool:
         """Return whether it may refuse a request that it has just admitted at that other *waypoint*."""
+        return self.must_be_first or any(self.verdicts_against(waypoint))
+
+    def verdicts_against(self, waypoint: SpiffeId) -> list[bool]:
+        """Return for each condition on the caller whether it counts against *waypoint*."""
         namespace, account = waypoint.namespace, waypoint.service_account
         domains = [waypoint.trust_domain, DEFAULT_DOMAIN]
         spellings = {
@@ -82,9 +96,7 @@ class EnvoyPolicy(Record, frozen=True):
             conditions.ACCOUNT: [f"{namespace}/{account}"],
             conditions.TRUST_DOMAIN: domains,
         }
-        return self.must_be_first or any(
-            each.refuses == any(map(each.lists, spellings[each.attribute])) for each in self.of_caller
-        )
+        return [each.refuses == any(map(each.lists, spellings[each.attribute])) for each in self.of_caller]
 
     def __str__(self) -> str:
         return f"{self.kind} {self.key}"
@@ -118,10 +130,29 @@ class EnvoyPolicies:
             engine.derive("other policies of Envoys", inputs.attached, _of_attached),
         )
         members = engine.index("policies of Envoys by target", policies, lambda _key, each: each.targets)
-        self._groups = engine.derive("policy groups of Envoys", members, _group)
+        self._groups: Collection[Place, PolicyGroup] = engine.derive(
+            "policy groups of Envoys", members, _group
+        )
         counts = engine.aggregate("workloads with Envoys", (inputs.pods, inputs.workload_entries), _labels_of)
         label_sets = engine.derive("labels of workloads with Envoys", counts, lambda _c, key, _total: key[1])
         self._label_sets = engine.index("these labels by namespace", label_sets, lambda key, _set: key[:1])
+        dry_runs = engine.derive("dry runs of Envoys", inputs.authorizations, _of_dry_run)
+        tried = engine.index("dry runs by target", dry_runs, lambda _key, each: each.targets)
+        enforced = engine.derive(
+            "policy groups with dry runs",
+            tried,
+            lambda ctx, at, more: _group(ctx, at, ctx.find(members, at) + more),
+        )
+        self._with_dry_runs = engine.union("policy groups if dry runs were enforced", enforced, self._groups)
+        self._has_dry_runs = engine.distinct("whether there are dry runs", (dry_runs,), lambda _each: [ONLY])
+
+    def with_dry_runs(self, ctx: Context) -> "EnvoyPolicies | None":
+        """Return the policies as they would be if all dry runs were enforced; None if there is no dry run."""
+        if ctx.get(self._has_dry_runs, ONLY) is None:
+            return None
+        enforced = copy(self)
+        enforced._groups = self._with_dry_runs  # noqa: SLF001 (a copy of this object)
+        return enforced
 
     def at(self, ctx: Context, *targets: Place) -> list[PolicyGroup]:
         return [group for each in targets if (group := ctx.get(self._groups, each)) is not None]
@@ -208,6 +239,13 @@ def _of_authorization(_ctx: Context, key: str, policy: AuthorizationPolicy) -> E
             )
         ),
     )
+
+
+def _of_dry_run(ctx: Context, key: str, policy: AuthorizationPolicy) -> EnvoyPolicy | None:
+    if not is_dry_run(policy):
+        return None
+    metadata = msgspec.structs.replace(policy.metadata, annotations={})
+    return _of_authorization(ctx, key, msgspec.structs.replace(policy, metadata=metadata))
 
 
 def admits_by_name(condition: Condition) -> bool:

@@ -35,7 +35,7 @@ class GatewayPods(Record, frozen=True, order=True):
 class _Route(Record, frozen=True):
     name: str
     gateways: tuple[str, ...]
-    leads_to: tuple[str, ...]  # hosts, and the VirtualServices to which it delegates
+    leads_to: tuple[str, ...]  # each backend as `host` and as `host:port`, and its delegates
 
 
 class Ingresses:
@@ -91,7 +91,8 @@ class Ingresses:
             for rule in route.spec.get("http", ())
             if (to := rule.get("delegate"))
         )
-        return _Route(name, gateways, tuple(sorted({*(to.host for to in backends if to.weight), *delegates})))
+        hosts = (each for to in backends if to.weight for each in (to.host, f"{to.host}:{to.port}"))
+        return _Route(name, gateways, tuple(sorted({*hosts, *delegates})))
 
 
 def _gateway_pods(pod: PodFacts) -> list[GatewayPods]:

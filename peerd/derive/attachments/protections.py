@@ -21,9 +21,10 @@ from peerd.derive.policy.trust_domains import DEFAULT_DOMAIN
 from peerd.limits import STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
+from peerd.model.identity import parse_spiffe_id
 from peerd.model.keys import GATEWAY_ACCOUNT, POLICY_GAPS
 from peerd.model.kube.meta import ObjectMeta
-from peerd.model.problems.waypoints import ClosedProblem
+from peerd.model.problems.waypoints import ClosedProblem, WaypointProblem
 from peerd.model.protection import UNPROTECTED, Enforcement, Protection
 from peerd.model.record import Record
 from peerd.model.trust_domains import Party
@@ -80,12 +81,37 @@ class Protections:
             return replace(found, allows_gaps=True, reads=0, reads_locally=0)
         return found
 
-    def at_waypoint(self, ctx: Context, info: ServiceInfo) -> tuple[list[PolicyGroup], ...]:
+    def refuses_waypoint(self, ctx: Context, info: ServiceInfo, identity: str) -> bool:
+        """Return whether a service's policies refuse requests because a peer's waypoint has sent them."""
+        if (own := ctx.get(self.table, info.key)) is None:
+            return False
+        caller = parse_spiffe_id(identity)
+        policies = [
+            policy for each in self.at_waypoint(ctx, info) for group in each for policy in group.by_caller
+        ]
+        allows = [all(each.verdicts_against(caller)) for each in policies if each.allows]
+        denials = (each for each in policies if each.conditions and not each.allows)
+        return (
+            (bool(allows) and all(allows))
+            or any(all(each.verdicts_against(caller)) for each in denials)
+            or any(each.code == WaypointProblem.RuleRefusesPeers.code for each in own.misjudged)
+        )
+
+    def at_waypoint(
+        self, ctx: Context, info: ServiceInfo, policies: EnvoyPolicies | None = None
+    ) -> tuple[list[PolicyGroup], ...]:
         """Return the policies at a waypoint: for every name, for the ordinary one, and for the global one."""
         namespace, name = info.object.namespace, info.object.name
         entry = Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
-        of_entry = self.policies.at(ctx, entry) if info.service.has_waypoint else []
-        return *self.policies.of_service(ctx, info), of_entry
+        policies = policies or self.policies
+        of_entry = policies.at(ctx, entry) if info.service.has_waypoint else []
+        return *policies.of_service(ctx, info), of_entry
+
+    def misjudged(self, info: ServiceInfo, groups: list[PolicyGroup]) -> list[tuple[set[int], Diagnostic]]:
+        """Return the problems of calls through the gateway, with the ports that each closes; most first."""
+        if not self._settings.mode.waypoints_know_names:
+            return []
+        return sorted(misjudged_ports(info, ATTACHED_FIELD, groups), key=lambda each: -len(each[0]))
 
     def _protection(self, ctx: Context, _key: str, info: ServiceInfo) -> OwnProtection | None:
         common, own, of_entry = self.at_waypoint(ctx, info)
@@ -116,8 +142,7 @@ class Protections:
                 c.refuses and whole_principals(c) for each in joining for c in each.of_caller
             ),
         )
-        groups = (*common, *own, *of_entry) if self._settings.mode.waypoints_know_names else ()
-        found = sorted(misjudged_ports(info, ATTACHED_FIELD, groups), key=lambda each: -len(each[0]))
+        found = self.misjudged(info, [*common, *own, *of_entry])
         return OwnProtection(
             told,
             digest,

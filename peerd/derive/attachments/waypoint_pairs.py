@@ -10,7 +10,7 @@ which has another namespace and another waypoint, must not have that power. It i
 owner's gateway refuses only its waypoint.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -24,9 +24,9 @@ from peerd.derive.local.services import ServiceInfo, hostname
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
 from peerd.limits import ROUTE_PARENTS, hit
-from peerd.model.federation import FederatedService
+from peerd.model.federation import FederatedService, Freshness
 from peerd.model.identity import SpiffeId
-from peerd.model.protection import Enforcement, Protection, RequestPart, union_of
+from peerd.model.protection import Enforcement, Protection, RequestPart, grant_for, union_of
 from peerd.model.record import Record
 
 _SECRET = 1  # in place of a digest that peers are not told
@@ -38,7 +38,8 @@ class Pairing(Record, frozen=True):
 
     in_place_of_ours: bool = True
     behind_ours: bool = True
-    is_equal: bool = False  # our waypoint applies all that the peer's would
+    is_equal: bool = False  # our waypoint applies all that the peer's would, or counts as if it did
+    may_differ: bool = False  # the peer's rollout window covers its routes and policies for the service
     skipped: tuple[str, ...] = ()  # our route parents whose policies in the peer would be skipped
     hidden: int = 0  # as in `PairVerdict`
     foreign: tuple[str, ...] = ()  # our foreign parents whose routes are not safe, as `ServiceInfo.where`
@@ -76,13 +77,16 @@ def judge_pair(
     parents: Iterable[Enforcement],
     owner: Protection,
     exported: Callable[[int], Enforcement | None],
+    excused: Container[int],
 ) -> PairVerdict:
     """Compare the caller's waypoint for a service, and for its route *parents*, with the owner's.
 
-    *exported* finds another service of the owner, for a route that only the caller has.
+    *exported* finds another service of the owner, for a route that only the caller has. The rules of the
+    *excused* services count as equal (rollouts.py).
     """
     backend = owner.enforced
     routed = {each.service: each for each in owner.route_parents}
+    may_differ = backend.service in excused
 
     def hidden_by(ours: Enforcement) -> int:
         return ours.changes & (backend.reads_locally if ours.matches(backend) else backend.reads)
@@ -90,8 +94,10 @@ def judge_pair(
     skipped, entering, foreign = [], [], []
     for ours in () if backend.allows_gaps else parents:
         theirs = routed.get(ours.service) or exported(ours.service) or routed.get(0)
-        if theirs is not None and not ours.replaces(theirs):
+        if theirs is not None and not ours.replaces(theirs) and ours.service not in excused:
             skips = not backend.covers(theirs)
+        elif may_differ and not ours.foreign_waypoints:
+            continue
         elif ours.service not in routed and not ours.replaces(backend):
             skips = False  # only the owner's own route may skip the backend's policies
         else:
@@ -102,8 +108,8 @@ def judge_pair(
             skipped.append(ours.service)
         else:
             entering.append(ours)
-    hidden = union_of(hidden_by(each) for each in (*entering, caller) if each is not None)
-    is_equal = caller is not None and caller.matches(backend) and not entering and not skipped
+    hidden = union_of(hidden_by(each) for each in (*entering, None if may_differ else caller) if each)
+    is_equal = caller is not None and (may_differ or caller.matches(backend)) and not entering and not skipped
     return PairVerdict(is_equal, tuple(skipped), hidden, tuple(foreign))
 
 
@@ -164,19 +170,26 @@ class WaypointPairs:
             other = ctx.get(self._inputs.imports, (link, str(infos[service].object)))
             return None if other is None else other.protection.enforcement
 
-        verdict = judge_pair(own, (each.enforcement for each in parents), told, exported)
+        excused = self._excused_by(ctx, link, theirs, parents)
+        verdict = judge_pair(own, (each.enforcement for each in parents), told, exported, excused)
         needs_ours = own is not None and own.policies and not own.allows_gaps and theirs.waypoint
         return Pairing(
             in_place_of_ours=own is None or not needs_ours or told.enforced.matches(own),
             behind_ours=verdict.is_safe,
             is_equal=verdict.is_equal,
+            may_differ=told.enforced.service in excused,
             skipped=tuple(str(infos[service].object) for service in verdict.skipped),
             hidden=verdict.hidden,
             foreign=tuple(infos[each.service].where for each in verdict.foreign),
         )
 
     def as_owner(
-        self, ctx: Context, scoped: ScopedService, link: str, theirs: FederatedService
+        self,
+        ctx: Context,
+        scoped: ScopedService,
+        link: str,
+        theirs: FederatedService,
+        excused: Container[int],
     ) -> PairVerdict:
         """Judge the requests of a peer's waypoints to our service, from the peer's summary of it."""
         key, parents = scoped.info.key, self._own_parents(ctx, scoped)
@@ -192,11 +205,35 @@ class WaypointPairs:
             return next((each.enforcement for each in found if self._is_exported(ctx, each.info)), None)
 
         callers = told.route_parents or tuple(self._of_older_peer(ctx, link, parents))
-        return judge_pair(told.enforced if theirs.waypoint else None, callers, own, exported)
+        return judge_pair(told.enforced if theirs.waypoint else None, callers, own, exported, excused)
 
-    def find(self, ctx: Context, services: Iterable[int]) -> list[ServiceInfo]:
+    def has_same_policies(self, ctx: Context, scoped: ScopedService, theirs: FederatedService) -> bool:
+        """Return whether a peer has our policies for a service and for each of its route parents."""
+        here, there = (
+            [each for each in (side.enforced, *side.route_parents) if not each.foreign_waypoints]
+            for side in (self.add_to(ctx, scoped, Protection()), theirs.protection)
+        )
+        return len(here) == len(there) and all(map(Enforcement.matches, here + there, there + here))
+
+    def find(self, ctx: Context, services: Iterable[int]) -> list[GuardedService]:
         """Return our services with these digests of their names."""
-        return [each.info for service in services for each in ctx.find(self._by_digest, service)]
+        return [each for service in services for each in ctx.find(self._by_digest, service)]
+
+    def _excused_by(
+        self, ctx: Context, link: str, theirs: FederatedService, parents: list[GuardedService]
+    ) -> set[int]:
+        """Return the services for which a peer counts our waypoint as equal.
+
+        There are none while the peer is stale, because its peerd could not end the window.
+        """
+        listed = theirs.protection.counted_equal
+        view = ctx.get(self._inputs.views, link) if listed else None
+        if view is None or view.freshness is not Freshness.FRESH:
+            return set()
+        names = theirs.resource_name, *(str(each.info.object) for each in parents)
+        return {
+            service_digest(each) for each in names if grant_for(self._settings.cluster_id, each) in listed
+        }
 
     def _own_parents(self, ctx: Context, scoped: ScopedService) -> list[GuardedService]:
         return self._mark_foreign(ctx, scoped.info.key, self._leading_to(ctx, _hosts_of(scoped)))
@@ -276,7 +313,7 @@ class WaypointPairs:
         backends = {self._resolved(ctx, host) for route in routes for host in route.destinations}
         own = self._protections.enforcement(ctx, info)
         changes = union_of((own.changes, *(route.changes for route in routes)))
-        own = replace(own, service=hash_of(str(info.object)), changes=changes)
+        own = replace(own, service=service_digest(str(info.object)), changes=changes)
         gateways = filter(None, (ctx.get(self._inputs.gateways, str(each)) for each in info.waypoints))
         domain = self._mesh.of(ctx).identity_domain
         identities = {
@@ -289,6 +326,11 @@ class WaypointPairs:
         name, _, namespace = host.removesuffix(f".svc.{self._settings.domain}").partition(".")
         service = ctx.get(self._inputs.services, f"{namespace}/{name}")
         return ("" if service is None else service.spec.external_name.rstrip(".")) or host
+
+
+def service_digest(name: str) -> int:
+    """Return how an `Enforcement` names the service `<namespace>/<name>`."""
+    return hash_of(name)
 
 
 def _hosts_of(scoped: ScopedService) -> tuple[str, ...]:

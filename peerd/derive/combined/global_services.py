@@ -15,6 +15,7 @@ import msgspec
 from peerd.derive.addresses import GLOBAL_POOL
 from peerd.derive.attachments.closed_names import ClosedNames, closed_service
 from peerd.derive.attachments.protections import Protections
+from peerd.derive.attachments.rollouts import Rollouts
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.attachments.waypoint_pairs import WaypointPairs
 from peerd.derive.combined.alias_owners import AliasOwners
@@ -123,6 +124,18 @@ class GlobalServices:
             "drained imports", (self.imports,), lambda each: each.origin.share < WHOLE
         )
         self.guarded_imports = engine.filter("guarded imports", (self.imports,), _is_guarded)
+        self.guarded_by_service = engine.index(
+            "guarded imports by service", self.guarded_imports, lambda key, _to: key[1:]
+        )
+        self.rollouts = Rollouts(
+            engine,
+            given,
+            self.pairs,
+            protections=protections,
+            traffic=self.traffic,
+            scoped=scoped.table,
+            imports=self.guarded_by_service,
+        )
         self.flat_endpoints = accepted.endpoints  # by the keys of `imports`
         # This view hides the most frequent changes of an import, for example when the number of endpoints
         # changes or the peer becomes stale.
@@ -191,6 +204,7 @@ class GlobalServices:
             narrowed.diagnostics,
             *self.closed.diagnostics,
             self.traffic.diagnostics,
+            self.rollouts.diagnostics,
             dead_aliases(engine, given, self.wire),
         )
 

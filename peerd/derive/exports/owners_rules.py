@@ -47,8 +47,10 @@ class OwnersRules:
         self.harmless: set[str] = set()
         rules = WaypointRules(ctx, names.traffic, scoped)
         asking = [policy for group in self._groups for policy in group.local_only]
+        excused = names.rollouts.clusters_that_may_differ(ctx, str(scoped.info.object))
         for peer in peers:
-            if asking and not names.protections.allows_gaps(ctx, scoped.info):
+            may_differ = peer.origin.cluster in excused
+            if asking and not may_differ and not names.protections.allows_gaps(ctx, scoped.info):
                 fails = self._may_refuse_waypoint()
                 kind = (
                     WaypointProblem.AuthorizerHidesCallers if fails else WaypointProblem.AuthorizerAskedAgain
@@ -58,7 +60,7 @@ class OwnersRules:
                 self._note(kind, peer, asking)
                 continue
             self.harmless.add(peer.origin.cluster)
-            if self._may_pass(peer, rules):
+            if may_differ or self._may_pass(peer, rules):
                 self.passing.add(peer.origin.cluster)
 
     def problems(self) -> Iterator[Diagnostic]:

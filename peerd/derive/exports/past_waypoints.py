@@ -90,6 +90,7 @@ class PastWaypoints:
         self._pods = engine.index_parts(
             "Pods behind two waypoints", given.workloads, _names_of, by_service, wanted=guarded
         )
+        self._refusing = engine.derive("services that refuse waypoints", names.scoped, self._if_refusing)
         table = engine.derive("ways past waypoints", guarded, self._passage)
         self.clusters = engine.derive_many("clusters past waypoints", table, lambda _c, _k, way: way.clusters)
         self.endpoints = engine.derive_many("Pods past waypoints", table, lambda _c, _k, way: way.endpoints)
@@ -105,17 +106,23 @@ class PastWaypoints:
         self, engine: Engine, offers: Collection[str, FederatedService]
     ) -> Collection[str, FederatedService]:
         """Return *offers* with their grants."""
-        return engine.derive(
-            "offers with grants", offers, self._offer, joined=(self.grants, self._digests, self.last_callers)
-        )
+        equal = self._names.rollouts.counted_equal
+        joined = self.grants, self._digests, self.last_callers, self._refusing, equal
+        return engine.derive("offers with grants", offers, self._offer, joined=joined)
 
     def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
-        if not offer.waypoint:
+        equal = ctx.same(self._names.rollouts.counted_equal) or ()
+        if not (offer.waypoint or offer.protection.route_parents or equal):
             return offer
+        counted = tuple(sorted({grant_for(each.cluster, each.service) for each in equal}))
+        told = replace(offer.protection, counted_equal=counted, follows_rollouts=True)
+        if not offer.waypoint:
+            return replace(offer, protection=told)
         grants = ctx.same(self.grants) or ()
         told = replace(
-            offer.protection,
+            told,
             spreads=True,
+            refuses_waypoints=ctx.same(self._refusing) is not None,
             grants=grants,
             only_by_grant=ctx.same(self.last_callers) is not None,
             traffic_digests=ctx.same(self._digests) or (),
@@ -124,6 +131,12 @@ class PastWaypoints:
 
     def _traffic_digests(self, ctx: Context, _key: str, scoped: ScopedService) -> tuple[int, ...] | None:
         return WaypointRules(ctx, self._names.traffic, scoped).digests if scoped.waypoint else None
+
+    def _if_refusing(self, ctx: Context, _key: str, scoped: ScopedService) -> bool | None:
+        identities = self._exports.announced_waypoints(ctx, scoped) if scoped.waypoint else ()
+        return (
+            any(self._names.protections.refuses_waypoint(ctx, scoped.info, to) for to in identities) or None
+        )
 
     def _own_gateway(self, ctx: Context, _key: str, _links: object) -> str | None:
         return _gateway_of(ctx.get(self._info, ONLY))
@@ -144,10 +157,7 @@ class PastWaypoints:
         ]
         waypoints = self._exports.announced_waypoints(ctx, scoped)
         own = ctx.get(self._names.protections.table, key)
-        verdicts = {
-            each.origin.peer: self._names.pairs.as_owner(ctx, scoped, each.origin.peer, each.service)
-            for each in imports
-        }
+        verdicts = {each.origin.peer: self._names.rollouts.judge(ctx, scoped, each) for each in imports}
         foreign = ctx.get(self._foreign, export.resource_name) or ()
         alike = {
             each.origin.cluster
@@ -169,7 +179,9 @@ class PastWaypoints:
         wall = ctx.get(self._walled, export.resource_name)
         equals = [imported for imported in imports if imported.origin.cluster in alike and not wall]
         rules = OwnersRules(ctx, self._names, scoped, equals, waypoints)
-        harmless = self._exports.audiences.among(ctx, rules.harmless).clusters
+        # A tunnel into a waypoint that refuses its requests must not outlast the next grant.
+        may_linger = set() if ctx.get(self._refusing, export.resource_name) else rules.harmless
+        harmless = self._exports.audiences.among(ctx, may_linger).clusters
         audience, our_hop = self._exports.audiences.among(ctx, rules.passing), ctx.get(self._our_hop, ONLY)
         hops = set(self._hops(ctx, imports))
         if our_hop and audience.own_issuer and waypoints and len(reached) == len(served) and not wall:
@@ -177,7 +189,7 @@ class PastWaypoints:
         else:
             audience = Audience(audience.clusters)
         grants = sorted(grant_for(cluster, identity) for cluster in audience.names for identity in waypoints)
-        way = _Passage({}, {}, keyed(rules.problems()), {export.resource_name: tuple(grants)}, {}, {})
+        way = _Passage({}, {}, {}, {export.resource_name: tuple(grants)}, {}, {})
         if self._announces and grants and reached and self._exports.is_waypoint_down(ctx, scoped.info):
             way.last_callers[export.resource_name] = frozenset(
                 peer.origin.peer
@@ -193,6 +205,7 @@ class PastWaypoints:
         # The others do not come at all, and have a problem of their own.
         is_open = bool(export.open_hosts())
         entering = [to for to in ungranted if is_open and not verdicts[to.origin.peer].has_own_problem]
+        problems = list(rules.problems())
         if others := tuple(sorted({imported.origin.cluster for imported in entering} - alike)):
             kind = (
                 AddonProblem.WaypointTakenForCaller
@@ -200,7 +213,8 @@ class PastWaypoints:
                 else AddonProblem.WaypointsInSeries
             )
             problem = kind(scoped.info.where, ATTACHED_FIELD, some_of(others))
-            way.problems.update(keyed([replace(problem, clusters=others)]))
+            problems.append(replace(problem, clusters=others))
+        way.problems.update(keyed(_by_effect(each, imports) for each in problems))
         closed = set(export.protection.closed).difference(export.protection.open_by_grant)
         hosts = tuple(host for host in (export.global_host, export.local_host) if host not in closed)
         for port in export.ports:
@@ -259,10 +273,7 @@ class PastWaypoints:
         scoped = ctx.get(self._names.scoped, service)
         if scoped is None:
             return None
-        verdicts = {
-            to.origin.cluster: self._names.pairs.as_owner(ctx, scoped, to.origin.peer, to.service)
-            for to in imports
-        }
+        verdicts = {to.origin.cluster: self._names.rollouts.judge(ctx, scoped, to) for to in imports}
         refused = (
             RefusedWaypoint(identity, peer.issuer, hides_callers=True, cluster=peer.cluster)
             for peer in self._exports.audiences.among(ctx, set(verdicts)).clusters
@@ -270,6 +281,12 @@ class PastWaypoints:
             for identity in parent.foreign_waypoints
         )
         return tuple(refused) or None
+
+
+def _by_effect(problem: Diagnostic, imports: list[Import]) -> Diagnostic:
+    """Make *problem* a warning while each peer that it concerns keeps its requests for its own Pods."""
+    concerned = (to.service for to in imports if to.origin.cluster in problem.clusters)
+    return problem.as_warning() if all(to.capacity and to.protection.spreads for to in concerned) else problem
 
 
 def _gateway_of_peer(_ctx: Context, _link: str, view: PeerView) -> str | None:

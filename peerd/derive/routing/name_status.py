@@ -39,6 +39,8 @@ class NameStatus:
         self._scoped = given.global_services.scoped
         self._scope = IstiodScope(given)
         self._backends = backends
+        self._rollouts = given.global_services.rollouts
+        self._grants = tables.past.grants if self._mode.has_mirrors else None
         self._unusual = routes
         self._obstacles = obstacles.table
         joined: tuple[Collection[str, Any], ...] = (
@@ -92,7 +94,14 @@ class NameStatus:
             effect=effect_of(routes),
             steered_by="" if plan is None else plan.author,
             routes=(self._backends and ctx.same(self._backends)) or _NO_ROUTES,
+            lacks_window=own and self._lacks_window(ctx, service),
+            rollouts=ctx.find(self._rollouts.running, service)[: STATUS_NAMES.value] if own else (),
         )
+
+    def _lacks_window(self, ctx: Context, service: str) -> bool:
+        """Return whether an edit in one cluster would at once end the grant of a peer's waypoint."""
+        scoped = ctx.get(self._scoped, service) if self._grants and ctx.get(self._grants, service) else None
+        return scoped is not None and not self._rollouts.window(ctx, scoped.info)
 
     def _ordinary_host(self, ctx: Context, service: str) -> str:
         """Return a Service's ordinary hostname if istiod counts the Service as global, and otherwise "".

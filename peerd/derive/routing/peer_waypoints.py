@@ -141,7 +141,7 @@ class PeerWaypoints:
             and needed.issubset(told.grants)
             and imported.pairing.is_equal
             and (ours := self._rules(ctx, info)) is not None
-            and ours.include(told.traffic_digests)
+            and (imported.pairing.may_differ or ours.include(told.traffic_digests))
         )
 
     def _has_outdated_grant(self, ctx: Context, imported: Import) -> bool:

@@ -3,15 +3,17 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import keyed, some_of
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.problems.waypoints import WaypointProblem
-from peerd.model.protection import RequestPart
+from peerd.model.problems.waypoints import WaypointProblem, despite_equal_waypoints
+from peerd.model.protection import RequestPart, grant_for
 from peerd.model.routing import Reason
 
 _CHANGES = {
@@ -27,12 +29,38 @@ _CHANGES = {
 class PolicyConflicts:
     """Keeps the problems in `diagnostics`. Each is on the local service, or on the link if there is none."""
 
-    def __init__(self, engine: Engine, names: GlobalServices) -> None:
-        self._names = names
-        by_service = engine.index(
-            "guarded imports by service", names.guarded_imports, lambda key, _to: key[1:]
+    def __init__(
+        self, engine: Engine, names: GlobalServices, grants: Collection[str, tuple[int, ...]] | None
+    ) -> None:
+        self._names, self._grants = names, grants
+        self.diagnostics = engine.union(
+            "problems of policies for peers",
+            engine.derive_many("conflicts of policies", names.guarded_by_service, self._check),
+            engine.derive_many("problems of closed ports", names.scoped, self._misjudged),
         )
-        self.diagnostics = engine.derive_many("conflicts of policies", by_service, self._check)
+
+    def _misjudged(self, ctx: Context, key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """Return the problems of rules that mean something else for calls through the gateway.
+
+        They are only warnings while waypoints pass ours, and each other peer has Pods of its own.
+        """
+        own = ctx.get(self._names.protections.table, scoped.info.key) if scoped.waypoint else None
+        if own is None or scoped.definition is None:
+            return {}
+        problems = list(own.misjudged)
+        if problems and self._grants and (grants := ctx.get(self._grants, key)):
+            others = [
+                to
+                for name in (scoped.info.key, scoped.definition.key)
+                for to in self._names.imports_of(ctx, name)
+                if not any(grant_for(to.origin.cluster, each) in grants for each in to.service.identities)
+            ]
+            problems = [replace(each, message=f"{each.message}; equal waypoints pass") for each in problems]
+            if all(to.service.capacity for to in others):
+                problems = [each.as_warning() for each in problems]
+            if not others:
+                problems = [*map(despite_equal_waypoints, problems)]
+        return {f"misjudged {key} {at}": each for at, each in enumerate(problems)}
 
     def _check(self, ctx: Context, service: str, imports: tuple[Import, ...]) -> dict[str, Diagnostic]:
         """Return the problems of one service whose policies conflict with those of its peers."""
@@ -51,8 +79,10 @@ class PolicyConflicts:
             for problem, peers in concerned.items()
             if peers and (own is not None or problem is WaypointProblem.PeerMissesCallers)
         )
-        found = (*self._as_caller(service, where, serving), *self._as_owner(ctx, own, imports))
-        return keyed((*problems, *found), service)
+        found = [*problems, *self._as_caller(service, where, serving), *self._as_owner(ctx, own, imports)]
+        if found and own and all(self._names.pairs.has_same_policies(ctx, own, to.service) for to in imports):
+            found = [*map(despite_equal_waypoints, found)]
+        return keyed(found, service)
 
     def _as_caller(self, service: str, where: str, imports: list[Import]) -> Iterator[Diagnostic]:
         """Yield why the local waypoint may not call peers: it would skip or mislead their policy."""
@@ -77,9 +107,9 @@ class PolicyConflicts:
         pairs, hidden = self._names.pairs, {}
         skipping: dict[str, set[str]] = defaultdict(set)
         for each in imports:
-            verdict = pairs.as_owner(ctx, own, each.origin.peer, each.service)
+            verdict = self._names.rollouts.judge(ctx, own, each)
             for parent in pairs.find(ctx, verdict.skipped):
-                skipping[parent.where].add(each.origin.cluster)
+                skipping[parent.info.where].add(each.origin.cluster)
             if verdict.hidden and verdict.has_own_problem:
                 hidden[each.origin.cluster] = verdict.hidden
         for place, clusters in skipping.items():

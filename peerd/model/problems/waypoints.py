@@ -1,5 +1,8 @@
 """Problems of the policies and routes that are attached to a global service."""
 
+from msgspec.structs import replace
+
+from peerd.model.diagnostic import Diagnostic
 from peerd.model.problems.base import Area, Error, Warn
 
 _ADMIT = (
@@ -9,10 +12,15 @@ _ADMIT = (
 _RESTORE = "; or accept the gap with the annotation peering.peerd.io/policy-gaps=allow"
 _ONLY_THAT_CLUSTER = f"set peering.peerd.io/export-to on this Service to that cluster alone{_RESTORE} there"
 _DECLARE = "set appProtocol on that port in each cluster, for example to http or tcp"
-_UNCHANGED = (
-    "end that change, or remove the calling waypoint; or, without an external authorizer, give both waypoints"
-    " the same policies, port protocols and mesh settings" + _RESTORE
-)
+_OR_SAME = "; or give both waypoints the same policies, port protocols and mesh settings"
+_UNCHANGED = "end that change, or remove the calling waypoint" + _OR_SAME + _RESTORE
+_SAME_ROUTE = "give this Service the same routes and policies there"
+OR_EQUAL = "; or give each calling cluster the same waypoint and policies"
+
+
+def despite_equal_waypoints(problem: Diagnostic) -> Diagnostic:
+    """Return *problem* without the advice to make the waypoints equal, because they already are."""
+    return replace(problem, fix=problem.fix.replace(OR_EQUAL, "").replace(_OR_SAME, ""))
 
 
 class ClosedProblem(Area):
@@ -104,11 +112,42 @@ CLOSED_TO_PEERS = (
 """These stop no local caller."""
 
 
+class RefusedProblem(Area):
+    """Requests that a peer refuses now."""
+
+    guide = "reference/waypoints.md#while-a-policy-changes"
+
+    PeerRefusesWaypoint = Error[str](
+        "our requests must pass the waypoint in {clusters} too, whose policies refuse ours as their caller",
+        "see the Service's status there, which says why",
+    )
+    PeerRefusesIngress = Error[str, str](
+        "{clusters} admits only our waypoint, which the ingress gateway {gateways} skips",
+        "label the Service istio.io/ingress-use-waypoint=true",
+    )
+    PeerRefusesRoute = Error[str, str](
+        "its route to {service} fails in {clusters}, because it would skip a policy there", _SAME_ROUTE
+    )
+
+
 class WaypointProblem(Area):
     """Waypoints and routes."""
 
     guide = "apps/waypoints.md"
 
+    RolloutWindowOpen = Warn[str, str, str](
+        "the waypoint of {clusters} has other rules for {services}, but counts as equal until {end}",
+        "finish the rollout, or set peering.peerd.io/rollout-window=0s to enforce ours now",
+    )
+    DryRunWouldClose = Warn[str, str](
+        "without istio.io/dry-run, this would be so: {problem}",
+        "{fix}",
+        means="a policy with `istio.io/dry-run` would close a name or port",
+        remedy="edit it before you enforce it",
+    )
+    ForeignRouteSkipsPolicy = Warn[str, str](
+        "its route to {service} may skip a policy in {clusters}, or be refused there", _SAME_ROUTE
+    )
     AllowMissesName = Warn[str, str, str, str](
         "{hosts} refuses requests that {policy} allows by the ordinary name",
         "add to its {path}: {values}",
@@ -135,7 +174,7 @@ class WaypointProblem(Area):
     WaypointHidesCallers = Warn[str, str](
         "our waypoint of {service} does not call {clusters}: policies there refuse some callers, and"
         " would see only our waypoint",
-        "give both waypoints the same policies, or remove ours" + _RESTORE + " there",
+        "remove our waypoint" + _OR_SAME + _RESTORE + " there",
     )
     RuleRefusesPeers = Warn[str, str, str](
         "{policy} may refuse requests of other clusters that it admits here, because it cannot check {path}"
@@ -151,14 +190,12 @@ class WaypointProblem(Area):
     RouteSkipsPeerPolicy = Warn[str, str, str](
         "our waypoints and ingress gateways do not call {service} in {clusters}: our routes lead there from"
         " {parents}, past the policies that it has there",
-        "apply the same policies here, with the same port protocols and mesh settings; or, there, give the"
-        " backend the same waypoint and policies" + _RESTORE + " there",
+        "there, give the backend the waypoint and policies of that Service" + _OR_SAME + _RESTORE + " there",
     )
     PeerRouteSkipsPolicy = Warn[str, str, str](
         "the waypoint of {clusters} may not call {backend} here: its routes lead there from {parent}, past"
         " our policies for that Service",
-        "apply the same policies there, with the same port protocols and mesh settings; or, here, give the"
-        " backend the same waypoint and policies, which an external authorizer always needs" + _RESTORE,
+        "here, give the backend the waypoint and policies of that Service" + _OR_SAME + _RESTORE,
     )
     WaypointChangesRequests = Warn[str, str, str](
         "our waypoint does not call {service} in {clusters}: it {changes} before the policies there can read"

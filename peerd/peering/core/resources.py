@@ -164,6 +164,9 @@ def _decode_protection(told: pb.Protection) -> Protection:
         enforcement=_decode_enforcement(told.enforcement) if told.HasField("enforcement") else None,
         route_parents=tuple(map(_decode_enforcement, told.route_parents)),
         open_by_grant=tuple(told.open_by_grant),
+        counted_equal=tuple(told.counted_equal),
+        follows_rollouts=told.follows_rollouts,
+        refuses_waypoints=told.refuses_waypoints,
     )
 
 

@@ -6,6 +6,7 @@ from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.generated import IstiodFlags
 from peerd.model.mode import RunMode
 from peerd.peering.core.resources import decode_federated_service, service_payload
+from peerd.publish.service_conditions import service_conditions
 from tests.support.builders import audiences
 from tests.support.builders.attached import (
     HTTP,
@@ -30,6 +31,18 @@ SHARED_WAYPOINT, DEAD_WAYPOINT = labelled(waypoint()[1], GLOBAL), waypoint(ready
 def reviews(**notes):
     annotations = {f"peering.peerd.io/{key}": value for key, value in notes.items()}
     return service("reviews", GLOBAL | BOUND, ports=[HTTP], annotations=annotations)
+
+
+def allow(*accounts):
+    principals = [f"cluster.local/ns/shop/sa/{account}" for account in accounts]
+    return policy(TO_SERVICE, TO_ENTRY, action="ALLOW", source={"principals": principals})
+
+
+def conditions(cluster):
+    """Return the conditions of `reviews`, by the last part of their type."""
+    names = [name for name in cluster.federation.values() if name.service == "shop/reviews"]
+    found = service_conditions(cluster.info.cluster, names, cluster.problems(SERVICE))
+    return {each.type.rpartition("/")[2]: each for each in found}
 
 
 def write(cluster, *trees):

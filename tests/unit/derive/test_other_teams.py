@@ -48,6 +48,7 @@ def refused(cluster):
     return {caller.identity for caller in way.refused} if way else set()
 
 
+@pytest.mark.provokes("PeerRefusesRoute")
 def test_a_route_that_hides_callers_closes_only_the_way_of_its_own_waypoint():
     east, west = linked([*lab(), ONLY_SHOP, UNREADY], [*lab(), ONLY_SHOP])
     before = for_envoys(east, ORDINARY), east.codes(SERVICE), west.codes(SERVICE)
@@ -55,6 +56,14 @@ def test_a_route_that_hides_callers_closes_only_the_way_of_its_own_waypoint():
     settle(east, west)
     assert (for_envoys(east, ORDINARY), east.codes(SERVICE), west.codes(SERVICE)) == before
     assert (gateway(west), refused(west)) == ("passes", {LABS_WAYPOINT})
+    assert east.codes("Service/lab/try") == ["PeerRefusesRoute"]
+
+
+@pytest.mark.provokes("ForeignRouteSkipsPolicy")
+def test_without_a_gateway_on_the_way_the_route_gets_a_warning():
+    common = [*lab(), route_of_lab(), service("reviews", GLOBAL, ports=[HTTP])]
+    east, _ = linked(common, [*common, policy(TO_TRY, namespace="lab")], network="flat")
+    assert east.codes("Service/lab/try") == ["ForeignRouteSkipsPolicy"]
 
 
 @pytest.mark.parametrize("labels", [BOUND, {}], ids=["behind a waypoint", "without one"])

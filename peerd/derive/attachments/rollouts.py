@@ -1,0 +1,122 @@
+"""Lets a peer's waypoint count as equal to ours during a rollout window (`--mode=addon`, decision D108).
+
+Only the called cluster decides. Its summary lists the waypoints that count as equal, already while they are
+equal. So no request moves when either cluster makes the first edit. peerd/app/rollout_timer.py has the clock.
+
+A service and each of its route parents are compared apart, so that each window delays only its own rules.
+"""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+
+from peerd.derive.attachments.protections import ATTACHED_FIELD, Protections
+from peerd.derive.attachments.traffic_objects import TrafficObjects
+from peerd.derive.attachments.waypoint_pairs import PairVerdict, WaypointPairs, service_digest
+from peerd.derive.attachments.waypoint_rules import WaypointRules
+from peerd.derive.given import Given
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.services import ServiceInfo
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import keyed, some_of
+from peerd.limits import ROLLOUT_WAYPOINTS, hit
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import ROLLOUT_WINDOW
+from peerd.model.problems.waypoints import WaypointProblem
+from peerd.model.rollout import Rollout, RolloutKey, WaypointComparison
+
+
+class Rollouts:
+    """`compared` goes to the timer. The other tables have the `<namespace>/<name>` of the called service.
+
+    `counted_equal` has the waypoints that are equal or in their window, and `running` only the latter.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: Given,
+        pairs: WaypointPairs,
+        *,
+        protections: Protections,
+        traffic: TrafficObjects,
+        scoped: Collection[str, ScopedService],
+        imports: Collection[str, tuple[Import, ...]],
+    ) -> None:
+        self._settings, self._inputs = given.settings, given.inputs
+        self._pairs, self._protections, self._traffic, self._scoped = pairs, protections, traffic, scoped
+        self.compared = engine.derive_many("waypoints with a rollout window", imports, self._compare)
+        equal = engine.derive(
+            "waypoints that count as equal", self.compared, self._if_equal, joined=(given.inputs.rollouts,)
+        )
+        self.counted_equal = engine.index("equal waypoints by service", equal, lambda key, _each: key[:1])
+        self.running = engine.index(
+            "running rollouts", equal, lambda key, each: key[:1] if each.began else ()
+        )
+        self.diagnostics = engine.derive_many("ends of rollout windows", self.running, self._report)
+
+    def window(self, ctx: Context, info: ServiceInfo) -> int:
+        """Return the seconds that a service's owner allows for a rollout."""
+        namespace = ctx.get(self._inputs.namespaces, info.object.namespace)
+        written = ROLLOUT_WINDOW.values(self._protections.metadata_of(ctx, info), namespace)
+        return next(written, self._settings.rollout_seconds)
+
+    def judge(self, ctx: Context, scoped: ScopedService, peer: Import) -> PairVerdict:
+        """Judge the requests of a peer's waypoints to our service, with the windows that are open now."""
+        equal = ctx.find(self.counted_equal, peer.service.resource_name)
+        excused = {service_digest(each.service) for each in equal if each.cluster == peer.origin.cluster}
+        return self._pairs.as_owner(ctx, scoped, peer.origin.peer, peer.service, excused)
+
+    def clusters_that_may_differ(self, ctx: Context, service: str) -> set[str]:
+        return {each.cluster for each in ctx.find(self.counted_equal, service) if each.service == service}
+
+    def _compare(
+        self, ctx: Context, key: str, imports: tuple[Import, ...]
+    ) -> dict[RolloutKey, WaypointComparison]:
+        has_grants = self._settings.mode.has_mirrors and self._settings.sends_digests
+        scoped = ctx.get(self._scoped, key) if has_grants else None
+        if scoped is None or scoped.definition is None:
+            return {}
+        # An older peer would take a grant for outdated as soon as the policies differ, and send nothing.
+        peers = [to for to in imports if to.service.protection.follows_rollouts]
+        found = [
+            ((key, to.origin.peer, each.service), each)
+            for to in peers
+            for each in self._with_peer(ctx, scoped, to)
+        ]
+        if len(found) > ROLLOUT_WAYPOINTS.value:
+            hit(ROLLOUT_WAYPOINTS)  # the parents of other namespaces are left out first
+            found.sort(key=lambda pair: not pair[1].service.startswith(f"{scoped.info.object.namespace}/"))
+        return dict(found[: ROLLOUT_WAYPOINTS.value])
+
+    def _with_peer(self, ctx: Context, scoped: ScopedService, peer: Import) -> Iterator[WaypointComparison]:
+        """Compare a service, and each of its route parents, with those of one peer."""
+        told, cluster = peer.service.protection, peer.origin.cluster
+        own = ctx.get(self._pairs.table, scoped.info.key)
+        if own is not None and peer.service.waypoint and (seconds := self.window(ctx, own.info)):
+            parents = {each.service for each in told.route_parents} - {own.enforcement.service}
+            is_equal = (
+                self._pairs.as_owner(ctx, scoped, peer.origin.peer, peer.service, parents).is_equal
+                and (own.enforcement.allows_gaps or not own.enforcement.local_only)
+                and not WaypointRules(ctx, self._traffic, scoped).missed_by(told.traffic_digests)
+            )
+            yield WaypointComparison(str(own.info.object), cluster, seconds, is_equal)
+        for theirs in told.route_parents:
+            for ours in self._pairs.find(ctx, [theirs.service]):
+                if ours.info.object != scoped.info.object and (seconds := self.window(ctx, ours.info)):
+                    is_equal = theirs.replaces(ours.enforcement)
+                    yield WaypointComparison(str(ours.info.object), cluster, seconds, is_equal)
+
+    def _if_equal(self, ctx: Context, _key: RolloutKey, compared: WaypointComparison) -> Rollout | None:
+        if compared.is_equal:
+            return Rollout(compared.service, compared.cluster)
+        return ctx.same(self._inputs.rollouts)
+
+    def _report(self, ctx: Context, key: str, running: tuple[Rollout, ...]) -> dict[str, Diagnostic]:
+        """Return a warning with the earliest end of a service's windows."""
+        if (scoped := ctx.get(self._scoped, key)) is None:
+            return {}
+        end = datetime.fromtimestamp(min(each.ends for each in running), UTC)
+        about = some_of({each.cluster for each in running}), some_of({each.service for each in running})
+        where = scoped.info.where, ATTACHED_FIELD
+        return keyed([WaypointProblem.RolloutWindowOpen(*where, *about, f"{end:%Y-%m-%dT%H:%M:%SZ}")])
