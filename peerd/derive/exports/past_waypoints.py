@@ -20,7 +20,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.protections import ATTACHED_FIELD, OwnProtection
 from peerd.derive.attachments.waypoint_pairs import PairVerdict
 from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.exports.given_workloads import GivenWorkloads
@@ -205,16 +205,8 @@ class PastWaypoints:
         # The others do not come at all, and have a problem of their own.
         is_open = bool(export.open_hosts())
         entering = [to for to in ungranted if is_open and not verdicts[to.origin.peer].has_own_problem]
-        problems = list(rules.problems())
-        if others := tuple(sorted({imported.origin.cluster for imported in entering} - alike)):
-            kind = (
-                AddonProblem.WaypointTakenForCaller
-                if own and own.names_callers
-                else AddonProblem.WaypointsInSeries
-            )
-            problem = kind(scoped.info.where, ATTACHED_FIELD, some_of(others))
-            problems.append(replace(problem, clusters=others))
-        way.problems.update(keyed(_by_effect(each, imports) for each in problems))
+        in_series = _in_series(scoped, own, {imported.origin.cluster for imported in entering} - alike)
+        way.problems.update(keyed(_by_effect(each, imports) for each in (*rules.problems(), *in_series)))
         closed = set(export.protection.closed).difference(export.protection.open_by_grant)
         hosts = tuple(host for host in (export.global_host, export.local_host) if host not in closed)
         for port in export.ports:
@@ -281,6 +273,19 @@ class PastWaypoints:
             for identity in parent.foreign_waypoints
         )
         return tuple(refused) or None
+
+
+def _in_series(scoped: ScopedService, own: OwnProtection | None, clusters: set[str]) -> Iterator[Diagnostic]:
+    """Yield the problem of the *clusters* whose requests pass their own waypoint and ours."""
+    if clusters:
+        kind = (
+            AddonProblem.WaypointTakenForCaller
+            if own and own.names_callers
+            else AddonProblem.WaypointsInSeries
+        )
+        yield replace(
+            kind(scoped.info.where, ATTACHED_FIELD, some_of(clusters)), clusters=tuple(sorted(clusters))
+        )
 
 
 def _by_effect(problem: Diagnostic, imports: list[Import]) -> Diagnostic:

@@ -210,7 +210,7 @@ def test_the_window_of_a_route_parent_decides_for_its_backends(labels):
 
 
 def test_the_summary_lists_a_limited_number_of_waypoints(monkeypatch):
-    monkeypatch.setattr(rollouts, "ROLLOUT_WAYPOINTS", replace(rollouts.ROLLOUT_WAYPOINTS, value=1))
+    monkeypatch.setattr(rollouts, "ROLLOUT_WAYPOINTS", rollouts.ROLLOUT_WAYPOINTS._replace(value=1))
     _, west = timed(routed(), [*routed(), IN_NAMESPACE])
     assert len(west.exports["shop/v1"].protection.counted_equal) == 1
 
