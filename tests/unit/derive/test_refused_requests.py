@@ -17,6 +17,7 @@ from tests.support.builders.attached import (
 )
 from tests.support.builders.kube_objects import kube_object, pod, service
 from tests.support.reported import Reported
+from tests.support.rigs.clusters import gone
 from tests.support.rigs.two_waypoints import (
     BOUND,
     DENY,
@@ -54,7 +55,7 @@ def errors(*clusters):
 def test_routed_is_false_while_the_peer_refuses_our_waypoint(gaps):
     east, west = linked([allow("client")], [allow("client", "new"), reviews(**{"policy-gaps": gaps})])
     assert not errors(east, west), "each serves its own requests"
-    write(east, UNREADY)
+    east.apply([gone("Pod", "shop", "reviews-1")])
     settle(east, west)
     assert (conditions(east)["Routed"].status, errors(east)) == ("False", ["PeerRefusesWaypoint"])
     write(east, allow("client", "new"))
@@ -87,7 +88,7 @@ def test_a_closed_port_is_an_error_only_for_an_ingress_that_calls_it(closed, fai
     common = [own, policy(TO_WAYPOINT, ports=closed)]
     east, west = linked([*common, *INGRESS], common)
     assert not errors(east, west)
-    write(east, UNREADY)
+    east.apply([gone("Pod", "shop", "reviews-1")])
     assert errors(east) == ["PeerRefusesIngress"] * fails
     assert conditions(east)["Routed"].status == str(not fails)
     write(east, labelled(own, {"istio.io/ingress-use-waypoint": "true"}))
