@@ -75,6 +75,7 @@ from peerd.derive.routing.istiod_hop_routes import IstiodHopRoutes
 from peerd.derive.routing.left_out_peers import LeftOutPeers
 from peerd.derive.routing.name_status import NameStatus
 from peerd.derive.routing.probe_targets import ProbeTargets
+from peerd.derive.routing.refused_requests import RefusedRequests
 from peerd.derive.routing.served_names import ServedNames
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.unusual_routes import affected_by_links, by_link, unusual_routes
@@ -305,6 +306,7 @@ class World:
         engine, past = self.engine, tables.past
         self._commit_as("gateway_clusters", past.clusters)
         self._commit_as("gateway_endpoints", past.endpoints)
+        self._commit_as("compared_waypoints", self.global_services.rollouts.compared)
         if given.settings.sends_digests:
             offers = past.add_to(engine, offers)
         differences = self._compare_policies(given, tables, offers)
@@ -321,6 +323,7 @@ class World:
         self._commit_as("hop_routes", IstiodHopRoutes(engine, given, tables, assignments).table)
         self._commit_routes(engine.derive_many("unusual routes", routes, by_link))
         self._report(past.diagnostics, backends.diagnostics, tables.outbound.diagnostics(engine, routes))
+        self._report(RefusedRequests(engine, self.global_services, tables.ingresses, assignments).diagnostics)
         return ServedNames(given, tables, differences, routes, assignments.values)
 
     def _without_mirrors(

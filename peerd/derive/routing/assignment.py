@@ -145,7 +145,7 @@ class EnvoyAssignment(Record, frozen=True):
     is_eligible: bool  # Envoys may call the peer's `pods`
     sidecar_pods: tuple[Workload, ...]  # the peer's Pods that have a sidecar
     may_pass_peer_routes: bool  # both clusters have a waypoint, and the peer tells of its routes
-    passes_peer_routes: bool  # our waypoint enters the peer's, which has routes or DestinationRules
+    passes_peer_routes: bool  # our waypoint enters the peer's, which has policies, routes or other rules
     weight: int = 0
     sidecar_weight: int = 0
     entry: EntryAssignment | None = None

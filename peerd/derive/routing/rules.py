@@ -112,6 +112,7 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
     would_disable_mtls = name.needs_sidecars and admits_envoys and _lacks_sidecars(name, to, pods)
     only_stands_by = not facts.route.share and facts.route.reason in _STILL_WORKS
     routes = to.service.protection.traffic_digests if name.has_waypoint and not is_direct else ()
+    has_rules = bool(routes) and any((*routes, to.service.protection.waypoint_digest))
     return PeerAssignment(
         facts=facts,
         link=to.origin.peer,
@@ -126,7 +127,7 @@ def _select_endpoints(name: NameFacts, facts: PeerServiceFacts) -> PeerAssignmen
             is_eligible=admits_envoys and not would_disable_mtls and (is_usable or not name.is_ordinary),
             sidecar_pods=tuple(pod for pod in endpoints if pod.sidecar) if name.is_ordinary else (),
             may_pass_peer_routes=bool(routes),
-            passes_peer_routes=any(routes) and not to.grants_waypoint_of(name.cluster),
+            passes_peer_routes=has_rules and not to.grants_waypoint_of(name.cluster),
         ),
         status=AssignmentStatus(would_disable_mtls=would_disable_mtls),
     )

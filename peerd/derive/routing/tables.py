@@ -62,7 +62,7 @@ class RoutingTables:
             calling_back, grants = self.past.last_callers, self.past.grants
             self.preferences = Preferences(engine, given, exports, self.mixed)
         self.inbound = InboundDrops(engine, given, ends, exports, grants)
-        self.conflicts = PolicyConflicts(engine, given.global_services)
+        self.conflicts = PolicyConflicts(engine, given.global_services, grants)
         self.stand_ins = stand_ins = StandIns(engine, given, routing, self.for_machines, calling_back)
         self.remote = RemoteEndpoints(engine, given, routing=routing, stand_ins=stand_ins, hop=hop.links)
         self.override_routes = override_routes(engine, given.global_services, stand_ins.routes)
