@@ -1,7 +1,7 @@
 """The memory that spreading requests costs a real istiod and a real Envoy as ingress gateway.
 
-Three clusters have 500 Services of five Pods each. Routes lead to none of them, or to as many as the limit
-lets spread, which costs istiod most. The Envoy gets all clusters and endpoints, but no listener or request.
+Two peers have 500 routed Services of five Pods each, and get all requests, which needs the most endpoints. The
+reference is one cluster with all these Pods. The Envoy gets all clusters and endpoints, but no request.
 
 Set PEERD_TEST_ISTIO to a checkout of Istio that has `out/pilot-discovery`.
 """
@@ -14,7 +14,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
@@ -28,7 +28,6 @@ from bench._needs import need_envoy, need_program
 from bench._peerd import make_cas
 from bench.figures import Figures
 from peerd.gateway.companion import find_envoy
-from peerd.limits import SPREAD_ENDPOINTS_TOTAL
 from peerd.model.changes import PortOverrideChange
 from peerd.model.mirror import Mirrored, MirrorKey, PortOverride
 from tests.support.apiserver import ApiServer
@@ -41,7 +40,6 @@ from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import eventually
 
 SERVICES, PODS, STARTS = 500, 5, 3
-ROUTES = SPREAD_ENDPOINTS_TOTAL.value // 4  # two endpoints for each of two peers
 SETTLE_SECONDS = 5
 _HTTP2 = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
 _SDS = "envoy.service.secret.v3.SecretDiscoveryService"
@@ -49,19 +47,20 @@ _INTERNAL = "type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3
 _WITHOUT_ISTIOS_FILTERS = {"PILOT_ENABLE_METADATA_EXCHANGE": "false", "AMBIENT_ENABLE_BAGGAGE": "false"}
 
 
-def applications() -> Iterator[list[dict[str, Any]]]:
-    """Yield each Service, followed by its Pods."""
+def applications(count: int) -> Iterator[list[dict[str, Any]]]:
+    """Yield each Service, followed by *count* Pods."""
     for number in range(SERVICES):
         name, address = f"app{number}", f"{number // 250}.{number % 250 + 2}"
-        pods = (kube_objects.pod(f"{name}-{n}", name, f"10.{n + 1}.{address}") for n in range(PODS))
+        pods = (kube_objects.pod(f"{name}-{n}", name, f"10.{n + 1}.{address}") for n in range(count))
         yield [kube_objects.service(name, BY_RULE, ports=[HTTP], clusterIP=f"10.96.{address}"), *pods]
 
 
-def mirrors(routes: int) -> dict[MirrorKey, Mirrored]:
-    """Derive east's mirrors while so many Services have a route."""
-    objects = [put(tree["kind"], tree) for application in applications() for tree in application]
-    east = Addon(*objects, objects=lambda _: objects, only_asked_names=True).east
-    names = (f"app{number}" for number in range(routes))
+def mirrors() -> dict[MirrorKey, Mirrored]:
+    """Derive east's mirrors while it has each Service and a route to it, but no Pod."""
+    objects = [put(tree["kind"], tree) for application in applications(PODS) for tree in application]
+    services = (put("Service", service) for (service,) in applications(0))
+    east = Addon(*services, objects=lambda _: objects, only_asked_names=True).east
+    names = (f"app{number}" for number in range(SERVICES))
     trees = (
         attached("HTTPRoute", name, parentRefs=[{"name": "door"}], rules=[to(**{name: 1})]) for name in names
     )
@@ -150,7 +149,7 @@ def memory(server: ApiServer, root: Path) -> tuple[float, float]:
     (admin,) = unused_ports(1)
     with Istiod(server, root, network="east", flags=_WITHOUT_ISTIOS_FILTERS) as istiod, _secrets(root) as sds:
         last = f"app{SERVICES - 1}.shop.svc.cluster.local"
-        eventually(lambda: len(istiod.ingress(last).weights) >= PODS + 2)
+        eventually(lambda: len(istiod.ingress(last).weights) >= 2 * PODS)
         command = [find_envoy(), "--concurrency", "2", "--disable-hot-restart", "--log-level", "error"]
         with subprocess.Popen([*command, "--config-yaml", _bootstrap(istiod.plain, sds, admin)]) as envoy:
             try:
@@ -160,9 +159,22 @@ def memory(server: ApiServer, root: Path) -> tuple[float, float]:
                 endpoints = _page(admin, "clusters").count(b"::health_flags::")
             finally:
                 envoy.kill()
-    assert endpoints >= SERVICES * (PODS + 2), f"Envoy has only {endpoints} endpoints"
+    assert endpoints >= SERVICES * 2 * PODS, f"Envoy has only {endpoints} endpoints"
     print(f"{endpoints} endpoints: istiod {sizes[0]:.0f} MiB, Envoy {sizes[1]:.0f} MiB", flush=True)
     return sizes
+
+
+def median_memory(*, in_peers: bool) -> list[float]:
+    """Return the MiB of istiod and of Envoy, while the Pods are in the peers or in their own cluster."""
+    with tempfile.TemporaryDirectory(prefix="bench-") as folder, api_server() as server, ExitStack() as stack:
+        make_cas(Path(folder), ["east"])
+        create(server, *system("east"), kube_objects.namespace("shop", IN_MESH))
+        for application in applications(0 if in_peers else 2 * PODS):
+            create(server, *with_slice(*application))
+        if in_peers:
+            create(server, stack.enter_context(ServedMirrors(mirrors())).secret())
+        samples = [memory(server, Path(folder)) for _ in range(STARTS)]
+    return list(map(statistics.median, zip(*samples, strict=True)))
 
 
 def main() -> int:
@@ -170,17 +182,8 @@ def main() -> int:
         "PEERD_TEST_ISTIO", "a checkout of Istio that has out/pilot-discovery", "out/pilot-discovery"
     )
     need_envoy()
-    figures, medians = Figures("spreading"), {}
-    with tempfile.TemporaryDirectory(prefix="bench-") as folder, api_server() as server:
-        make_cas(Path(folder), ["east"])
-        create(server, *system("east"), kube_objects.namespace("shop", IN_MESH))
-        for application in applications():
-            create(server, *with_slice(*application))
-        for routes in (0, ROUTES):
-            with ServedMirrors(mirrors(routes)) as served:
-                create(server, served.secret())
-                samples = [memory(server, Path(folder)) for _ in range(STARTS)]
-            medians[routes] = list(map(statistics.median, zip(*samples, strict=True)))
-    for program, size, usual in zip(("istiod", "ingress"), medians[ROUTES], medians[0], strict=True):
-        figures.figure(f"{program}-memory", size / usual, f"x ({size:.0f} to {usual:.0f} MiB)", at_most=1.25)
+    figures = Figures("spreading")
+    (istiod, envoy), (usual_istiod, usual_envoy) = median_memory(in_peers=True), median_memory(in_peers=False)
+    figures.figure("istiod-memory", istiod / usual_istiod, f"x ({istiod:.0f} to {usual_istiod:.0f} MiB)")
+    figures.figure("ingress-memory", envoy / usual_envoy, f"x ({envoy:.0f} to {usual_envoy:.0f} MiB)", at_most=1.5)
     return figures.finish()

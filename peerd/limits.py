@@ -402,13 +402,15 @@ MIRROR_BYTES = Limit("mirror_bytes", 128 * _MIB, "bytes",
     "The same as for `mirror_pods`.",
     "Counts the Pods and EndpointSlices of one mirror. With long names or many ports, fewer Pods fit."
     " Pods on our network that get no calls may take as much room again.")
-SPREAD_ENDPOINTS = Limit("spread_endpoints", 64, "endpoints",
+SPREAD_ENDPOINTS = Limit("spread_endpoints", 70, "endpoints",
     "One Envoy worker reaches only so many Pods of a peer. The Service reports `RequestsDoNotSpread`.",
-    "In mode addon, Envoys get a peer's gateway several times for each Pod, so that their requests spread.")
-SPREAD_ENDPOINTS_TOTAL = Limit("spread_endpoints_total", 1_400, "endpoints",
-    "The largest Services get fewer. Those with fewer endpoints than Pods report `RequestsDoNotSpread`.",
-    "Each takes memory in every ingress gateway. It counts them for all ports and peers: once for the names"
-    " that our Pods serve, and once for those that have failed over.")
+    "In mode addon, Envoys get a peer's gateway once for each Pod, and up to ten times more.")
+SPREAD_ENDPOINTS_TOTAL = Limit("spread_endpoints_total", 50_000, "endpoints",
+    "The largest Services get fewer, and report `RequestsDoNotSpread`.",
+    "Each takes memory in every ingress gateway. It counts all ports and peers, as if all had failed over.")
+SPREAD_PEERS = Limit("spread_peers", 16, "links",
+    "A peer's endpoints grow in larger steps, so a new Pod may get requests only over new connections.",
+    "Each size needs a Gateway in each mirror, and istiod sorts them all whenever it reads one.")
 TOLD_GATEWAYS = Limit("told_gateways", 8, "addresses",
     "Only some addresses of the gateway are used.",
     "A peer with a NodePort gateway announces its nodes. Each service gets one endpoint for each address.")

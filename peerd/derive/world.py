@@ -32,7 +32,7 @@ from peerd.derive.differences.digests import Digests
 from peerd.derive.differences.groups import Groups
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
-from peerd.derive.exports.endpoint_digests import with_endpoint_digests
+from peerd.derive.exports.departures import Departures
 from peerd.derive.exports.endpoint_kinds import EndpointKinds
 from peerd.derive.exports.export_bypasses import ExportBypasses
 from peerd.derive.exports.flat_exports import FlatExports
@@ -113,6 +113,7 @@ class World:
         self._outputs: list[tuple[str, Output[Any, Any]]] = []
         given = self._derive_workloads(self._derive_names(self._read_cluster(settings)))
         exports = self._export(given)
+        self._departures = Departures(self.engine, given, exports) if settings.mode.has_mirrors else None
         tables = self._route(given, exports)
         left_out = LeftOutPeers(self.engine, given, tables.routing.ranks)
         obstacles = Obstacles(self.engine, given, exports, left_out.explain, tables.inbound.table)
@@ -122,7 +123,6 @@ class World:
         suspects = self._choose_probes(given, tables)
         offers = suspects.add_to(self.engine, tables.drained.offers)
         if settings.mode.has_mirrors:
-            offers = with_endpoint_digests(self.engine, given, exports, suspects.gateway_pods, offers)
             self.served_names = self._with_mirrors(given, tables, offers, obstacles)
         else:
             self.served_names = self._without_mirrors(given, tables, offers, obstacles)
@@ -427,6 +427,8 @@ class World:
         for field, output in self._outputs:
             if output.changes:
                 taken.setdefault(field, []).extend(output.take())
+        if self._departures:
+            taken["renewals"] = list(self._departures.take())
         info = dict(self._info_changes.take()).get(ONLY)
         changes: dict[str, Any] = {field: tuple(changed) for field, changed in taken.items()}
         return Commit(revision=revision, info=info, network=facts.network, **changes)

@@ -160,6 +160,9 @@ def _gateway(gateway: MirrorGateway) -> _Tree:
         labels["networking.istio.io/gatewayPort"] = str(gateway.port)
     more = range(gateway.port + 1, gateway.port + gateway.listeners)
     listeners = [listener, *(listener | {"name": f"mesh-{port}", "port": port} for port in more)]
+    tls = {"mode": "Passthrough", "options": {"gateway.istio.io/listener-protocol": "auto-passthrough"}}
+    unused = range(more.stop, more.stop + gateway.unused_listeners)
+    listeners += [{"name": f"unused-{port}", "port": port, "protocol": "TLS", "tls": tls} for port in unused]
     tree: _Tree = {
         "metadata": {"labels": labels, "annotations": {keys.GATEWAY_ACCOUNT.name: gateway.account}},
         "spec": {"gatewayClassName": ISTIOS_EAST_WEST_CLASS, "listeners": listeners},

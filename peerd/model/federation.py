@@ -23,6 +23,9 @@ DEFAULT_DOMAIN = "mesh.internal"
 
 HostPort = tuple[str, int]
 
+RENEWAL_PARTS = 4
+"""The number of steps in which Envoys renew their connections to a service."""
+
 
 class FederationScope(StrEnum):
     """Which clusters import a service: all peers, or only those of the same segment (decision D25)."""
@@ -69,7 +72,7 @@ class NamedPod(Record, frozen=True):
 
 
 class FederatedService(Record, frozen=True):
-    """The summary of one exported global service. A replaced Pod changes at most `endpoints_digest`."""
+    """The summary of one exported global service. A replaced Pod does not change it."""
 
     name: str
     namespace: str
@@ -106,7 +109,9 @@ class FederatedService(Record, frozen=True):
     no_global_names: bool = False
     names_unasked: bool = False  # only a rule of the mesh shares it, such as `istio.io/global`
     suspect: bool = False  # the exporter's gateway has failed to reach it lately, so it is worth a probe
-    endpoints_digest: int = 0  # of the ready Pods that carry its requests; 0: the exporter does not say
+    endpoints_digest: int = 0  # when it changes, Envoys replace all connections. Release 0.7 knows only this
+    renewed_parts: int = 0  # with each step, they replace one part (peerd/peering/core/renewals.py)
+    no_spreading: bool = False  # its owner has set `spread-requests=false`
 
     @property
     def may_serve_http(self) -> bool:

@@ -76,6 +76,10 @@ ALLOW_STEERING = Key(
     "peering.peerd.io/allow-steering", (*SERVICES, LINK), values.one_of("true", "false"), "",
     "`true`: [a peer's annotations](routing.md#whose-annotations-count) may take calls from our ready Pods."
     " `false`: they never count", example="true")
+SPREAD_REQUESTS = Key(
+    "peering.peerd.io/spread-requests", ("Service", "Namespace"), values.one_of("true", "false"), "",
+    "`false`: Envoys get [one endpoint for each peer](routing.md#requests-over-a-peers-pods)",
+    example="false")
 DISTRIBUTION = Key(
     "networking.istio.io/traffic-distribution", SERVICES, values.one_of(*DISTRIBUTIONS, any_case=True), "",
     "[Which endpoints callers prefer](routing.md#traffic-distributions)",

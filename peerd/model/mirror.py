@@ -22,7 +22,21 @@ LOCAL = "(local)"
 NO_PORT = (("peerd.none", 1),)
 """No Service has a port of this name. So Envoys accept the identities in such a slice, but do not call it."""
 
+WEIGHT_FACTOR = 840
+"""istiod multiplies all weights by the least common multiple of each network's gateway addresses and ports.
+
+The number of listeners of each mirrored Gateway divides this number, so that weights still fit into 32 bits.
+"""
+
+_MOST_WEIGHT = 2**32 // (WEIGHT_FACTOR * 3 * 5 * 7)
+"""The largest total weight of a name's WorkloadEntries. It leaves room for gateways with many addresses."""
+
 _Pairs = tuple[tuple[str, str], ...]
+
+
+def weight_divisor(total: int) -> int:
+    """Return a divisor for weights with this *total*, so that istiod can multiply them."""
+    return 1 << (total // _MOST_WEIGHT).bit_length()
 
 
 class Mirror(Record, frozen=True):
@@ -142,6 +156,7 @@ class MirrorGateway(Record, frozen=True):
     account: str
     callers: str  # ZTUNNELS, ENVOYS or SIDECARS
     listeners: int = 1  # on `port` and the ports after it. Each is an endpoint for Envoys
+    unused_listeners: int = 0  # only istiod's common multiple counts them (WEIGHT_FACTOR)
 
 
 class PortOverride(Record, frozen=True):

@@ -20,6 +20,7 @@ from peerd.model.resource import (
     ResourceChange,
 )
 from peerd.peering.core.messages import DIGEST_NAME, Sync, SyncState, encode_sync, parse_offer
+from peerd.peering.core.renewals import Renewals
 from peerd.peering.core.resources import (
     PEER_INFO_NAME,
     encode_federated_service,
@@ -209,18 +210,25 @@ def encode_workload(workload: Workload | None) -> Resource | None:
 
 
 class ExportAnnouncer:
-    """Calls *announce* with changed services: at once, or after they are steady (core/steady.py)."""
+    """Calls *announce* with changed services: at once, or after they are steady (core/steady.py).
+
+    It also announces each step by which peers renew their connections (core/renewals.py).
+    """
 
     def __init__(self, announce: Callable[[Iterable[ExportChange]], None], clock: Clock) -> None:
         self._announce = announce
         self._clock = clock
         self._steady = SteadyExports()
+        self._renewals = Renewals()
         self._timer: asyncio.TimerHandle | None = None
         self._closed = False
 
-    def put(self, changes: Iterable[ExportChange]) -> None:
+    def put(self, changes: Iterable[ExportChange], renewals: Iterable[tuple[str, float]] = ()) -> None:
         if not self._closed:
-            self._send(self._steady.put(changes, self._clock.monotonic()))
+            now = self._clock.monotonic()
+            urgent = self._renewals.put(self._steady.put(changes, now))
+            self._renewals.begin(renewals, now)
+            self._send(urgent)
 
     def close(self) -> None:
         self._closed = True
@@ -234,10 +242,11 @@ class ExportAnnouncer:
         if changes:
             self._announce(changes)
         self._stop_timer()
-        due = self._steady.next_due()
-        if due is not None:
-            wait = max(0.0, due - self._clock.monotonic())
+        if times := [due for due in (self._steady.next_due(), self._renewals.next_due()) if due is not None]:
+            wait = max(0.0, min(times) - self._clock.monotonic())
             self._timer = asyncio.get_running_loop().call_later(wait, self._send_due)
 
     def _send_due(self) -> None:
-        self._send(self._steady.due(self._clock.monotonic()))
+        now = self._clock.monotonic()
+        latest = dict(self._renewals.put(self._steady.due(now)) + self._renewals.due(now))
+        self._send(list(latest.items()))

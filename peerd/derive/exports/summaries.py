@@ -28,6 +28,7 @@ from peerd.derive.workloads.endpoints import has_ztunnel, takes_names
 from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Workload, WorkloadStatus
 from peerd.model.federation import Capacity, FederatedService, NamedPod, count_healthy
 from peerd.model.identity import SpiffeId
+from peerd.model.keys import SPREAD_REQUESTS
 from peerd.model.protection import Protection
 from peerd.model.record import Record
 
@@ -92,6 +93,7 @@ class Summaries:
         self._waypoints_know_names = given.settings.mode.waypoints_know_names
         self._has_grants = given.settings.mode.has_mirrors
         self._gateways = given.inputs.gateways
+        self._services = given.inputs.services
         self._global_services = given.global_services
         capacity = engine.derive(
             "capacity", engine.aggregate("capacity sums", given.workloads, _capacity_of), self._usable
@@ -114,7 +116,10 @@ class Summaries:
         self.relays = Relays(engine, given, audiences, self.count_endpoints, self.is_waypoint_down)
         scoped = given.global_services.scoped
         self.table = engine.derive(
-            "summaries", scoped, self._summary, joined=(given.global_services.narrow.table, bridges.table)
+            "summaries",
+            scoped,
+            self._summary,
+            joined=(given.global_services.narrow.table, bridges.table, self._services),
         )
 
     def _usable(self, ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
@@ -134,6 +139,7 @@ class Summaries:
         bridge = ctx.same(self.bridges)
         narrowed = ctx.same(self._global_services.narrow.table) or _NOT_NARROWED
         local_host = self._global_services.local_host(definition.name, definition.namespace)
+        service, namespace = ctx.same(self._services), ctx.get(self._mesh.namespaces, definition.namespace)
         return FederatedService(
             name=definition.name,
             namespace=definition.namespace,
@@ -160,6 +166,7 @@ class Summaries:
             audience=self.audiences.of(ctx, scoped),
             protection=self._protection(ctx, scoped, definition, local_host),
             no_global_names=not scoped.has_global_names,
+            no_spreading=SPREAD_REQUESTS.read(service.metadata if service else None, namespace) == "false",
             names_unasked=scoped.reach.by_rule,
         )
 

@@ -11,6 +11,7 @@ import msgspec
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.global_entries.placement import EntryPlacements
 from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.mesh import ONLY
 from peerd.derive.problems import keyed
 from peerd.derive.routing.pod_counts import max_mirrored_pods
 from peerd.derive.routing.steering_plan import SteeringPlan
@@ -19,6 +20,7 @@ from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import ALL_PEERS, Weights, split_weight
 from peerd.model.address import Workload
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.mirror import weight_divisor
 from peerd.model.problems.routing import SteeringProblem
 
 _TOLERANCE = 0.03
@@ -44,7 +46,7 @@ class IstiodWeights:
         self._global_services = given.global_services
         self._placement = placement
         steering, plans = tables.steering.table, tables.routing.plans
-        self._weights = weights
+        self._weights, self._port_override = weights, given.inputs.port_override
         self.workloads = engine.derive_many(
             "workloads with istiod's weights", plans, self._weighted_workloads
         )
@@ -52,7 +54,9 @@ class IstiodWeights:
             "steering that istiod cannot do", steering, self._check_steering, joined=(weights.plans,)
         )
 
-    def _cluster_weights(self, plan: SteeringPlan, endpoints: dict[str, list[Workload]]) -> dict[str, int]:
+    def _cluster_weights(
+        self, ctx: Context, plan: SteeringPlan, endpoints: dict[str, list[Workload]]
+    ) -> dict[str, int]:
         """Return each cluster's total endpoint weight, so that it gets its fraction of the calls in *plan*.
 
         The local cluster keeps the weight of its Pods. A small fraction may be rounded to 0.
@@ -61,6 +65,8 @@ class IstiodWeights:
         total_weight = min(ALL_PEERS, plan.whole_weight(local_weight) or ALL_PEERS)
         if local_weight and self._mode.has_mirrors:
             total_weight = min(total_weight, local_weight + max_mirrored_pods(local_weight))
+        elif (override := ctx.get(self._port_override, ONLY)) and not override.obstacle:
+            total_weight //= weight_divisor(ALL_PEERS)  # as for the entries of gateways
         cluster_weights = {
             cluster: round(total_weight * fraction) for cluster, fraction in plan.parts.items()
         }
@@ -82,7 +88,7 @@ class IstiodWeights:
             workload.uid: self._with_weight(workload, weight)
             if weight
             else self._without_service(ctx, workload, plan.service)
-            for cluster, total in self._cluster_weights(plan, endpoints).items()
+            for cluster, total in self._cluster_weights(ctx, plan, endpoints).items()
             if cluster != self._cluster
             for workload, weight in split_weight(total, endpoints.get(cluster, ()))
         }
@@ -134,7 +140,7 @@ class IstiodWeights:
         if plan is None:
             return
         endpoints = self._weights.endpoints(ctx, policy.key)
-        cluster_weights = self._cluster_weights(plan, endpoints)
+        cluster_weights = self._cluster_weights(ctx, plan, endpoints)
         total_weight = sum(cluster_weights.values())
         errors = (
             abs(cluster_weights[cluster] / total_weight - fraction)

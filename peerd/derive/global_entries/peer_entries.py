@@ -52,8 +52,7 @@ class PeerGatewayEndpoints:
         """Return the addressless Workloads, by uid, that stand for one peer's endpoints of one global name.
 
         Their network leads Envoys to the peer's gateway. There is none if the peer has the weight 0, usually
-        one, and two if requests are spread and need a fallback. *of* is the hostname's resource name and the
-        link.
+        one, and up to three if requests are spread. *of* is the hostname's resource name and the link.
         """
         key, (imported, entry, passes_peer_routes) = of[0], peer
         if (name := ctx.get(self._ports, key)) is None:
@@ -108,15 +107,15 @@ def _with_spread_endpoints(plain: Workload, spread: Spread, locality: Locality) 
     Each listing gets its own connections, so requests reach more of the peer's Pods. If *spread* asks for a
     fallback, the result also has a Workload that lists the gateway once.
     """
-    network = spread.network(plain.cluster_id, plain.network)
-    spread_workload = replace(plain, network=network, locality=spread.locality(locality))
-    if spread.endpoints == 1 or not spread.has_fallback:
-        return [spread_workload]
-    uid = f"{plain.uid}.spread"
-    return [
-        replace(plain, locality=spread.fallback_locality(locality)),
-        replace(spread_workload, uid=uid, name=uid),
-    ]
+    groups = spread.groups(plain.cluster_id, plain.network, locality, plain.weight)
+    has_fallback = spread.has_fallback and spread.endpoints > 1
+    workloads = [replace(plain, locality=spread.fallback_locality(locality))] if has_fallback else []
+    for suffix, group in zip((".spread" if has_fallback else "", ".renewed"), groups, strict=False):
+        uid = plain.uid + suffix
+        workloads.append(
+            replace(plain, uid=uid, name=uid, network=group.network, locality=group.locality, capacity=group.weight)
+        )
+    return workloads
 
 
 def _peers_with_entry(

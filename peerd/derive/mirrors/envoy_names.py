@@ -9,7 +9,13 @@ from peerd.derive.routing.assignment import LoadAssignment
 def names_called_by_envoys(
     engine: Engine, given: GivenNames, envoys: EnvoyCalls, assignments: Collection[str, LoadAssignment]
 ) -> Collection[str, bool]:
-    """Return the hostnames with a peer behind a gateway that have a waypoint, a route or a rule."""
+    """Return the hostnames with a peer behind a gateway that have a waypoint, route, rule or Ingress."""
+    # An Ingress without a class may be Istio's too, if that is the cluster's default.
+    behind_ingress = engine.distinct(
+        "Services behind Istio's Ingresses",
+        (given.inputs.ingresses,),
+        lambda ingress: ingress.services if ingress.is_for_istio or not ingress.class_name else (),
+    )
 
     def is_called(ctx: Context, key: str, assignment: LoadAssignment) -> bool | None:
         """Return True if a waypoint, a route or another object leads Envoys to this hostname."""
@@ -17,6 +23,8 @@ def names_called_by_envoys(
         if all(peer.is_direct for peer in assignment.peers):
             return None
         if name.has_waypoint or name.traffic_rules or name.has_entries or envoys.is_named(ctx, host):
+            return True
+        if name.is_ordinary and ctx.get(behind_ingress, name.service) is not None:
             return True
         return ctx.get(given.global_services.traffic.backends, host) is not None or None
 

@@ -5,7 +5,10 @@ gets network names of its own wherever istiod would otherwise use the link. With
 gateway of `private_network` is the hop's Service.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from itertools import count
+from math import ceil
 
 from msgspec.structs import replace
 
@@ -26,7 +29,7 @@ from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import NetworkGateway
 from peerd.model.hop import port_of_link
 from peerd.model.kube.gateway import Gateway
-from peerd.model.mirror import ENVOYS, SIDECARS, ZTUNNELS, Mirror, MirrorGateway, MirrorKey
+from peerd.model.mirror import ENVOYS, SIDECARS, WEIGHT_FACTOR, ZTUNNELS, Mirror, MirrorGateway, MirrorKey
 from peerd.model.private_networks import PrivateNetwork
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.problems.hop import HopProblem
@@ -86,10 +89,13 @@ class SpreadNetwork(Record, frozen=True, order=True):
     def gateway(self, plain: MirrorGateway) -> MirrorGateway:
         """Return a copy of the *plain* gateway for this network, with enough listeners for `endpoints`.
 
-        Envoys get one endpoint for each listener and address, so several addresses need fewer listeners.
+        Envoys get one endpoint for each listener and each address of their IP family, so several addresses
+        need fewer listeners. Unused listeners bring the total to a divisor of `WEIGHT_FACTOR`.
         """
-        listeners = self.endpoints >> (len(plain.addresses).bit_length() - 1)
-        return replace(plain, network=self.name, listeners=max(1, listeners))
+        addresses = max(Counter(":" in address for address in plain.addresses).values())
+        listeners = ceil(self.endpoints / addresses)
+        total = next(total for total in count(listeners) if WEIGHT_FACTOR % total == 0)
+        return replace(plain, network=self.name, listeners=listeners, unused_listeners=total - listeners)
 
 
 class _PeerNetwork(Record, frozen=True):

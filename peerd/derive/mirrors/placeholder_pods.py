@@ -87,7 +87,7 @@ class PlaceholderPods:
                 called = {pods[kind]: envoy_weight}
         ports = self._common_ports() if envoy_weight else ()
         if self._spread and ports:
-            called = self._add_spreading_pod(called, self._spread)
+            called = self._add_spreading_pods(called, self._spread)
         endpoints = [
             to for pod, weight in called.items() for to in _repeat_endpoint(pod, weight if ports else 1)
         ]
@@ -100,30 +100,34 @@ class PlaceholderPods:
                 self._target.name, (), (), bare=peer.weight - len(pods)
             )
 
-    def _add_spreading_pod(
+    def _add_spreading_pods(
         self, called: Mapping[MirrorEndpoint, int], spread: Spread
     ) -> dict[MirrorEndpoint, int]:
-        """Add a Pod that gives Envoys the gateway as many endpoints. Return the new weight of each Pod.
+        """Add a Pod for each group of the gateway's endpoints. Return the new weight of each Pod.
 
         The *called* Pods keep their names, so istiod always has some Pod. It notices their new locality when
-        it computes the slice again for the added one.
+        it computes the slice again for an added one.
         """
         peer, (plain, weight) = self._peer, next(iter(called.items()))
         key = peer.cluster, "pods", plain.namespace, plain.pod
         usual, locality = self.objects[key], main_locality(peer.locality_weights.items())
         assert isinstance(usual, MirrorPod)  # noqa: S101 (`_add_pod` has put it there)
-        if peer.status.splitting_rule:  # a rule selects zones, so the plain endpoints keep peer_ports
+        if peer.status.splitting_rule:  # a rule selects zones, so the plain endpoints keep theirs
             locality = Locality(usual.locality.region)
         elif spread.has_fallback:
             self.objects[key] = replace(usual, locality=spread.fallback_locality(locality))
         else:
             called = {}
-        labels = dict(usual.labels) | {keys.NETWORK: spread.network(peer.cluster, network_of_envoys(peer))}
-        pod = replace(usual, locality=spread.locality(locality), labels=tuple(labels.items()), service="")
-        name = mirrored_name(self._target.name, repr((plain.pod, pod.locality, pod.labels)))
-        added = MirrorEndpoint(unused_address_for(name), plain.namespace, name, only_for_envoys=True)
-        self.objects[peer.cluster, "pods", plain.namespace, name] = replace(pod, addresses=(added.address,))
-        return {**called, added: weight}
+        weights = dict(called)
+        for group in spread.groups(peer.cluster, network_of_envoys(peer), locality, weight):
+            labels = shared(tuple((dict(usual.labels) | {keys.NETWORK: group.network}).items()))
+            name = mirrored_name(self._target.name, repr((plain.pod, group.locality, labels)))
+            added = MirrorEndpoint(unused_address_for(name), plain.namespace, name, only_for_envoys=True)
+            self.objects[peer.cluster, "pods", plain.namespace, name] = replace(
+                usual, addresses=(added.address,), locality=group.locality, labels=labels, service=""
+            )
+            weights[added] = group.weight
+        return weights
 
     def _add_sidecars(self, own_network: str, istiods: Sequence[Version]) -> None:
         """Add the Pods and the EndpointSlice through which local sidecars call the peer's Pods with sidecars.

@@ -120,12 +120,13 @@ def _fit(
 def _pod_counts(peer: PeerAssignment, *, may_spread: bool) -> tuple[int, int, int]:
     """Return how many mirrored Pods one Service of a peer needs for each `_PodPurpose`.
 
-    A further address in an EndpointSlice counts as a Pod. With *may_spread*, Envoys need one more Pod.
+    A further address in an EndpointSlice counts as a Pod. With *may_spread*, Envoys need one more Pod, and
+    a second one while they renew their connections.
     """
     for_sidecars = 1 + len(peer.envoy.sidecar_pods) if peer.envoy.sidecar_pods and not peer.is_direct else 0
-    for_envoys = peer.envoy.may_pass_peer_routes + (
-        may_spread and peer.envoy.is_eligible and not peer.is_direct
-    )
+    for_envoys = int(peer.envoy.may_pass_peer_routes)
+    if may_spread and peer.envoy.is_eligible and not peer.is_direct:
+        for_envoys += 2 if peer.facts.imported.service.renewed_parts else 1
     extra = max(0, peer.envoy.weight - peer.min_pods) + max(0, peer.envoy.sidecar_weight - 1)
     return (
         peer.min_pods - len(peer.hop.retry_identities) + for_sidecars + for_envoys,

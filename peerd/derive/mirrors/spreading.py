@@ -4,13 +4,15 @@ Envoy keeps its connections to an endpoint open, and the gateway chooses a Pod o
 the gateway as one endpoint, one Pod would get all requests. So Envoys get it many times, on different ports.
 They still dial 15008, because istiod overrides the port; peerd/app/port_override.py checks that it does.
 
-For example, west has six Pods of `reviews`. Its mirror gets a network whose gateway lists 32 ports, and one
-more Pod in that network. When west's Pods change, this Pod gets another subzone. Envoy then opens new
-connections, and closes each old one after its requests.
+For example, west has six Pods of `reviews`, and gets all requests. Its mirror has one more Pod, in a network
+whose gateway lists eleven ports. For a seventh Pod, the network with 13 ports takes its place. The first
+eleven are the same, so Envoy keeps these endpoints with their connections.
 """
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from math import ceil
+from typing import NamedTuple
 
 from msgspec.structs import replace
 from xxhash import xxh32_hexdigest
@@ -23,50 +25,80 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.mirrors.networks import SpreadNetwork, network_of_envoys, private_network, switched_network
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.assignment import MESH_LOCALITY_RULE, LoadAssignment, NameFacts, PeerAssignment
-from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL
+from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL, SPREAD_PEERS
 from peerd.model.address import Locality
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import RENEWAL_PARTS
+from peerd.model.keys import SPREAD_REQUESTS
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.record import Record
 
-_ENDPOINTS_FOR_EACH_POD = 4  # each gateway worker has its own round robin, so one would spread unevenly
+# The gateway's replicas do not know each other's choices, so without spare connections some Pods get none.
+_MOST_SPARE_ENDPOINTS = 10
+_NETWORKS_AT_ONCE = 16
+_FEW_SIZES = 1, 2, 4, 7, 12, 20, 40, SPREAD_ENDPOINTS.value  # divisors of WEIGHT_FACTOR
+
+
+class EndpointGroup(NamedTuple):
+    """Endpoints of a gateway that share one weight. A mirrored Pod or a WorkloadEntry stands for them."""
+
+    network: str
+    locality: Locality
+    weight: int
 
 
 class Spread(Record, frozen=True):
     """How many endpoints Envoys get for one peer's gateway and one hostname, and in which locality."""
 
-    endpoints: int  # a power of two
-    generation: str  # when it changes, Envoys reconnect
+    endpoints: int
+    generation: str  # when it changes, Envoys replace all connections
+    renewed_parts: int  # when it changes by one, they replace a quarter
     keeps_zone: bool  # a rule selects zones
     has_fallback: bool  # the gateway's plain endpoint stays, in case istiod lacks the others for a moment
+    rounds_up: bool = False  # only the networks of a few sizes exist
 
-    def network(self, cluster: str, plain: str) -> str:
-        """Return the network whose Gateway repeats that of the network *plain* `endpoints` times."""
-        return SpreadNetwork(cluster, plain, self.endpoints).name if self.endpoints > 1 else plain
+    def groups(self, cluster: str, plain: str, locality: Locality, weight: int) -> list[EndpointGroup]:
+        """Return one group with all endpoints of the gateway of the network *plain*, or two during a renewal.
 
-    def locality(self, locality: Locality) -> Locality:
-        """Return the locality of the gateway's endpoints: the region, and the generation as the subzone.
-
-        It usually has no zone, because the gateway chooses among all zones. With one of them, callers there
-        would prefer the whole peer.
+        The second repeats the first ports in a subzone that sorts earlier. Envoy keeps the first of two equal
+        addresses, and opens new connections to an endpoint whose subzone has changed.
         """
-        return Locality(
-            locality.region, locality.zone if self.keeps_zone else "", f"gateway-{self.generation}"
-        )
+
+        def group(subzone: str, endpoints: int, weight: int) -> EndpointGroup:
+            """Return the group of the gateway's first *endpoints*."""
+            size = _network_size(endpoints, rounds_up=self.rounds_up)
+            network = SpreadNetwork(cluster, plain, size).name if size > 1 else plain
+            return EndpointGroup(network, self._locality(locality, f"{subzone}-{self.generation}"), weight)
+
+        if not self.renewed_parts:
+            return [group("gateway", self.endpoints, weight)]
+        moved = ceil(weight * self.renewed_parts / RENEWAL_PARTS)
+        rest = group("gateway", self.endpoints, weight - moved)
+        renewed = group("fresh", ceil(self.endpoints * moved / weight), moved)
+        return [renewed._replace(weight=weight)] if renewed.network == rest.network else [rest, renewed]
 
     def fallback_locality(self, locality: Locality) -> Locality:
         """Return the locality of the gateway's single fallback endpoint.
 
         It sorts last, so Envoy drops that endpoint as a duplicate while it has the others.
         """
-        return replace(self.locality(locality), subzone="plain")
+        return self._locality(locality, "plain")
+
+    def _locality(self, locality: Locality, subzone: str) -> Locality:
+        """Return the region of *locality* with this *subzone*.
+
+        It usually has no zone, because the gateway chooses among all zones. With one of them, callers there
+        would prefer the whole peer.
+        """
+        return Locality(locality.region, locality.zone if self.keeps_zone else "", subzone)
 
 
 class _SpreadSettings(Record, frozen=True):
     """What istiod, the mesh configuration and DestinationRules say about one hostname."""
 
     istiod_has_answered: bool
+    annotation: str  # `spread-requests` of our Service or Namespace, or empty
     obstacle: str  # why each peer gets only one endpoint
     owners_rules: list[TrafficObject]  # only these turn spreading off, because any tenant can write others
     selects_zones: bool
@@ -75,17 +107,23 @@ class _SpreadSettings(Record, frozen=True):
     owner: str  # the object that reports a problem; empty if a DestinationRule spreads the requests
 
 
+class _Behind(NamedTuple):
+    """What the endpoints of one gateway lead to."""
+
+    pods: int
+    generation: str
+    renewed_parts: int
+
+
 class _SpreadDemand(Record, frozen=True):
     """How many gateway endpoints Envoys need for one peer and hostname, before the total limit applies."""
 
     spread: Spread
-    is_failover: bool  # peers get all requests. Such names have a limit of their own
-    most: int  # the endpoints that it needs at any weight. A peer's health does not change this
-    most_at_failover: int
-    least: int  # with fewer endpoints, one Envoy worker cannot reach all Pods
+    needed: int  # the endpoints that it would get without an obstacle or a limit
+    at_failover: int  # the limit counts these, so that a fail-over takes no endpoint from another name
     ports: int
     networks: tuple[str, ...]
-    prefers_locality: bool
+    needs_subzone: bool  # even a single endpoint gets peerd's locality, for renewals or outlier detection
     obstacle: str  # why it gets only one endpoint
     owner: str
 
@@ -108,15 +146,23 @@ class Spreading:
             "demands for gateway endpoints", assignments, self._demands, joined=(called_by_envoys,)
         )
         counts = engine.aggregate(
-            "counts of demands", (demands,), lambda _key, to: [((to.is_failover, to.most, to.ports), 1)]
+            "counts of demands", (demands,), lambda _key, to: [((to.at_failover, to.ports), 1)]
         )
-        sizes = engine.derive("sizes of demands", counts, lambda _ctx, key, total: (*key[1:], total.amount))
-        all_sizes = engine.index("sizes of demands by kind", sizes, lambda key, _size: key[:1])
+        sizes = engine.derive("sizes of demands", counts, lambda _ctx, key, total: (*key, total.amount))
+        all_sizes = engine.index("sizes of all demands", sizes, lambda _key, _size: (ONLY,))
         self._cap = engine.derive("cap on gateway endpoints", all_sizes, _cap)
-        granted = engine.derive("granted gateway endpoints", demands, self._within_limit)
+        links = engine.aggregate("number of links", (given.gateways.remote,), lambda _key, _link: [(ONLY, 1)])
+        self._has_many_links = engine.derive(
+            "too many links for all sizes",
+            links,
+            lambda _c, _k, total: total.amount > SPREAD_PEERS.value or None,
+        )
+        granted = engine.derive("granted gateway endpoints", demands, self._within_limits)
         self.table = engine.derive("spreads", granted, _spread)
-        networks = engine.derive("networks of demands", demands, _networks)
-        self.networks = engine.distinct("networks that spread", (networks,), lambda networks: networks)
+        largest = engine.derive("largest networks of demands", granted, _largest_networks)
+        distinct = engine.distinct("largest networks that spread", (largest,), lambda networks: networks)
+        smaller = engine.derive("networks up to the largest", distinct, self._networks_up_to)
+        self.networks = engine.distinct("networks that spread", (smaller,), lambda networks: networks)
         short = engine.derive("peers with too few endpoints", granted, _shortage)
         by_name = engine.index("names with too few endpoints", short, lambda key, _shortage: key[:1])
         self.diagnostics = engine.derive_many("requests that do not spread", by_name, _report)
@@ -130,15 +176,15 @@ class Spreading:
         if not peers or not ctx.same(self._called_by_envoys):
             return {}
         settings = self._settings(ctx, name, host)
-        targets = {peer.link: (peer.ready_pods, _generation([peer])) for peer in peers}
         # The local hop chooses the cluster again, so each of its endpoints may lead to any of these peers.
-        if by_hop := [peer for peer in peers if peer.facts.uses_hop and not peer.hop.bypass_reason]:
-            of_all = (
-                max(to.ready_pods for to in by_hop),
-                _generation(by_hop, [peer.weight for peer in by_hop]),
+        by_hop = {peer.link: peer for peer in peers if peer.facts.uses_hop and not peer.hop.bypass_reason}
+        behind_hop = _behind(list(by_hop.values())) if by_hop else None
+        return {
+            (key, to.cluster): _demand(
+                name, settings, to, (to.link in by_hop and behind_hop) or _behind([to])
             )
-            targets |= {peer.link: of_all for peer in by_hop}
-        return {(key, to.cluster): _demand(name, settings, to, *targets[to.link]) for to in peers}
+            for to in peers
+        }
 
     def _settings(self, ctx: Context, name: NameFacts, host: str) -> _SpreadSettings:
         """Collect the settings of istiod, the mesh and DestinationRules that affect spreading for *host*."""
@@ -147,58 +193,77 @@ class Spreading:
         by_wildcard = traffic.that_chooses_cluster(ctx, namespace, host)
         rules = [*name.traffic_rules, *traffic.of_ingresses(ctx, host), *filter(None, [by_wildcard])]
         of_mesh = distributed_to(mesh.locality_lb_setting)
-        override = ctx.get(self._given.inputs.port_override, ONLY)
+        inputs = self._given.inputs
+        service, override = ctx.get(inputs.services, name.service), ctx.get(inputs.port_override, ONLY)
+        owner = f"Namespace/{namespace}" if service is None else f"Service/{name.service}"
         obstacle = override.obstacle if override else ""
         if mesh.locality_lb_setting.names_network:
             obstacle = f"{MESH_LOCALITY_RULE} names a network"
         return _SpreadSettings(
             istiod_has_answered=override is not None,
+            annotation=SPREAD_REQUESTS.read(
+                service.metadata if service else None, ctx.get(inputs.namespaces, namespace)
+            ),
             obstacle=obstacle,
             owners_rules=[rule for rule in rules if name.is_from_owner(rule, mesh.root_namespace)],
             selects_zones=any(area.zone for area in (*of_mesh, *(to for rule in rules for to in rule.areas))),
             distributes=bool(of_mesh) or any(rule.distributes for rule in rules),
             detects_outliers=any(rule.detects_outliers for rule in rules),
-            owner="" if traffic.renews_connections(ctx, namespace, host) else self._owner(ctx, name),
+            owner="" if traffic.renews_connections(ctx, namespace, host) else owner,
         )
 
-    def _owner(self, ctx: Context, name: NameFacts) -> str:
-        """Return where to report a problem: on the Service, or on its Namespace if only peers have it."""
-        has_service = ctx.get(self._given.inputs.services, name.service) is not None
-        return f"Service/{name.service}" if has_service else f"Namespace/{name.service.partition('/')[0]}"
+    def _within_limits(self, ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> _SpreadDemand:
+        """Return *demand* with its number of endpoints adjusted to the limits for all hostnames and peers."""
+        cap = ctx.get(self._cap, ONLY)
+        endpoints = (
+            min(demand.spread.endpoints, max(1, cap // demand.ports)) if cap else demand.spread.endpoints
+        )
+        rounds_up = ctx.get(self._has_many_links, ONLY) is not None
+        return replace(demand, spread=replace(demand.spread, endpoints=endpoints, rounds_up=rounds_up))
 
-    def _within_limit(self, ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> _SpreadDemand:
-        """Return *demand* with its number of endpoints cut to its share of the limit for all hostnames."""
-        cap = _for_each_port(ctx.get(self._cap, demand.is_failover) or 1, demand.ports)
-        spread = replace(demand.spread, endpoints=min(cap, demand.spread.endpoints))
-        return replace(demand, spread=spread, most=min(cap, demand.most))
+    def _networks_up_to(
+        self, ctx: Context, _key: object, largest: SpreadNetwork
+    ) -> tuple[SpreadNetwork, ...]:
+        """Return a network of each size up to the *largest*."""
+        rounds_up = ctx.get(self._has_many_links, ONLY) is not None
+        sizes = {
+            _network_size(endpoints, rounds_up=rounds_up) for endpoints in range(2, largest.endpoints + 1)
+        }
+        return tuple(replace(largest, endpoints=size) for size in sorted(sizes))
 
 
 def _demand(
-    name: NameFacts, settings: _SpreadSettings, peer: PeerAssignment, pods: int, generation: str
+    name: NameFacts, settings: _SpreadSettings, peer: PeerAssignment, behind: _Behind
 ) -> _SpreadDemand:
-    """Compute how many gateway endpoints Envoys need to spread requests over so many *pods* of a peer.
+    """Compute how many gateway endpoints Envoys need to spread requests over the Pods of a peer.
 
-    It is one for each Pod while local Pods serve too, four after a fail-over, and one in all if there is an
-    obstacle.
+    It is one for each Pod, and some spare ones while peers get all requests. Beside local Pods, it is at most
+    the peer's weight: Envoy prefers idle endpoints, so many light ones would get more than their share.
     """
-    if not settings.istiod_has_answered or not _needs_spreading(peer, settings.owners_rules):
-        pods = 1
+    service = peer.facts.imported.service
+    keeps_connections = settings.istiod_has_answered and service.may_serve_http
+    needed = at_failover = 1
+    if keeps_connections and behind.pods and _wants_spreading(peer, settings):
+        needed = at_failover = behind.pods + min(behind.pods - 1, _MOST_SPARE_ENDPOINTS)
+        if name.serves_locally and (name.plan is None or name.plan.parts.get(name.cluster)):
+            needed = (
+                min(behind.pods, peer.weight)
+                if peer.weight and _shares_with_local_pods(name)
+                else behind.pods
+            )
     obstacle = settings.obstacle or _obstacle(name, peer, settings.owners_rules)
-    is_failover = not name.serves_locally or (name.plan is not None and not name.plan.parts.get(name.cluster))
-    at_failover = 1 if obstacle or pods < 2 else _power_of_two(_ENDPOINTS_FOR_EACH_POD * pods)
-    most = at_failover if is_failover else min(at_failover, _power_of_two(pods))
-    if most == 1 or (peer.envoy.entry and not peer.envoy.entry.is_selected):
-        generation = str(int(peer.envoy.passes_peer_routes))  # new connections would spread nothing
-    endpoints = _endpoints_for_weight(name, peer, most)
+    most = 1 if obstacle else SPREAD_ENDPOINTS.value
+    is_unused = peer.envoy.entry is not None and not peer.envoy.entry.is_selected
+    generation, renewed_parts = ("0", 0) if is_unused else behind[1:]  # that saves writes
     return _SpreadDemand(
-        spread=Spread(endpoints, generation, settings.selects_zones, not settings.distributes),
-        is_failover=is_failover,
-        most=most,
-        most_at_failover=at_failover,
-        least=pods if is_failover or obstacle or _shares_with_local_pods(name) else 1,
-        ports=len(peer.facts.imported.service.ports),
+        spread=Spread(
+            min(needed, most), generation, renewed_parts, settings.selects_zones, not settings.distributes
+        ),
+        needed=needed,
+        at_failover=min(at_failover, most),
+        ports=len(service.ports) or 1,
         networks=_plain_networks(peer),
-        prefers_locality=settings.detects_outliers and not peer.status.splitting_rule,
+        needs_subzone=(keeps_connections or settings.detects_outliers) and not peer.status.splitting_rule,
         obstacle=obstacle,
         owner=settings.owner,
     )
@@ -210,13 +275,11 @@ def _envoys_call_gateway(name: NameFacts, peer: PeerAssignment) -> bool:
     return is_listed and peer.envoy.is_eligible and not peer.is_direct
 
 
-def _needs_spreading(peer: PeerAssignment, rules: Iterable[TrafficObject]) -> bool:
-    """Return whether Envoys need several endpoints for this peer's Service.
-
-    They need none for TCP, or for sticky sessions that the peer's waypoint spreads by their hash.
-    """
+def _wants_spreading(peer: PeerAssignment, settings: _SpreadSettings) -> bool:
+    """Return False if an annotation turns spreading off, or the peer's waypoint spreads sticky sessions."""
     service = peer.facts.imported.service
-    return service.may_serve_http and not (service.waypoint and any(rule.is_sticky for rule in rules))
+    is_off = settings.annotation == "false" if settings.annotation else service.no_spreading
+    return not is_off and not (service.waypoint and any(rule.is_sticky for rule in settings.owners_rules))
 
 
 def _obstacle(name: NameFacts, peer: PeerAssignment, rules: Sequence[TrafficObject]) -> str:
@@ -226,14 +289,6 @@ def _obstacle(name: NameFacts, peer: PeerAssignment, rules: Sequence[TrafficObje
     if peer.status.splitting_rule in {*map(str, rules), MESH_LOCALITY_RULE}:
         return f"{peer.status.splitting_rule} selects only some of the zones there"
     return next((f"{rule} names a network" for rule in rules if rule.names_network), "")
-
-
-def _endpoints_for_weight(name: NameFacts, peer: PeerAssignment, most: int) -> int:
-    """Return the number of gateway endpoints: *most*, but about the peer's weight while local Pods serve too.
-
-    Envoy's least-request balancer prefers idle endpoints, so many light ones would get more than their share.
-    """
-    return min(most, _power_of_two(peer.weight)) if peer.weight and _shares_with_local_pods(name) else most
 
 
 def _shares_with_local_pods(name: NameFacts) -> bool:
@@ -248,69 +303,70 @@ def _plain_networks(peer: PeerAssignment) -> tuple[str, ...]:
     return (network_of_envoys(peer),)
 
 
-def _generation(peers: Iterable[PeerAssignment], weights: Sequence[int] = ()) -> str:
-    """Return a hash of the peers' endpoints. When it changes, Envoys must reconnect to reach the new Pods.
+def _behind(peers: Sequence[PeerAssignment]) -> _Behind:
+    """Return what a gateway leads to: one of the *peers*, or all that the local hop chooses among.
 
-    An older peer sends no digest of its endpoints, so the number of Pods counts too.
+    Envoys must replace all connections when requests take another way, or the hop's shares change. A peer
+    with release 0.7 asks for that with its digest.
     """
-    states = [
-        (to.facts.imported.service.endpoints_digest, to.ready_pods, to.envoy.passes_peer_routes)
-        for to in peers
-    ]
-    return xxh32_hexdigest(repr((states, weights)).encode())
+    services = [to.facts.imported.service for to in peers]
+    digests = [0 if service.renewed_parts else service.endpoints_digest for service in services]
+    ways = [to.envoy.passes_peer_routes for to in peers]
+    shares = [to.weight and (to.route.share, to.route.part) for to in peers] if len(peers) > 1 else []
+    # The sum counts up and down in turn, so that a step of any peer is a step of the hop.
+    parts = sum(service.renewed_parts for service in services) % (2 * RENEWAL_PARTS)
+    return _Behind(
+        pods=max(to.ready_pods for to in peers),
+        generation=xxh32_hexdigest(repr((digests, ways, shares)).encode()),
+        renewed_parts=min(parts, 2 * RENEWAL_PARTS - parts),
+    )
 
 
-def _power_of_two(wanted: int) -> int:
-    """Round a number of endpoints up to a power of two, within the limit for one peer.
-
-    istiod multiplies all weights by a common multiple of these numbers.
-    """
-    return min(SPREAD_ENDPOINTS.value, 1 << (wanted - 1).bit_length())
+def _network_size(endpoints: int, *, rounds_up: bool) -> int:
+    """Return the size of the network for so many *endpoints*. With *rounds_up*, it is one of a few."""
+    return next(size for size in _FEW_SIZES if size >= endpoints) if rounds_up else endpoints
 
 
-def _cap(_ctx: Context, _is_failover: object, sizes: Sequence[tuple[int, int, int]]) -> int:
-    """Return the most endpoints that one peer gets for all ports of one name, so that all fit the limit.
+def _cap(_ctx: Context, _key: object, sizes: Sequence[tuple[int, int, int]]) -> int | None:
+    """Return the most endpoints that one peer gets for all ports of one name, or None below the total limit.
 
     Each of *sizes* has the endpoints that a port needs, the number of ports, and how often that occurs.
     """
 
-    def added(cap: int) -> int:
-        """Return the total number of gateway endpoints that spreading adds under this *cap*."""
-        granted = ((min(most, _for_each_port(cap, ports)), ports * times) for most, ports, times in sizes)
-        return sum(endpoints * ports for endpoints, ports in granted if endpoints > 1)
+    def total(cap: int) -> int:
+        """Return the number of gateway endpoints that spread requests under this *cap*."""
+        return sum(min(endpoints * ports, cap) * times for endpoints, ports, times in sizes if endpoints > 1)
 
-    cap = 1 << SPREAD_ENDPOINTS_TOTAL.value.bit_length()
-    while added(cap) > SPREAD_ENDPOINTS_TOTAL.value:
+    cap = largest = 1 << SPREAD_ENDPOINTS_TOTAL.value.bit_length()
+    while cap > 1 and total(cap) > SPREAD_ENDPOINTS_TOTAL.value:
         cap //= 2
-    return cap
-
-
-def _for_each_port(cap: int, ports: int) -> int:
-    """Divide *cap* among the ports, and round down to a power of two."""
-    return max(1, cap >> (ports - 1).bit_length())
+    return cap if cap < largest else None
 
 
 def _spread(_ctx: Context, _key: tuple[str, str], demand: _SpreadDemand) -> Spread | None:
-    """Return the demand's `Spread`, or None if one plain endpoint for the gateway is enough."""
-    return demand.spread if demand.most > 1 or demand.prefers_locality else None
+    """Return the demand's `Spread`, or None if the gateway's plain endpoint is enough."""
+    return demand.spread if demand.at_failover > 1 or demand.needs_subzone else None
 
 
-def _networks(_ctx: Context, key: tuple[str, str], demand: _SpreadDemand) -> tuple[SpreadNetwork, ...]:
-    """Return the Istio networks that a demand may use: one for each power of two up to its largest size.
+def _largest_networks(
+    _ctx: Context, key: tuple[str, str], demand: _SpreadDemand
+) -> tuple[SpreadNetwork, ...] | None:
+    """Return the largest Istio networks that a demand may soon use.
 
-    They exist in advance, because a new one would cost istiod a full push at a fail-over.
+    They exist in advance, because a new network costs istiod a full push.
     """
-    sizes = [1 << power for power in range(1, demand.most_at_failover.bit_length())]
-    return tuple(SpreadNetwork(key[1], plain, size) for plain in demand.networks for size in sizes)
+    size = min(SPREAD_ENDPOINTS.value, (demand.at_failover // _NETWORKS_AT_ONCE + 1) * _NETWORKS_AT_ONCE)
+    networks = tuple(SpreadNetwork(key[1], plain, size) for plain in demand.networks)
+    return networks if demand.at_failover > 1 else None
 
 
 def _shortage(_ctx: Context, key: tuple[str, str], demand: _SpreadDemand) -> tuple[str, str, str] | None:
-    """Return the object to report on, the cluster and the cause, if a peer has more Pods than endpoints."""
-    if demand.most >= demand.least or not demand.owner:
+    """Return the object to report on, the cluster and the cause, if a peer has too few endpoints."""
+    endpoints = demand.spread.endpoints
+    if endpoints >= demand.needed or not demand.owner:
         return None
-    limit = SPREAD_ENDPOINTS if demand.most == SPREAD_ENDPOINTS.value else SPREAD_ENDPOINTS_TOTAL
-    cause = f"the limit {limit.name} leaves Envoys fewer endpoints than there are Pods"
-    return demand.owner, key[1], demand.obstacle or cause
+    limit = SPREAD_ENDPOINTS if endpoints == SPREAD_ENDPOINTS.value else SPREAD_ENDPOINTS_TOTAL
+    return demand.owner, key[1], demand.obstacle or f"the limit {limit.name} leaves Envoys too few endpoints"
 
 
 def _report(_ctx: Context, key: str, shortages: Sequence[tuple[str, str, str]]) -> dict[str, Diagnostic]:

@@ -40,19 +40,18 @@ from peerd.derive.routing.traffic_distribution import (
     matching_levels,
 )
 from peerd.derive.routing.weights import ALL_PEERS, split_weight, weight_of
-from peerd.limits import MIRROR_WEIGHT, SELECTED_ACCOUNTS, SPREAD_ENDPOINTS
+from peerd.limits import MIRROR_WEIGHT, SELECTED_ACCOUNTS
 from peerd.model.address import IPFamilies, Locality, Workload
 from peerd.model.bridge import Way
 from peerd.model.federation import count_healthy
 from peerd.model.identity import parse_spiffe_id
+from peerd.model.mirror import weight_divisor
 from peerd.model.record import shared
 from peerd.model.routing import USUAL, WHOLE, ClusterRoute, Reason, Route
 
 _BEFORE_STANDBYS = 1000  # the weight in Envoys of the peers that get calls, while a standby has the weight 1
 _NEAREST = 10_000  # the weight in an entry of each Pod of the nearest peers
 _NEARER = 30  # that of a farther peer in our region; one in another region has 1
-# The largest total weight of a name's entries. istiod multiplies it, and the result must fit into 32 bits.
-_MOST_WHILE_SPREADING = 10 * ALL_PEERS // SPREAD_ENDPOINTS.value
 _IN_UNUSED_DETOUR = 2  # peers
 _STILL_WORKS = Reason.DRAINED, Reason.RECOVERING, Reason.STANDBY, Reason.NO_WEIGHT
 _STANDBY_PART = 0.01  # a peer that stands by with a tiny weight gets less than this
@@ -283,8 +282,8 @@ def _minimum_weights(
 ) -> dict[str, int]:
     """Return the smallest weight that each mirrored peer may get, by link.
 
-    A peer needs one Pod for each identity. It keeps its real size if Pods with sidecars compete with it, or
-    if a rule must find each of its localities.
+    A peer needs one Pod for each identity. It keeps its real size if Pods with sidecars compete with it, if
+    a rule must find each of its localities, or if a renewal of its connections must split its weight.
     """
     has_sidecars = any(peer.envoy.sidecar_pods for peer in peers)
 
@@ -292,7 +291,9 @@ def _minimum_weights(
         """Return the number of Pods below which the peer must not shrink, or 0 if it may."""
         return (
             min(_total_weight(peer.pods), max_mirrored_pods(0))
-            if has_sidecars or _splitting_rule(name, peer)
+            if has_sidecars
+            or _splitting_rule(name, peer)
+            or (name.is_ordinary and peer.facts.imported.service.renewed_parts)
             else 0
         )
 
@@ -421,7 +422,7 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
 
     pods = sum(to.ready_pods for to in peers if to.link not in lower_priority)
     total = ALL_PEERS if plan else pods * (_NEAREST if lower_priority else 1)
-    divisor = 1 << (total // _MOST_WHILE_SPREADING).bit_length() if name.may_spread else 1
+    divisor = weight_divisor(total) if name.may_spread else 1
 
     def entry_weight(peer: PeerAssignment, route: Route) -> int:
         """Return the weight of a peer's WorkloadEntry if the peer has this *route*."""

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from peerd.model.ingress_controllers import READ_ON_INGRESS
+from peerd.model.ingress_controllers import CLASS_ANNOTATION, READ_ON_INGRESS
 from peerd.model.kube.meta import KubeObject, KubeRecord, ObjectMeta
 
 
@@ -59,3 +59,20 @@ class Ingress(KubeObject, frozen=True):
 
     metadata: IngressMeta = IngressMeta()
     spec: IngressSpec = IngressSpec()
+
+    @property
+    def class_name(self) -> str:
+        """Its class, from the spec or from the older annotation."""
+        return self.spec.ingress_class_name or self.metadata.annotations.get(CLASS_ANNOTATION, "")
+
+    @property
+    def is_for_istio(self) -> bool:
+        """Whether an ingress gateway of Istio serves it."""
+        return "istio" in self.class_name
+
+    @property
+    def services(self) -> list[str]:
+        """`<namespace>/<name>` of each Service that it leads to."""
+        paths = (path for rule in self.spec.rules for path in rule.http.paths)
+        names = {self.spec.default_backend.service.name, *(path.backend.service.name for path in paths)}
+        return [f"{self.metadata.namespace}/{name}" for name in sorted(names) if name]

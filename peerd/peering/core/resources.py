@@ -17,6 +17,7 @@ from peerd.limits import (
 )
 from peerd.model.address import AppProtocol, IPFamilies, Locality
 from peerd.model.federation import (
+    RENEWAL_PARTS,
     Capacity,
     DataPlaneAddress,
     FederatedPort,
@@ -89,6 +90,7 @@ def service_payload(service: FederatedService) -> bytes:
             no_global_names=service.no_global_names,
             names_unasked=service.names_unasked,
             suspect=service.suspect,
+            no_spreading=service.no_spreading,
             pods=[
                 pb.NamedPod(hostname=p.hostname, ready=p.ready, workloads=p.workloads) for p in service.pods
             ],
@@ -98,6 +100,7 @@ def service_payload(service: FederatedService) -> bytes:
         capacity=[_encode_capacity(c, service.offered) for c in service.capacity if c.healthy],
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
         endpoints_digest=service.endpoints_digest,
+        renewed_parts=service.renewed_parts,
     )
     if service.steering is not None:
         summary = message.summary
@@ -139,7 +142,9 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         no_global_names=summary.no_global_names,
         names_unasked=summary.names_unasked,
         suspect=summary.suspect,
+        no_spreading=summary.no_spreading,
         endpoints_digest=message.endpoints_digest,
+        renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
         steering=parse_steering(summary.failover, summary.weights, summary.min_ready),
         policies=decode_digests(summary.policies),
@@ -223,6 +228,7 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
         capacity=_decode_capacity(message.capacity, "capacity", share),
         sidecars=_decode_capacity(message.sidecars, "sidecars", share),
         endpoints_digest=message.endpoints_digest,
+        renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
     )
 
 

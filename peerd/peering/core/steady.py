@@ -1,7 +1,7 @@
 """Delays small changes of capacity, so that exports stay steady while Pods come and go (decision D20).
 
 A service is compared with its last announcement. A change is sent at once if the service is new or removed,
-or if a field other than the capacity and its digest has changed. It is also sent at once if the capacity
+or if a field other than the capacity has changed. It is also sent at once if the capacity
 rises from 0 or falls by a quarter or more.
 
 Any other change waits until the capacity has been stable for 5 s. The wait ends at the latest 30 s after the
@@ -114,5 +114,5 @@ def _without_capacity(service: FederatedService) -> tuple[object, ...]:
     return tuple(
         getattr(service, field)
         for field in FederatedService.__struct_fields__
-        if field not in {"capacity", "sidecars", "endpoints_digest"}
+        if field not in {"capacity", "sidecars"}
     )

@@ -24,14 +24,16 @@ def test_both_names_get_many_endpoints_and_keep_the_plain_one(new_api_server, tm
     for site in (EAST, WEST):
         draft.waypoint(site)
         draft.service(site, labels=BY_RULE | {"istio.io/use-waypoint": "waypoint"})
-    draft.pods(WEST, 2, zone="unknown")
+    draft.pods(WEST, 6, zone="unknown")
     mesh.show([draft])
     stored = Stored(api)
 
-    def subzones():
+    def endpoints():
         hosts, (pod,) = (draft.host("app"), "app.shop.mesh.internal"), draft.members[EAST]
-        upstreams = (istiod.waypoint(host, ip=pod.address) for host in hosts)
-        return [Counter(to.locality.partition("-")[0] for to in each.endpoints) for each in upstreams]
+        return [istiod.waypoint(host, ip=pod.address).endpoints for host in hosts]
+
+    def subzones():
+        return [Counter(to.locality.partition("-")[0] for to in each) for each in endpoints()]
 
     with ServedMirrors(mesh.east.mirrored) as mirrors:
         stored.show([*mesh.of_east(), mirrors.secret()])
@@ -46,4 +48,9 @@ def test_both_names_get_many_endpoints_and_keep_the_plain_one(new_api_server, tm
             mesh.east.apply([PortOverrideChange(PortOverride())])
             mirrors.show(mesh.east.mirrored)
             stored.show([*mesh.of_east(), mirrors.secret()])
-            eventually_equal(subzones, [{"//gateway": 8, "//plain": 1}] * 2)
+            eventually_equal(subzones, [{"//gateway": 11, "//plain": 1}] * 2)
+            # Without the unused listeners, the factor for networks of up to 16 ports would be 720,720.
+            eventually_equal(
+                lambda: [{to.weight for to in each} for each in endpoints()],
+                [{840 // 11, 840}, {6 * 840 // 11, 6 * 840}],
+            )

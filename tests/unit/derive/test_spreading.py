@@ -1,15 +1,31 @@
 """Envoys get a peer's gateway as several endpoints, so that their requests reach all its Pods."""
 
-import pytest
+from fractions import Fraction
+from itertools import pairwise
+from math import lcm
 
-from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL
+import pytest
+from msgspec.structs import replace
+
+from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL, SPREAD_PEERS
 from peerd.model.changes import PortOverrideChange
-from peerd.model.mirror import MirrorPod, PortOverride
+from peerd.model.mirror import MirrorGateway, MirrorPod, PortOverride
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import attached, to
 from tests.support.rigs.addon import BY_RULE, HTTP, ORDINARY, for_envoys, mesh_of, ours, routed
 from tests.support.rigs.clusters import gone, node, pod, put, service
-from tests.support.rigs.routing import ADDRESSES, FAILING, GOOD, HOST, SERVICE, change, notes, pods, scale
+from tests.support.rigs.routing import (
+    ADDRESSES,
+    FAILING,
+    GOOD,
+    HOST,
+    SERVICE,
+    change,
+    notes,
+    pods,
+    scale,
+    shop,
+)
 
 CONFIRMED = PortOverrideChange(PortOverride())
 OUTLIERS = {"outlierDetection": {"consecutive5xxErrors": 5}}
@@ -57,9 +73,9 @@ def locality(mesh, host, cluster="west"):
 
 
 @both_names
-def test_each_pod_has_several_equal_endpoints_and_no_cluster_gets_another_share(host):
+def test_each_pod_has_about_two_equal_endpoints_and_no_cluster_gets_another_share(host):
     mesh = behind_ingress(host=host)
-    assert of_west(mesh, host) == [6 / 32] * 32
+    assert of_west(mesh, host) == [Fraction(6, 11)] * 11
     assert mesh.of_envoys(host) == {"west": 6, "north": 2}
     assert mesh.percent(host) == {"west": 75, "north": 25}
     assert mesh.east.codes(SERVICE) == []
@@ -92,25 +108,120 @@ def test_spreading_replaces_no_object_that_carries_calls():
     assert before < {*mesh.east.mirrored, *mesh.east.generated}
 
 
+def spread_gateways(mesh):
+    gateways = (each for each in mesh.east.mirrored.values() if isinstance(each, MirrorGateway))
+    return {each.network: each for each in gateways if each.network.startswith("peerd-spread.west")}
+
+
+def connections(mesh, host):
+    """Return the port and locality of each endpoint of west. Envoy reconnects to one that is new in this."""
+    if host == HOST:
+        groups = [
+            (to.locality, to.network) for key, to in mesh.east.generated.items() if "autogen.west." in key
+        ]
+    else:
+        groups = [
+            (to.locality.path, dict(to.labels)["topology.istio.io/network"])
+            for key, to in mesh.east.mirrored.items()
+            if key[:2] == ("west", "pods") and key[3].startswith("rev")
+        ]
+    sizes = {network: gateway.listeners for network, gateway in spread_gateways(mesh).items()}
+    kept = {port: place for place, network in sorted(groups)[::-1] for port in range(sizes.get(network, 1))}
+    assert len(kept) == len(of_west(mesh, host))
+    return set(kept.items())
+
+
+def announce(mesh, **fields):
+    west = mesh.peers["west"]
+    west.exports["shop/reviews"] = replace(west.exports["shop/reviews"], **fields)
+    mesh.east.pull("west", west)
+
+
 @both_names
-def test_envoys_reconnect_to_a_peer_that_replaces_a_pod_and_to_no_other(host):
+def test_one_more_pod_adds_one_or_two_endpoints_and_replaces_none(host):
+    mesh, seen = behind_ingress(host=host), []
+    change(mesh, "west", *pods("west", 6, ready=False))
+    for count in range(1, 61):
+        scale(mesh, "west", count)
+        seen.append(connections(mesh, host))
+        assert count <= len(seen[-1]) <= 2 * count
+    assert all(before < after and len(after - before) <= 2 for before, after in pairwise(seen))
+    assert lcm(*(to.listeners + to.unused_listeners for to in spread_gateways(mesh).values())) == 840
+    assert mesh.east.codes(SERVICE) == []
+
+
+@both_names
+def test_a_replaced_pod_changes_no_endpoint(host):
     mesh = behind_ingress(host=host)
-    west, north = locality(mesh, host), locality(mesh, host, "north")
-    change(mesh, "west", pod("new", "reviews", "10.7.0.1", node="n", ready=False))
-    assert locality(mesh, host) == west
+    before = connections(mesh, host)
     change(mesh, "west", gone("Pod", "shop", "west-0"), pod("new", "reviews", "10.7.0.1", node="n"))
-    assert locality(mesh, host) != west
-    assert locality(mesh, host, "north") == north
+    assert connections(mesh, host) == before
 
 
-def test_beside_our_pods_an_endpoint_weighs_about_one_pod_and_a_failover_adds_no_gateway():
+@pytest.mark.parametrize("spec", [{}, {"trafficDistribution": "PreferClose"}])
+def test_a_failover_replaces_no_endpoint(spec):
+    mesh = behind_ingress(ours(**spec), *pods("east"))
+    before = connections(mesh, ORDINARY)
+    scale(mesh, "east", 0)
+    mesh.probed("north", FAILING)
+    assert before < connections(mesh, ORDINARY)
+
+
+@both_names
+@pytest.mark.parametrize("count", [1, 6, 20])
+def test_a_renewal_replaces_all_endpoints_in_parts_and_overloads_none(host, count):
+    mesh, seen = behind_ingress(host=host), []
+    change(mesh, "west", *pods("west", 6, ready=False), *pods("west", count, node="n"))
+    scale(mesh, "north", 0)
+    for parts in range(5):
+        announce(mesh, renewed_parts=parts, endpoints_digest=int(parts > 0))
+        seen.append(connections(mesh, host))
+        weights = of_west(mesh, host)
+        assert max(weights) <= 1.4 * sum(weights) / len(weights)
+    assert not seen[0] & seen[-1]
+    assert max(len(after - before) for before, after in pairwise(seen)) <= len(seen[0]) // 3 + 1
+
+
+@both_names
+def test_the_digest_of_an_older_peer_still_replaces_its_endpoints(host):
+    mesh = behind_ingress(host=host)
+    west, north = connections(mesh, host), locality(mesh, host, "north")
+    announce(mesh, endpoints_digest=7)
+    assert (connections(mesh, host) & west, locality(mesh, host, "north")) == (set(), north)
+
+
+@pytest.mark.parametrize(
+    ("east", "west", "endpoints"),
+    [("false", "", 1), ("", "false", 1), ("true", "false", 11), ("false", "true", 1)],
+)
+def test_an_annotation_turns_spreading_off_and_the_callers_comes_first(east, west, endpoints):
+    mesh = behind_ingress(ours(annotations=notes(spread_requests=east)))
+    change(mesh, "west", shop(spread_requests=west))
+    assert (len(of_west(mesh)), mesh.east.codes(SERVICE)) == (endpoints, [])
+
+
+@pytest.mark.parametrize(("kind", "endpoints"), [("istio", 11), ("", 11), ("nginx", 1)])
+def test_an_ingress_that_istio_may_serve_spreads_like_a_route(kind, endpoints):
+    spec = {"ingressClassName": kind, "defaultBackend": {"service": {"name": "reviews"}}}
+    ingress = put("Ingress", {"metadata": {"name": "site", "namespace": "shop"}, "spec": spec})
+    assert len(of_west(behind_ingress(gone("HTTPRoute", "shop", "reviews"), ingress))) == endpoints
+
+
+def test_with_many_links_a_mirror_has_few_gateways():
+    mesh = behind_ingress()
+    for number in range(SPREAD_PEERS.value):
+        mesh.link(f"other{number}", f"203.0.113.{number + 1}")
+    assert (len(of_west(mesh)), len(spread_gateways(mesh))) == (12, 5)
+
+
+def test_beside_our_pods_an_endpoint_weighs_one_pod_and_a_failover_adds_no_gateway():
     mesh = behind_ingress(*pods("east"))
     gateways = {key: each for key, each in mesh.east.mirrored.items() if "peerd-spread." in key[3]}
-    assert of_west(mesh) == [6 / 8] * 8
+    assert of_west(mesh) == [1] * 6
     scale(mesh, "east", 0)
     for health in (FAILING, GOOD):
         mesh.probed("north", health)
-        assert len(of_west(mesh)) == 32
+        assert len(of_west(mesh)) == 11
         assert {
             key: each for key, each in mesh.east.mirrored.items() if "peerd-spread." in key[3]
         } == gateways
@@ -144,7 +255,7 @@ def test_another_tenants_rule_does_not_turn_spreading_off(labels):
     )
     mesh = behind_ingress(put("DestinationRule", subset))
     change(mesh, "west", node("m", "west", "b"), pod("new", "reviews", "10.7.0.1", node="m"))
-    assert of_west(mesh) == [7 / 32] * 32
+    assert of_west(mesh) == [Fraction(7, 13)] * 13
 
 
 def test_a_peer_with_very_many_ports_takes_no_endpoint_from_another():
@@ -152,31 +263,33 @@ def test_a_peer_with_very_many_ports_takes_no_endpoint_from_another():
     change(
         mesh, "north", ours(ports=[{"name": f"http-{number}", "port": number} for number in range(80, 380)])
     )
-    assert len(of_west(mesh)) == 32
+    assert len(of_west(mesh)) == 11
 
 
 def test_a_peer_with_more_pods_than_the_limit_is_reported():
     mesh = behind_ingress()
     scale(mesh, "west", SPREAD_ENDPOINTS.value + 1)
-    assert (len(of_west(mesh)), mesh.east.codes(SERVICE)) == (64, ["RequestsDoNotSpread"])
+    assert (len(of_west(mesh)), mesh.east.codes(SERVICE)) == (70, ["RequestsDoNotSpread"])
 
 
-def test_services_with_pods_here_share_a_limit_that_takes_nothing_from_a_failover():
-    ports = [{"name": f"http-{number}", "port": number} for number in range(80, 130)]
-    wide = service("wide", BY_RULE, ports=ports)
-    theirs = [pod(f"wide-{n}", "wide", f"10.8.0.{n}") for n in range(1, 41)]
-    mesh = behind_ingress(wide, route("wide"), pod("own", "wide", "10.8.1.1"))
-    change(mesh, "west", wide, *theirs)
-    assert 1 < len(of_west(mesh, "wide.shop.svc.cluster.local")) <= SPREAD_ENDPOINTS_TOTAL.value / len(ports)
-    assert mesh.east.codes("Service/shop/wide") == ["RequestsDoNotSpread"]
-    assert len(of_west(mesh)) == 32
+def test_over_the_total_limit_only_the_largest_services_lose_endpoints():
+    ports = [{"name": f"http-{number}", "port": number} for number in range(80, 280)]
+    names = [f"wide{number}" for number in range(SPREAD_ENDPOINTS_TOTAL.value // (200 * 60) + 1)]
+    wide = [service(name, BY_RULE, ports=ports, selector={"app": "wide"}) for name in names]
+    mesh = behind_ingress(*wide, *map(route, names))
+    change(mesh, "west", *wide[:-1], *(pod(f"wide-{n}", "wide", f"10.8.0.{n}") for n in range(1, 51)))
+    assert mesh.east.codes("Service/shop/wide0") == []
+    change(mesh, "west", wide[-1])
+    assert mesh.east.codes("Service/shop/wide0") == ["RequestsDoNotSpread"]
+    assert (len(of_west(mesh, "wide0.shop.svc.cluster.local")), len(of_west(mesh))) == (40, 11)
 
 
-def test_the_weights_of_entries_leave_room_for_istiods_factor():
-    mesh = behind_ingress(ours(annotations=notes(weights="west=75,north=25")), host=HOST)
+@pytest.mark.parametrize("flat", [False, True])
+def test_the_weights_of_entries_leave_room_for_istiods_factor(flat):
+    mesh = behind_ingress(ours(annotations=notes(weights="west=75,north=25")), host=HOST, flat=flat)
     weights = mesh.of_envoys(HOST)
-    assert weights["west"] == 3 * weights["north"]
-    assert weights.total() * 64 * 3 * 5 * 7 < 2**32  # for gateways with three, five and seven addresses
+    assert weights["west"] == pytest.approx(3 * weights["north"], rel=0.001)
+    assert weights.total() * 840 * 3 * 5 * 7 < 2**32  # for gateways with three, five and seven addresses
 
 
 @both_names

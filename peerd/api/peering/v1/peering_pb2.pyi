@@ -17,19 +17,21 @@ GLOBAL: Scope
 SEGMENT: Scope
 
 class FederatedService(_message.Message):
-    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest")
+    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest", "renewed_parts")
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
     CAPACITY_FIELD_NUMBER: _ClassVar[int]
     SIDECARS_FIELD_NUMBER: _ClassVar[int]
     ENDPOINTS_DIGEST_FIELD_NUMBER: _ClassVar[int]
+    RENEWED_PARTS_FIELD_NUMBER: _ClassVar[int]
     summary: Summary
     capacity: _containers.RepeatedCompositeFieldContainer[Capacity]
     sidecars: _containers.RepeatedCompositeFieldContainer[Capacity]
     endpoints_digest: int
-    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ...) -> None: ...
+    renewed_parts: int
+    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ..., renewed_parts: _Optional[int] = ...) -> None: ...
 
 class Summary(_message.Message):
-    __slots__ = ("name", "namespace", "global_host", "local_host", "scope", "takeover", "aliases", "ports", "identities", "distribution", "waypoint", "created", "headless", "affinity_seconds", "failover", "weights", "min_ready", "ip_family", "cluster_name", "pods", "policies", "bridge", "protection", "no_global_names", "names_unasked", "suspect")
+    __slots__ = ("name", "namespace", "global_host", "local_host", "scope", "takeover", "aliases", "ports", "identities", "distribution", "waypoint", "created", "headless", "affinity_seconds", "failover", "weights", "min_ready", "ip_family", "cluster_name", "pods", "policies", "bridge", "protection", "no_global_names", "names_unasked", "suspect", "no_spreading")
     NAME_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     GLOBAL_HOST_FIELD_NUMBER: _ClassVar[int]
@@ -56,6 +58,7 @@ class Summary(_message.Message):
     NO_GLOBAL_NAMES_FIELD_NUMBER: _ClassVar[int]
     NAMES_UNASKED_FIELD_NUMBER: _ClassVar[int]
     SUSPECT_FIELD_NUMBER: _ClassVar[int]
+    NO_SPREADING_FIELD_NUMBER: _ClassVar[int]
     name: str
     namespace: str
     global_host: str
@@ -82,7 +85,8 @@ class Summary(_message.Message):
     no_global_names: bool
     names_unasked: bool
     suspect: bool
-    def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ..., no_global_names: _Optional[bool] = ..., names_unasked: _Optional[bool] = ..., suspect: _Optional[bool] = ...) -> None: ...
+    no_spreading: bool
+    def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ..., no_global_names: _Optional[bool] = ..., names_unasked: _Optional[bool] = ..., suspect: _Optional[bool] = ..., no_spreading: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
     __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning", "enforcement", "route_parents", "open_by_grant", "counted_equal", "follows_rollouts", "refuses_waypoints")

@@ -1,0 +1,85 @@
+"""Finds the Services whose open connections lead to a Pod that should get no more requests (`--mode=addon`).
+
+A connection of a peer's Envoy stays with its gateway replica and its Pod. A Pod that terminates ends it with
+GOAWAY or `Connection: close`. A Pod that leaves its Service and lives on does not, and a gateway cannot. So
+these connections must be renewed (peerd/peering/core/renewals.py).
+"""
+
+from collections.abc import Iterable, Iterator
+
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.pod_facts import PodFacts
+from peerd.model.address import Workload, WorkloadStatus
+from peerd.model.federation import FederatedService
+from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS
+from peerd.model.keys import GATEWAY_NAME
+from peerd.model.kube.gateway import Gateway
+from peerd.model.record import Record
+
+
+class _Backends(Record, frozen=True):
+    """Where our gateways lead the tunnels for one exported Service."""
+
+    services: tuple[str, ...]  # the Service itself, and those of its waypoints
+    uids: tuple[str, ...]  # of their ready workloads
+
+
+class Departures:
+    """Compares the ready Pods of each exported HTTP Service with those of the last commit."""
+
+    def __init__(self, engine: Engine, given: GivenWorkloads, summaries: Summaries) -> None:
+        self._pods, self._scoped, self._summaries = given.inputs.pods, given.global_services.scoped, summaries
+        services = engine.derive("Services behind exports", summaries.table, self._services, joined=(self._scoped,))
+        wanted = engine.distinct("Services behind any export", (services,), lambda keys: keys)
+        self._ready = engine.index("ready workloads behind exports", given.workloads, _if_ready, wanted=wanted)
+        self._changes = engine.output(engine.derive("backends of exports", services, self._backends))
+        self._stopping = engine.index("stopping Pods of Gateways", self._pods, _gateway_if_stopping)
+        self._gateway_changes = engine.output(
+            engine.derive_many("stopping Pods of our gateways", given.info.gateways, self._stopping_pods)
+        )
+        self._last: dict[str, _Backends] = {}
+
+    def take(self) -> Iterator[tuple[str, float]]:
+        """Yield each export that needs new connections since the last call, and the seconds to wait first."""
+        for name, backends in self._changes.take():
+            before = self._last.pop(name, None)
+            if backends is not None:
+                self._last[name] = backends
+                if before is not None and self._leaves_connections(before, backends):
+                    yield name, 0
+        if any(is_stopping for _, is_stopping in self._gateway_changes.take()):
+            # Until the load balancer has noticed, new connections would reach the stopping replica again.
+            yield from ((name, DRAIN_NOTICE_SECONDS) for name in self._last)
+
+    def _leaves_connections(self, before: _Backends, after: _Backends) -> bool:
+        """Return whether the waypoint has changed, or a workload has left that may still run."""
+        return before.services != after.services or any(map(self._lives_on, {*before.uids} - {*after.uids}))
+
+    def _lives_on(self, uid: str) -> bool:
+        """Return whether a workload may go on answering. Only of a Pod do we know that it stops."""
+        pod = self._pods.values.get(uid)
+        return "//Pod/" not in uid if pod is None else not pod.terminating
+
+    def _services(self, ctx: Context, _key: str, export: FederatedService) -> tuple[str, ...] | None:
+        scoped = ctx.same(self._scoped)
+        if scoped is None or not export.may_serve_http:
+            return None
+        waypoints = (self._summaries.waypoint_services(ctx, to) for to in waypoints_of(scoped.info))
+        return scoped.info.key, *(key for keys in waypoints for key in keys)
+
+    def _backends(self, ctx: Context, _key: str, services: tuple[str, ...]) -> _Backends:
+        return _Backends(services, tuple(each.uid for key in services for each in ctx.find(self._ready, key)))
+
+    def _stopping_pods(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> dict[str, bool]:
+        return {pod.name: True for gateway in gateways for pod in ctx.find(self._stopping, str(gateway.key))}
+
+
+def _if_ready(_uid: str, workload: Workload) -> Iterable[str]:
+    return [entry.service for entry in workload.services] if workload.status is WorkloadStatus.HEALTHY else ()
+
+
+def _gateway_if_stopping(_uid: str, pod: PodFacts) -> Iterable[str]:
+    name = pod.terminating and dict(pod.shape.labels).get(GATEWAY_NAME)
+    return [f"{pod.shape.namespace}/{name}"] if name else ()

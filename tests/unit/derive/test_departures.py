@@ -1,0 +1,51 @@
+"""Peers renew their connections only if these lead to a Pod that has left, and that does not end them."""
+
+import pytest
+
+from peerd.model.mode import RunMode
+from tests.support.builders import kube_objects
+from tests.support.builders.kube_objects import SYSTEM
+from tests.support.rigs.addon import BY_RULE, HTTP, ours
+from tests.support.rigs.clusters import CREATED, Cluster, eastwest_gateway, gone, pod, put, service, system
+from tests.support.rigs.worlds import finish
+from tests.unit.derive.builders import waypoint
+
+GATEWAY = eastwest_gateway()
+OF_GATEWAY = {"gateway.networking.k8s.io/gateway-name": GATEWAY.key.name}
+NOW = [("shop/reviews", 0)]
+
+
+def edited(name="blue", address="10.0.0.1", **metadata):
+    tree = kube_objects.pod(name, "reviews", address)
+    tree["metadata"] |= metadata
+    return put("Pod", tree)
+
+
+def gateway_pod(namespace=SYSTEM, **metadata):
+    return edited("edge", "10.0.1.1", namespace=namespace, labels=OF_GATEWAY, **metadata)
+
+
+CASES = {
+    "a new Pod": (pod("new", "reviews", "10.0.0.3"), []),
+    "a new Pod that is not ready": (pod("new", "reviews", "10.0.0.3", ready=False), []),
+    "a Pod terminates": (edited(deletionTimestamp=CREATED), []),
+    "a Pod is gone": (gone("Pod", "shop", "blue"), []),
+    "a Pod gains a label": (edited(labels={"app": "reviews", "team": "a"}), []),
+    "another Service's Pod turns unready": (pod("green", "green", "10.0.0.2", ready=False), []),
+    "a new replica of the gateway": (gateway_pod(), []),
+    "a tenant's Pod with the gateway's label stops": (gateway_pod("shop", deletionTimestamp=CREATED), []),
+    "a Pod turns unready": (pod("blue", "reviews", "10.0.0.1", ready=False), NOW),
+    "a Pod loses its label": (edited(labels={}), NOW),
+    "the selector moves": (ours(selector={"app": "green"}), NOW),
+    "the Service gets a waypoint": (ours(BY_RULE | {"istio.io/use-waypoint": "wp"}), NOW),
+    "a replica of the gateway stops": (gateway_pod(deletionTimestamp=CREATED), [("shop/reviews", 5)]),
+}
+
+
+@pytest.mark.parametrize(("change", "renewals"), CASES.values(), ids=list(CASES))
+def test_which_changes_renew_connections(change, renewals):
+    database = service("database", BY_RULE, ports=[HTTP | {"name": "tcp"}], selector={"app": "reviews"})
+    objects = [ours(), database, edited(), pod("green", "green", "10.0.0.2"), waypoint()]
+    west = Cluster("west", [system("west"), GATEWAY, *objects], mode=RunMode.ADDON)
+    west.world.apply([change])
+    assert list(finish(west.world).renewals) == renewals

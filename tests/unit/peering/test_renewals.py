@@ -1,0 +1,70 @@
+"""Peers are asked to renew their connections in parts, and never for all services at once."""
+
+from collections import Counter
+
+import pytest
+from msgspec.structs import replace
+
+from peerd.model.address import Locality
+from peerd.model.federation import Capacity, FederatedService
+from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS, DRAIN_SECONDS
+from peerd.peering.core.renewals import Renewals
+from peerd.peering.core.resources import decode_capacity, decode_federated_service, service_payload, split_summary
+
+HOSTS = "reviews.shop.mesh.internal", "reviews.shop.svc.cluster.local"
+SERVICE = FederatedService("reviews", "shop", *HOSTS, capacity=(Capacity("west", Locality(), 6),))
+
+
+def begun(*names, delay=0):
+    renewals = Renewals()
+    renewals.put([(name, SERVICE) for name in names])
+    renewals.begin([(name, delay) for name in names], 0)
+    return renewals
+
+
+def steps(renewals, until=1000):
+    """Yield the time and the number of each announcement."""
+    while (now := renewals.next_due()) is not None and now <= until:
+        yield from ((now, service.renewed_parts) for _, service in renewals.due(now))
+
+
+def test_it_counts_up_and_later_returns_to_what_a_new_replica_would_announce():
+    renewals = begun("a")
+    assert list(steps(renewals)) == [(0, 1), (2, 2), (4, 3), (6, 4), (66, 3), (68, 2), (70, 1), (72, 0)]
+    assert (renewals.put([("a", SERVICE)]), renewals.next_due()) == ([("a", SERVICE)], None)
+
+
+@pytest.mark.parametrize("second", [1, 5, 7, 30, 67, 71, 73, 100])
+def test_a_further_cause_at_any_moment_renews_each_part_within_17_seconds(second):
+    renewals = begun("a")
+    *_, (_, before) = steps(renewals, second)
+    renewals.begin([("a", 0)], second)
+    assert {before, *(parts for _, parts in steps(renewals, second + 17))} == {0, 1, 2, 3, 4}
+
+
+def test_many_services_take_turns_and_all_leave_a_gateway_before_it_stops():
+    renewals = begun(*map(str, range(600)), delay=DRAIN_NOTICE_SECONDS)
+    announced = list(steps(renewals, DRAIN_SECONDS - 5))
+    assert sum(parts == 4 for _, parts in announced) == 600
+    assert max(Counter(now for now, _ in announced).values()) <= len(announced) / 10
+
+
+def test_another_change_keeps_the_count_and_an_older_importer_sees_one_new_digest():
+    renewals = begun("a")
+    list(steps(renewals, 2))
+    ((_, service),) = renewals.put([("a", replace(SERVICE, suspect=True))])
+    assert (service.suspect, service.renewed_parts) == (True, 2)
+    assert SERVICE.endpoints_digest != service.endpoints_digest == renewals.due(4)[0][1].endpoints_digest
+
+
+def test_a_withdrawn_service_is_not_announced_again():
+    renewals = begun("a")
+    assert (renewals.put([("a", None)]), list(steps(renewals))) == ([("a", None)], [])
+
+
+@pytest.mark.parametrize(("sent", "read"), [(3, 3), (2**32 - 1, 4)])
+def test_an_importer_reads_the_count_with_and_without_the_summary(sent, read):
+    known = replace(SERVICE, no_spreading=True)
+    payload = service_payload(replace(known, renewed_parts=sent, endpoints_digest=7))
+    expected = replace(known, renewed_parts=read, endpoints_digest=7)
+    assert decode_capacity(known, split_summary(payload)[1]) == decode_federated_service(payload) == expected
