@@ -191,6 +191,7 @@ remote-waypoint:
   - tests/unit/derive/test_two_waypoints.py::test_only_a_waypoint_with_our_policies_replaces_ours
   - tests/unit/derive/test_two_waypoints.py::test_our_waypoint_does_not_hide_a_caller_from_the_policy_of_a_peer
 past-waypoint:
+  - tests/unit/derive/test_rollout_windows.py::test_the_status_gives_an_end_that_no_edit_extends
   - tests/unit/derive/test_owners_rules.py::test_an_authorizer_of_the_same_name_is_another_authorizer
   - tests/integration/test_gateway_audiences.py::test_only_a_listed_waypoint_of_a_listed_cluster_goes_past_ours
   - tests/real/with_istiod/test_addon.py::test_of_two_equal_waypoints_only_the_callers_applies

@@ -9,7 +9,7 @@ _ADMIT = (
     "let each rule that names callers admit the waypoint's account, set forwardOriginalToken in each"
     " RequestAuthentication, declare each port's protocol, and use no rule for ports or IP addresses"
 )
-_RESTORE = "; or accept the gap with the annotation peering.peerd.io/policy-gaps=allow"
+_RESTORE = "; or accept the gap with peering.peerd.io/policy-gaps=allow"
 _ONLY_THAT_CLUSTER = f"set peering.peerd.io/export-to on this Service to that cluster alone{_RESTORE} there"
 _DECLARE = "set appProtocol on that port in each cluster, for example to http or tcp"
 _OR_SAME = "; or give both waypoints the same policies, port protocols and mesh settings"
