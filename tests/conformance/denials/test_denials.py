@@ -1,6 +1,6 @@
 """What a cluster refuses at home never reaches its Pods from a peer. What it admits passes, or it says why.
 
-`PEERD_TEST_BATCHES=40-60` tries other set-ups, and `PEERD_TEST_RECORD=1` writes `answers.json.xz` anew. Both
+`PEERD_TEST_BATCHES=41-60` tries other set-ups, and `PEERD_TEST_RECORD=1` writes `answers.json.xz` anew. Both
 need PEERD_TEST_ISTIO. `answers-0.6.0.json.xz` was recorded in the same way with that release.
 """
 
@@ -22,7 +22,7 @@ from peerd.model.kube.istio import AuthorizationPolicy
 from tests.conformance.denials import policies
 from tests.conformance.denials.derived import Derived
 from tests.conformance.denials.judge import HOLE, PASSED, REFUSED, UNEXPLAINED, judge
-from tests.conformance.denials.setups import STRAIGHT, UNEQUAL, WAYS, Batch
+from tests.conformance.denials.setups import EQUAL, STRAIGHT, UNEQUAL, WAYS, Batch
 from tests.support.rigs.bare_istiod import needs_istiod
 from tests.support.rigs.namespaces import alone
 
@@ -65,7 +65,7 @@ def attributes(batch, setup):
 @pytest.mark.usefixtures("api_binaries")
 def test_real_requests(tmp_path):
     path = RECORDED if os.environ.get("PEERD_TEST_RECORD") else tmp_path / RECORDED.name
-    batches = os.environ.get("PEERD_TEST_BATCHES", "20-40").split("-")
+    batches = os.environ.get("PEERD_TEST_BATCHES", "20-41").split("-")
     command = [sys.executable, "-m", "tests.conformance.denials.run", *batches, str(path)]
     subprocess.run(alone(command), cwd=HERE.parents[2], check=True)
     found = verdicts(path)
@@ -75,7 +75,7 @@ def test_real_requests(tmp_path):
     assert kinds[REFUSED]
 
 
-@pytest.mark.parametrize("seed", range(20, 40))
+@pytest.mark.parametrize("seed", range(20, 41))
 def test_peerd_still_opens_the_ways_that_were_recorded_as_safe(seed):
     """Each batch is derived for one of the ways, to save time."""
     batch, record = Batch(seed, WAYS[seed // 3 % 3]), read(RECORDED)[seed]
@@ -106,6 +106,12 @@ def test_requests_have_passed_by_each_way():
         if to.kind == PASSED
     }
     assert len(ways) == 2 * len(WAYS) * 2 * 2
+
+
+def test_requests_by_a_mixed_name_have_passed_and_been_refused():
+    mixed = (to for to in verdicts(RECORDED) if to.setup.traits["east mixes"])
+    seen = {(to.batch.way, to.kind) for to in mixed if to.question.host == to.setup.global_host}
+    assert seen >= {(way, kind) for way in (STRAIGHT, EQUAL) for kind in (PASSED, REFUSED)}
 
 
 def test_each_field_is_drawn():
