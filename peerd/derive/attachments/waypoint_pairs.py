@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from peerd.derive.attachments.protections import Protections
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.given import Given
-from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.service_entries import Hostnames
 from peerd.derive.local.services import ServiceInfo, hostname
@@ -26,6 +25,7 @@ from peerd.derive.policy.normal_forms import hash_of
 from peerd.limits import ROUTE_PARENTS, hit
 from peerd.model.federation import FederatedService, Freshness
 from peerd.model.identity import SpiffeId
+from peerd.model.keys import GATEWAY_ACCOUNT
 from peerd.model.protection import Enforcement, Protection, RequestPart, grant_for, union_of
 from peerd.model.record import Record
 
@@ -317,7 +317,12 @@ class WaypointPairs:
         gateways = filter(None, (ctx.get(self._inputs.gateways, str(each)) for each in info.waypoints))
         domain = self._mesh.of(ctx).identity_domain
         identities = {
-            str(SpiffeId(domain, each.metadata.namespace, gateway_service_account(each))) for each in gateways
+            str(
+                SpiffeId(
+                    domain, each.metadata.namespace, GATEWAY_ACCOUNT.read(each.metadata) or each.metadata.name
+                )
+            )
+            for each in gateways
         }
         return GuardedService(info, own, tuple(sorted(backends.difference(hosts))), tuple(sorted(identities)))
 

@@ -15,12 +15,12 @@ import msgspec
 from peerd.derive.addresses import GLOBAL_POOL
 from peerd.derive.attachments.closed_names import ClosedNames, closed_service
 from peerd.derive.attachments.protections import Protections
-from peerd.derive.attachments.rollouts import Rollouts
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.attachments.waypoint_pairs import WaypointPairs
 from peerd.derive.combined.alias_owners import AliasOwners
 from peerd.derive.combined.external_names import dead_aliases
 from peerd.derive.combined.named_imports import NamedImports
+from peerd.derive.combined.rollouts import Rollouts
 from peerd.derive.combined.takeovers import Takeovers
 from peerd.derive.given import Given
 from peerd.derive.imports.imported_services import Import, Imports, definition_of, same_description

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from peerd.app.rollout_timer import RolloutTimer
-from peerd.derive.attachments import rollouts
+from peerd.derive.combined import rollouts
 from peerd.model.changes import RolloutChange
 from peerd.model.federation import Freshness
 from peerd.model.mode import RunMode
