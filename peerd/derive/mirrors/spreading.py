@@ -5,8 +5,8 @@ the gateway as one endpoint, one Pod would get all requests. So Envoys get it ma
 They still dial 15008, because istiod overrides the port; peerd/app/port_override.py checks that it does.
 
 For example, west has six Pods of `reviews`, and gets all requests. Its mirror has one more Pod, in a network
-whose gateway lists eleven ports. For a seventh Pod, the network with 13 ports takes its place. The first
-eleven are the same, so Envoy keeps these endpoints with their connections.
+whose gateway lists ten ports. For a seventh Pod, the network with 12 ports takes its place. The first
+ten are the same, so Envoy keeps these endpoints with their connections.
 """
 
 from collections import Counter
@@ -34,7 +34,6 @@ from peerd.model.keys import SPREAD_REQUESTS
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.record import Record
 
-# The gateway's replicas do not know each other's choices, so without spare connections some Pods get none.
 _MOST_SPARE_ENDPOINTS = 10
 _NETWORKS_AT_ONCE = 16
 _FEW_SIZES = 1, 2, 4, 7, 12, 20, 40, SPREAD_ENDPOINTS.value  # divisors of WEIGHT_FACTOR
@@ -243,8 +242,8 @@ def _demand(
     service = peer.facts.imported.service
     keeps_connections = settings.istiod_has_answered and service.may_serve_http
     needed = at_failover = 1
-    if keeps_connections and behind.pods and _wants_spreading(peer, settings):
-        needed = at_failover = behind.pods + min(behind.pods - 1, _MOST_SPARE_ENDPOINTS)
+    if keeps_connections and behind.pods > 1 and _wants_spreading(peer, settings):
+        needed = at_failover = behind.pods + _spare_endpoints(behind.pods)
         if name.serves_locally and (name.plan is None or name.plan.parts.get(name.cluster)):
             needed = (
                 min(behind.pods, peer.weight)
@@ -267,6 +266,15 @@ def _demand(
         obstacle=obstacle,
         owner=settings.owner,
     )
+
+
+def _spare_endpoints(pods: int) -> int:
+    """Return how many endpoints a peer gets beyond one for each of its several *pods*.
+
+    The gateway's replicas do not know each other's choices, so without spare connections some Pods get none.
+    Each takes memory in every ingress gateway, so small Services get a little less than one for each Pod.
+    """
+    return min(max(1, pods - 2), _MOST_SPARE_ENDPOINTS)
 
 
 def _envoys_call_gateway(name: NameFacts, peer: PeerAssignment) -> bool:

@@ -24,7 +24,7 @@ def test_both_names_get_many_endpoints_and_keep_the_plain_one(new_api_server, tm
     for site in (EAST, WEST):
         draft.waypoint(site)
         draft.service(site, labels=BY_RULE | {"istio.io/use-waypoint": "waypoint"})
-    draft.pods(WEST, 6, zone="unknown")
+    draft.pods(WEST, 10, zone="unknown")
     mesh.show([draft])
     stored = Stored(api)
 
@@ -48,9 +48,9 @@ def test_both_names_get_many_endpoints_and_keep_the_plain_one(new_api_server, tm
             mesh.east.apply([PortOverrideChange(PortOverride())])
             mirrors.show(mesh.east.mirrored)
             stored.show([*mesh.of_east(), mirrors.secret()])
-            eventually_equal(subzones, [{"//gateway": 11, "//plain": 1}] * 2)
-            # Without the unused listeners, the factor for networks of up to 16 ports would be 720,720.
+            eventually_equal(subzones, [{"//gateway": 18, "//plain": 1}] * 2)
+            # Without the unused listeners, the factor would not be 840, and would not fit into 32 bits.
             eventually_equal(
                 lambda: [{to.weight for to in each} for each in endpoints()],
-                [{840 // 11, 840}, {6 * 840 // 11, 6 * 840}],
+                [{10 * (840 // 18), 8400}, {8400 // 18, 8400}],
             )

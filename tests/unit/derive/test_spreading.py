@@ -5,10 +5,12 @@ from itertools import pairwise
 from math import lcm
 
 import pytest
+from msgspec import convert
 from msgspec.structs import replace
 
 from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL, SPREAD_PEERS
-from peerd.model.changes import PortOverrideChange
+from peerd.model.changes import ObjectChange, PortOverrideChange
+from peerd.model.kube.ingress import Ingress
 from peerd.model.mirror import MirrorGateway, MirrorPod, PortOverride
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import attached, to
@@ -75,7 +77,7 @@ def locality(mesh, host, cluster="west"):
 @both_names
 def test_each_pod_has_about_two_equal_endpoints_and_no_cluster_gets_another_share(host):
     mesh = behind_ingress(host=host)
-    assert of_west(mesh, host) == [Fraction(6, 11)] * 11
+    assert of_west(mesh, host) == [Fraction(6, 10)] * 10
     assert mesh.of_envoys(host) == {"west": 6, "north": 2}
     assert mesh.percent(host) == {"west": 75, "north": 25}
     assert mesh.east.codes(SERVICE) == []
@@ -192,7 +194,7 @@ def test_the_digest_of_an_older_peer_still_replaces_its_endpoints(host):
 
 @pytest.mark.parametrize(
     ("east", "west", "endpoints"),
-    [("false", "", 1), ("", "false", 1), ("true", "false", 11), ("false", "true", 1)],
+    [("false", "", 1), ("", "false", 1), ("true", "false", 10), ("false", "true", 1)],
 )
 def test_an_annotation_turns_spreading_off_and_the_callers_comes_first(east, west, endpoints):
     mesh = behind_ingress(ours(annotations=notes(spread_requests=east)))
@@ -200,11 +202,12 @@ def test_an_annotation_turns_spreading_off_and_the_callers_comes_first(east, wes
     assert (len(of_west(mesh)), mesh.east.codes(SERVICE)) == (endpoints, [])
 
 
-@pytest.mark.parametrize(("kind", "endpoints"), [("istio", 11), ("", 11), ("nginx", 1)])
+@pytest.mark.parametrize(("kind", "endpoints"), [("istio", 10), ("", 10), ("nginx", 1)])
 def test_an_ingress_that_istio_may_serve_spreads_like_a_route(kind, endpoints):
     spec = {"ingressClassName": kind, "defaultBackend": {"service": {"name": "reviews"}}}
-    ingress = put("Ingress", {"metadata": {"name": "site", "namespace": "shop"}, "spec": spec})
-    assert len(of_west(behind_ingress(gone("HTTPRoute", "shop", "reviews"), ingress))) == endpoints
+    ingress = convert({"metadata": {"name": "site", "namespace": "shop"}, "spec": spec}, Ingress)
+    changes = gone("HTTPRoute", "shop", "reviews"), ObjectChange("Ingress", ingress.key, ingress)
+    assert len(of_west(behind_ingress(*changes))) == endpoints
 
 
 def test_with_many_links_a_mirror_has_few_gateways():
@@ -221,7 +224,7 @@ def test_beside_our_pods_an_endpoint_weighs_one_pod_and_a_failover_adds_no_gatew
     scale(mesh, "east", 0)
     for health in (FAILING, GOOD):
         mesh.probed("north", health)
-        assert len(of_west(mesh)) == 11
+        assert len(of_west(mesh)) == 10
         assert {
             key: each for key, each in mesh.east.mirrored.items() if "peerd-spread." in key[3]
         } == gateways
@@ -255,7 +258,7 @@ def test_another_tenants_rule_does_not_turn_spreading_off(labels):
     )
     mesh = behind_ingress(put("DestinationRule", subset))
     change(mesh, "west", node("m", "west", "b"), pod("new", "reviews", "10.7.0.1", node="m"))
-    assert of_west(mesh) == [Fraction(7, 13)] * 13
+    assert of_west(mesh) == [Fraction(7, 12)] * 12
 
 
 def test_a_peer_with_very_many_ports_takes_no_endpoint_from_another():
@@ -263,7 +266,7 @@ def test_a_peer_with_very_many_ports_takes_no_endpoint_from_another():
     change(
         mesh, "north", ours(ports=[{"name": f"http-{number}", "port": number} for number in range(80, 380)])
     )
-    assert len(of_west(mesh)) == 11
+    assert len(of_west(mesh)) == 10
 
 
 def test_a_peer_with_more_pods_than_the_limit_is_reported():
@@ -281,7 +284,7 @@ def test_over_the_total_limit_only_the_largest_services_lose_endpoints():
     assert mesh.east.codes("Service/shop/wide0") == []
     change(mesh, "west", wide[-1])
     assert mesh.east.codes("Service/shop/wide0") == ["RequestsDoNotSpread"]
-    assert (len(of_west(mesh, "wide0.shop.svc.cluster.local")), len(of_west(mesh))) == (40, 11)
+    assert (len(of_west(mesh, "wide0.shop.svc.cluster.local")), len(of_west(mesh))) == (40, 10)
 
 
 @pytest.mark.parametrize("flat", [False, True])
