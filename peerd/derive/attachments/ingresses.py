@@ -4,9 +4,7 @@ A route names a Gateway, of Istio's API or of the Gateway API, and that Gateway 
 are named `<kind>/<namespace>/<name>`.
 """
 
-from collections.abc import Iterator
-
-from peerd.derive.attachments.routes import read_traffic_object
+from peerd.derive.attachments.routes import named_gateways, read_traffic_object
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.labels import Labels, Selection, SelectorIndex, freeze
@@ -81,7 +79,7 @@ class Ingresses:
         }
 
     def _route(self, _ctx: Context, name: str, route: Attached) -> _Route | None:
-        kind, gateways = name.partition("/")[0], tuple(_named_gateways(route))
+        kind, gateways = name.partition("/")[0], tuple(named_gateways(route))
         is_delegate = kind == "VirtualService" and not route.spec.get("hosts")
         if not gateways and not is_delegate:
             return None
@@ -107,16 +105,3 @@ def _gateway_pods(pod: PodFacts) -> list[GatewayPods]:
 
 def _istio_selector(_ctx: Context, key: str, gateway: Attached) -> tuple[str, Selection]:
     return f"{ISTIO_GATEWAY.name}/{key}", (_ANYWHERE, freeze(gateway.spec.get("selector") or {}))
-
-
-def _named_gateways(route: Attached) -> Iterator[str]:
-    own = route.metadata.namespace
-    for parent in route.spec.get("parentRefs", ()):
-        if parent.get("kind", "Gateway") == "Gateway":
-            yield f"Gateway/{parent.get('namespace', own)}/{parent['name']}"
-    for text in route.spec.get("gateways") or ():
-        namespace, slash, name = text.rpartition("/")
-        if not slash and "." in name:  # Istio's older form, `<name>.<namespace>.svc.cluster.local`
-            name, namespace, *_ = name.split(".")
-        if text != "mesh":
-            yield f"{ISTIO_GATEWAY.name}/{own if namespace in {'', '.'} else namespace}/{name}"

@@ -10,7 +10,7 @@ from peerd.derive.policy.normal_forms import hash_of
 from peerd.derive.policy.targets import HOSTNAME, Place, targets_of
 from peerd.model import keys
 from peerd.model.address import Locality
-from peerd.model.kube.attached import Attached
+from peerd.model.kube.attached import ISTIO_GATEWAY, Attached
 from peerd.model.kube.meta import TargetReference
 from peerd.model.mesh import LocalityLbSetting
 from peerd.model.protection import RequestPart, union_of
@@ -96,6 +96,7 @@ class TrafficObject(Record, frozen=True):
     passes_through: bool = False  # Envoys dial the address that the caller chose
     digest: int = 0  # equal for objects that do the same to a request; 0 if it does nothing
     has_ingress: bool = False  # a gateway runs it
+    gateways: tuple[str, ...] = ()  # as `named_gateways` gives them
     detects_outliers: bool = False
     prefers_own_zone: bool | None = None  # with outlier detection. None: the mesh's setting decides
     distributes: bool = False  # it gives localities fixed shares
@@ -115,6 +116,20 @@ class TrafficObject(Record, frozen=True):
 
     def __str__(self) -> str:
         return f"{self.kind} {self.key}"
+
+
+def named_gateways(route: Attached) -> Iterator[str]:
+    """Yield the Gateways that run a route, each as `<kind>/<namespace>/<name>`."""
+    own = route.metadata.namespace
+    for parent in route.spec.get("parentRefs", ()):
+        if parent.get("kind", "Gateway") == "Gateway":
+            yield f"Gateway/{parent.get('namespace', own)}/{parent['name']}"
+    for text in route.spec.get("gateways") or ():
+        namespace, slash, name = text.rpartition("/")
+        if not slash and "." in name:  # Istio's older form, `<name>.<namespace>.svc.cluster.local`
+            name, namespace, *_ = name.split(".")
+        if text != "mesh":
+            yield f"{ISTIO_GATEWAY.name}/{own if namespace in {'', '.'} else namespace}/{name}"
 
 
 def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
@@ -170,6 +185,7 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
             tuple(targets),
             tuple(_istio_rules(spec, namespace, domain)),
             digest=digest(*(spec.get(protocol, ()) for protocol in ("http", "tls", "tcp"))),
+            gateways=tuple(named_gateways(obj)),
             has_ingress=gateways != {"mesh"},
             delegates=tuple(
                 f"{to.get('namespace') or namespace}/{to.get('name')}"
@@ -193,6 +209,7 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
         targets_of(references, namespace),
         tuple(rules),
         digest=digest(ports, spec.get("rules", ())),
+        gateways=tuple(named_gateways(obj)),
         has_ingress=any(each.get("kind") not in {SERVICE, SERVICE_ENTRY} for each in spec["parentRefs"]),
         mirrors=tuple(
             _full(to["name"], to.get("namespace", namespace), domain)

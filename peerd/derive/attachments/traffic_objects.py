@@ -1,7 +1,7 @@
 """Which routes and traffic settings apply to a name, and which of them a global name lacks."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import TrafficObject, read_traffic_object
@@ -28,10 +28,10 @@ class TrafficObjects:
         self._objects = objects = engine.derive("traffic objects", given.inputs.attached, self._read)
         self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
         self._to_subsets = engine.index("routes by host of their subsets", objects, _hosts_of_subsets)
-        self.behind_ingress = engine.distinct(
-            "hosts behind an ingress",
-            (objects,),
-            lambda route: [to.host for to in route.backends if route.has_ingress],
+        self.ingress_routes = engine.index(
+            "routes of ingresses by backend",
+            objects,
+            lambda _key, route: sorted({to.host for to in route.backends if route.has_ingress}),
         )
         self.backends = engine.distinct(
             "hosts behind any route", (objects,), lambda route: [to.host for to in route.backends]
@@ -51,10 +51,31 @@ class TrafficObjects:
         own = Place(info.source, namespace, name)
         if host != info.service.hostname:
             own = Place(SERVICE_ENTRY, namespace, service_entry_name(namespace, name))
-        of_waypoints = (each.namespace for each in info.waypoints)
-        namespaces = dict.fromkeys((namespace, *of_waypoints, self._mesh.of(ctx).config.root_namespace))
+        namespaces = self._owners(ctx, info)
         targets = (own, *(target for each in namespaces for target in host_targets(host, each)))
         return list(dict.fromkeys(each for target in targets for each in ctx.find(self._by_target, target)))
+
+    def from_owner(
+        self, ctx: Context, info: ServiceInfo, objects: Sequence[TrafficObject]
+    ) -> list[TrafficObject]:
+        """Return those of *objects* that may move all calls of a service. Another team's may not (D107).
+
+        The namespace of an ingress gateway counts too, if the owner has attached a route to that gateway.
+        """
+        if not objects:
+            return []
+        owners = self._owners(ctx, info)
+        routes = ctx.find(self.ingress_routes, info.service.hostname)
+        own = [route for route in routes if route.key.partition("/")[0] in owners]
+        owners += [gateway.split("/")[-2] for route in own for gateway in route.gateways]
+        return [each for each in objects if each.key.partition("/")[0] in owners]
+
+    def _owners(self, ctx: Context, info: ServiceInfo) -> list[str]:
+        """Return the namespaces of a service and of its waypoints, and the root namespace."""
+        of_waypoints = (each.namespace for each in info.waypoints)
+        return list(
+            dict.fromkeys((info.object.namespace, *of_waypoints, self._mesh.of(ctx).config.root_namespace))
+        )
 
     def with_delegates(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
         """Return the objects for *host*, and the VirtualServices to which they delegate."""
@@ -70,10 +91,10 @@ class TrafficObjects:
         """Return such a DestinationRule."""
         return next(self._choosing_rules(ctx, namespace, host), None)
 
-    def that_is_sticky(self, ctx: Context, namespace: str, host: str) -> TrafficObject | None:
-        """Return such a DestinationRule."""
+    def sticky_rules(self, ctx: Context, namespace: str, host: str) -> list[TrafficObject]:
+        """Return the DestinationRules of any namespace that ask for sticky sessions with *host*."""
         rules = self._choosing_rules(ctx, namespace, host) if ctx.get(self._has_sticky, ONLY) else ()
-        return next((rule for rule in rules if rule.is_sticky), None)
+        return [rule for rule in rules if rule.is_sticky]
 
     def renews_connections(self, ctx: Context, namespace: str, host: str) -> bool:
         """Return whether a DestinationRule limits the requests on each connection to *host*."""

@@ -25,7 +25,7 @@ from peerd.derive.network.ends import Ends, connections_to_gateways, peer_pod
 from peerd.derive.network.inbound import FIELD, waypoint_pods
 from peerd.derive.network.openings import Opening, find_openings
 from peerd.derive.network.peer_pods import PeerPodAddresses
-from peerd.derive.network.rules import Drop, End
+from peerd.derive.network.rules import Direction, Drop, End
 from peerd.derive.problems import keyed
 from peerd.limits import NETWORK_POLICY_DROPS
 from peerd.model.diagnostic import Diagnostic
@@ -170,23 +170,27 @@ class OutboundDrops:
         def may_call(end: End) -> bool:
             return end not in members and any(not ends.drops(ctx, end, server) for server in servers)
 
-        def reaches_peer(candidates: Iterable[End]) -> bool:
-            return any(not self._is_cut_off(ctx, end, way) and may_call(end) for end in candidates)
-
         pods = list(islice(filter(may_call, stopped), NETWORK_POLICY_DROPS.value))
         if not pods and not members and stopped == ctx.find(self._ambient, namespace):
             pods = list(stopped)  # the Service is here only to be called, and no Pod can
         callers += _without_jobs(pods)
         if not callers or not all(self._is_cut_off(ctx, end, way) for end in callers):
             return pods, False
-        if reaches_peer(_without_jobs(ctx.find(self._ambient, namespace))):
+        neighbours = _without_jobs(ctx.find(self._ambient, namespace))
+        if any(not self._is_cut_off(ctx, end, way) and may_call(end) for end in neighbours):
             return pods, False
         if self._is_cut_off(ctx, ends.of_pods(ctx, namespace, "", ()), way):
             return pods, True  # the owner has closed the whole namespace
         # The policies select single Pods, and the real callers may all be in other namespaces.
-        others = (each for each in ctx.find(self._namespaces, ONLY) if each != namespace)
-        strangers = (self._some_pod(ctx, each) for each in others)
-        return pods, not (reaches_peer(ingresses) or reaches_peer(strangers))
+        others = {*ctx.find(self._namespaces, ONLY), *(each.namespace for each in ingresses)} - {namespace}
+        return pods, not any(
+            self._admits(ctx, server, other) for other in sorted(others) for server in servers
+        )
+
+    def _admits(self, ctx: Context, server: End, namespace: str) -> bool:
+        """Return whether *server* may admit a Pod of *namespace*, whatever that team's own policies say."""
+        drops = self._ends.drops(ctx, self._some_pod(ctx, namespace), server)
+        return all(drop.direction is Direction.EGRESS for drop in drops)
 
     def _some_pod(self, ctx: Context, namespace: str, labels: Labels = ()) -> End:
         """Return a Pod of *namespace* of which only these *labels* are known."""

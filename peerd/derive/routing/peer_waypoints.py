@@ -10,6 +10,7 @@ for each.
 """
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.exports.summaries import Summaries, waypoints_of
@@ -44,6 +45,7 @@ class PeerWaypoints:
             engine.derive_many("waypoints without a stand-in", self._guarded, self._check_stand_ins),
             engine.derive_many("waypoints that do not spread", names.scoped, self._check_spreading),
             engine.derive_many("sessions that are not sticky", names.scoped, self._check_sessions),
+            engine.derive_many("ingress routes of other teams", names.scoped, self._check_ingresses),
         )
 
     def standby_cause(self, ctx: Context, info: ServiceInfo, imported: Import, host: str) -> str:
@@ -55,9 +57,10 @@ class PeerWaypoints:
             return (
                 "it restricts who may call it (export-to), and our waypoint would relay other clusters' calls"
             )
-        if self._loses_sessions(ctx, info, imported, host):
-            rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, host)
-            return f"{rule} has sticky sessions"
+        traffic = self._names.traffic
+        sticky = traffic.from_owner(ctx, info, traffic.sticky_rules(ctx, info.object.namespace, host))
+        if sticky and self._loses_sessions(ctx, info, imported):
+            return f"{sticky[0]} has sticky sessions"
         if not self._waits_for_grant(ctx, info, imported, host):
             return ""
         if imported.service.protection.restricted:
@@ -83,7 +86,8 @@ class PeerWaypoints:
             return False
         if host in imported.aliases:
             return True  # a grant covers only the ordinary name and the global name
-        return not self._may_bypass(ctx, info, imported) or self._is_skipped_by_ingress(ctx, info, host)
+        skipping = self._names.traffic.from_owner(ctx, info, self._skipping_routes(ctx, info, host))
+        return bool(skipping) or not self._may_bypass(ctx, info, imported)
 
     def _relaying_parents(self, ctx: Context, imported: Import) -> list[ServiceInfo]:
         """Return the local services whose routes could relay other clusters' calls to a restricted peer.
@@ -111,13 +115,12 @@ class PeerWaypoints:
             (WaypointProblem.WaypointWouldRelay(info.where, *about) for info in relays), " ".join(key)
         )
 
-    def _loses_sessions(self, ctx: Context, info: ServiceInfo, imported: Import, host: str) -> bool:
+    def _loses_sessions(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
         """Return whether sticky sessions would break in a peer: no proxy there would hash over its Pods.
 
         Local Envoys can hash only over the peer's gateway.
         """
-        rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, host)
-        if rule is None or imported.is_direct:
+        if imported.is_direct:
             return False
         told, ours = imported.service.protection, self._rules(ctx, info)
         has_our_rule = ours is not None and ours.has_settings_of(told.traffic_digests)
@@ -152,16 +155,17 @@ class PeerWaypoints:
             return False
         return not self._grants(ctx, scoped.info).isdisjoint(told.grants)
 
-    def _is_skipped_by_ingress(self, ctx: Context, info: ServiceInfo, host: str) -> bool:
-        """Return whether an ingress gateway skips policies or routes of a service's local waypoint.
+    def _skipping_routes(self, ctx: Context, info: ServiceInfo, host: str) -> tuple[TrafficObject, ...]:
+        """Return the routes by which an ingress gateway skips policies or routes of a service's waypoint.
 
         It has the same endpoints as the waypoint, but no grant. So a peer would treat its requests otherwise.
         """
-        if info.service.ingress_use_waypoint or not ctx.get(self._names.traffic.behind_ingress, host):
-            return False
+        routes = ctx.find(self._names.traffic.ingress_routes, host)
+        if info.service.ingress_use_waypoint or not routes:
+            return ()
         objects = self._names.traffic.of(ctx, info, host)
         own = ctx.get(self._names.protections.table, info.key)
-        return bool(own and own.digest) or any(route.rules for route in objects)
+        return routes if (own and own.digest) or any(route.rules for route in objects) else ()
 
     def _unguarded_by(self, ctx: Context, peer: str, key: str) -> list[ServiceInfo]:
         """Return the services behind the local waypoint *key* that *peer*'s waypoint would not protect."""
@@ -193,16 +197,27 @@ class PeerWaypoints:
     def _check_sessions(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
         """Return a warning if a Service has sticky sessions that would break in some peers."""
         info = scoped.info
-        rule = self._names.traffic.that_is_sticky(ctx, info.object.namespace, info.service.hostname)
-        imports = self._names.imports_of(ctx, info.key) if rule else ()
+        rules = self._names.traffic.sticky_rules(ctx, info.object.namespace, info.service.hostname)
+        imports = self._names.imports_of(ctx, info.key) if rules else ()
         serving = (to for to in imports if to.service.capacity or to.service.sidecars)
-        clusters = [
-            to.origin.cluster for to in serving if self._loses_sessions(ctx, info, to, info.service.hostname)
-        ]
+        clusters = [to.origin.cluster for to in serving if self._loses_sessions(ctx, info, to)]
         if not clusters:
             return {}
+        own = self._names.traffic.from_owner(ctx, info, rules)
+        kind = WaypointProblem.SessionsNotSticky if own else WaypointProblem.ForeignSessionsNotSticky
+        return keyed([kind(info.where, ATTACHED_FIELD, str((own or rules)[0]), some_of(clusters))])
+
+    def _check_ingresses(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:
+        """Return a warning if another team's ingress route skips our waypoint, and enters those of peers."""
+        info = scoped.info
+        routes = self._skipping_routes(ctx, info, info.service.hostname) if scoped.waypoint else ()
+        if not routes or self._names.traffic.from_owner(ctx, info, routes):
+            return {}
+        imports = self._names.imports_of(ctx, info.key)
+        clusters = [to.origin.cluster for to in imports if self._may_bypass(ctx, info, to)]
+        kind = WaypointProblem.IngressEntersPeerWaypoint
         return keyed(
-            [WaypointProblem.SessionsNotSticky(info.where, ATTACHED_FIELD, str(rule), some_of(clusters))]
+            [kind(info.where, ATTACHED_FIELD, str(routes[0]), some_of(clusters))] if clusters else []
         )
 
     def _check_spreading(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:

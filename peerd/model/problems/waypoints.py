@@ -257,6 +257,10 @@ class WaypointProblem(Area):
         " only while no Pod is ready here",
         "give the Service a waypoint and the same DestinationRule there",
     )
+    ForeignSessionsNotSticky = Warn[str, str](
+        "{rule} cannot keep a session on one Pod of {clusters}",
+        "to keep calls here, move it into the Service's namespace",
+    )
     WaypointDoesNotSpread = Warn[str](
         "no request goes to {clusters} while a Pod is ready here, because our waypoint may not pass theirs",
         "check that both waypoints have the same name, policies and routes, and that the links are pinned"
@@ -266,6 +270,10 @@ class WaypointProblem(Area):
         "requests stay with ready Pods here, because an ingress gateway skips our waypoint but would"
         " pass those of other clusters",
         "label the Namespace istio.io/ingress-use-waypoint=true, and let the policies admit the gateway",
+    )
+    IngressEntersPeerWaypoint = Warn[str, str](
+        "the requests of {route} skip our waypoint, but that of {clusters} may refuse them",
+        IngressKeepsCallsHere.fix,
     )
     PortNeedsName = Warn[str](
         "waypoints and ingress gateways do not reach other clusters by {host}, because its port has no name",

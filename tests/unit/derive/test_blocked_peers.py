@@ -34,6 +34,10 @@ CALLERS = {
     "both": ([CLIENT, BACKUP, wall("backup"), wall("client")], HOME),
     "one, and another namespace may call": ([*STRANGER, BACKUP, wall("backup", IN_NAMESPACE)], SPREAD),
     "one, and no other namespace may call": ([*STRANGER, CLIENT, wall("client"), ONLY_NEIGHBOURS], HOME),
+    "one, whatever another team's policies say": (
+        [*STRANGER, CLIENT, wall("client"), put("NetworkPolicy", network_policy("", "lab", egress=[]))],
+        SPREAD,
+    ),
     "the whole namespace": ([*STRANGER, CLIENT, wall()], HOME),
     "only a Job": ([JOB, wall()], SPREAD),
     "all but a Job": ([CLIENT, JOB, wall(), wall("job", {})], HOME),

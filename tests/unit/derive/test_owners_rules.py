@@ -200,7 +200,14 @@ def test_a_waypoint_with_another_identity_than_ours_does_not_pass():
     [
         ([STICKY], []),
         ([STICKY], [STICKY, UNBOUND]),
-        ([settings(ORDINARY, "edge", **HASH), UNBOUND], [UNBOUND]),
+        (
+            [
+                settings(ORDINARY, "edge", **HASH),
+                route(parents=[{"name": "in", "namespace": "edge"}]),
+                UNBOUND,
+            ],
+            [UNBOUND],
+        ),
     ],
     ids=["no rule there", "no waypoint there", "an ingress"],
 )

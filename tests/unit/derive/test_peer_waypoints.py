@@ -158,6 +158,22 @@ def test_an_ingress_that_skips_our_policies_is_not_sent_into_those_of_a_peer(ing
     assert calls_peer(east)
 
 
+@pytest.mark.provokes("IngressEntersPeerWaypoint", "ForeignSessionsNotSticky")
+def test_the_ingress_route_or_sticky_rule_of_another_team_only_warns():
+    host, sticky = (
+        "reviews.shop.svc.cluster.local",
+        {"loadBalancer": {"consistentHash": {"useSourceIp": True}}},
+    )
+    http = [{"route": [{"destination": {"host": host}}]}]
+    for code, tree in {
+        "IngressEntersPeerWaypoint": attached("VirtualService", "in", "lab", gateways=["in"], http=http),
+        "ForeignSessionsNotSticky": attached("DestinationRule", "in", "lab", host=host, trafficPolicy=sticky),
+    }.items():
+        east, _ = linked([DENY, namespace("lab"), tree], [DENY])
+        assert calls_peer(east)
+        assert code in east.codes(SERVICE)
+
+
 LOCAL = service("ledger", BOUND, ports=[HTTP])
 LOCAL_DENY = policy(TO_SERVICE | {"name": "ledger"}, name="ledger")
 HEADLESS = service("ledger", BOUND, ports=[HTTP], clusterIP="None")

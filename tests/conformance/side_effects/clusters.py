@@ -1,0 +1,159 @@
+"""Derives a mesh with peerd, and tells where the calls of east go, by the models of istiod and ztunnel."""
+
+from collections import Counter
+from contextlib import suppress
+from fractions import Fraction
+from types import SimpleNamespace
+
+from peerd.api.peering.v1 import peering_pb2
+from peerd.model.address import Locality, ip_text
+from peerd.model.changes import IstiodChange, ProbeChange
+from peerd.model.gateway_config import PAST_WAYPOINT
+from peerd.model.kube.meta import ObjectKey
+from peerd.model.mode import RunMode
+from peerd.model.routing import Probed, ProbedAddress
+from peerd.peering.core.resources import decode_federated_service, service_payload
+from tests.promises.samples import RELEASES
+from tests.support.builders.drafts import EAST
+from tests.support.builders.kube_objects import SYSTEM
+from tests.support.oracles.beside import SAFE, objects
+from tests.support.oracles.istiod_model.envoys import Envoys
+from tests.support.oracles.ztunnel_choice import Client, RefusedError, Ztunnel
+from tests.support.rigs.addon import for_ztunnels, mirrors, of_users, routed
+from tests.support.rigs.clusters import Cluster, eastwest_gateway, gone, put
+from tests.support.rigs.hop import SERVICE_IP, choices, hop_of_addon
+
+ORDINARY, GLOBAL_NAME = HOSTS = "app.shop.svc.cluster.local", "app.shop.mesh.internal"
+_PLACE = Locality(EAST.region, "a")
+_RELEASED = {field for release in RELEASES.values() for field in release.get("peering_fields", ())}
+
+
+def _keep_released_fields(message):
+    for field, value in message.ListFields():
+        if f"{message.DESCRIPTOR.name}.{field.name}" not in _RELEASED:
+            message.ClearField(field.name)
+        elif field.message_type and field.message_type.file is message.DESCRIPTOR.file:
+            for part in [value] if hasattr(value, "ListFields") else value:
+                _keep_released_fields(part)
+
+
+def _as_received(cluster, *, is_older):
+    """Return what a peer gets of *cluster*. The last release neither sends nor reads newer fields."""
+    exports = {}
+    for name, export in cluster.exports.items():
+        message = peering_pb2.FederatedService.FromString(service_payload(export))
+        if is_older:
+            _keep_released_fields(message)
+        exports[name] = decode_federated_service(message.SerializeToString())
+    return SimpleNamespace(
+        info=cluster.info, exports=exports, segment_flat_exports=dict(cluster.segment_flat_exports)
+    )
+
+
+class Clusters:
+    """One peerd for each cluster of a mesh. They keep running through its edits."""
+
+    def __init__(self, mesh):
+        self._clusters, self._trees, self._sent = {}, {site: {} for site in mesh.sites}, {}
+        for site in mesh.sites:
+            gateway = hop_of_addon() if site == EAST and mesh.has_hop else [eastwest_gateway(site.gateway)]
+            self._clusters[site] = Cluster(
+                site.name, [IstiodChange(SAFE), *gateway], mode=RunMode.ADDON, only_asked_names=True
+            )
+        self._east = self._clusters[EAST]
+        self._east.apply([routed(GLOBAL_NAME)])
+        for site, health in mesh.health.items():
+            probed = Probed(
+                (ProbedAddress(f"{site.gateway}:15008", health),), None if site.is_far else health
+            )
+            self._east.apply([ProbeChange(ObjectKey(SYSTEM, site.name), probed)])
+
+    def show(self, mesh):
+        """Write the objects that have changed, and exchange summaries until these stay the same."""
+        drained = [to.link(annotations={"solo.io/draining-weight": str(n)}) for to, n in mesh.drained.items()]
+        for site, cluster in self._clusters.items():
+            links = drained if site == EAST else [EAST.link()]
+            trees = *site.base(), *links, *mesh.shop.trees(site), *mesh.lab.trees(site)
+            new = {(t["kind"], t["metadata"].get("namespace", ""), t["metadata"]["name"]): t for t in trees}
+            old, self._trees[site] = self._trees[site], new
+            changed = [put(key[0], tree) for key, tree in new.items() if old.get(key) != tree]
+            cluster.apply([*changed, *(gone(*key) for key in old if key not in new)])
+        pairs = [pair for site in mesh.peers for pair in ((EAST, site), (site, EAST))]
+        for _ in range(6):
+            if not sum(self._send(*pair, is_older=not mesh.older.isdisjoint(pair)) for pair in pairs):
+                return
+        raise AssertionError("the summaries keep changing")
+
+    def _send(self, sender, receiver, *, is_older):
+        """Return whether there was something new to send."""
+        told = _as_received(self._clusters[sender], is_older=is_older)
+        if self._sent.get((sender, receiver)) == told:
+            return False
+        self._sent[sender, receiver] = told
+        self._clusters[receiver].pull(sender.name, told)
+        return True
+
+    def endpoints(self):
+        """Return, for each hostname and kind of proxy, the share of each cluster and address."""
+        east, records, found = self._east, for_ztunnels(self._east), {}
+        envoys = Envoys([*of_users(east).values(), *objects(east.generated)], mirrors(east))
+        has_waypoint = records[f"shop/{ORDINARY}"].has_waypoint
+        for host in HOSTS:
+            if service := records.get(f"shop/{host}"):
+                weights = envoys.preferred(records, service, 80, _PLACE)
+                found[host, "Envoy"] = self._shares(host, weights, envoy=True)
+                if not has_waypoint:
+                    found[host, "ztunnel"] = self._shares(host, _of_ztunnel(records, host), envoy=False)
+        return found
+
+    def _shares(self, host, weights, *, envoy):
+        names, shares = {str(site.number): site.name for site in self._clusters}, Counter()
+        for address, weight in weights.items():
+            ip, share = address.partition(":")[0], Fraction(weight) / sum(weights.values())
+            if ip == SERVICE_IP:
+                orders = choices(self._east, host, envoy=envoy)
+                for order, chosen in orders.items():
+                    shares[order.split()[0], "hop"] += share * chosen / sum(orders.values())
+            else:
+                shares[names[ip.split(".")[1] if ip.startswith("10.") else ip[-1]], ip] += share
+        return {place: round(float(share), 4) for place, share in shares.items()}
+
+    def entrances(self):
+        """Return the ways to port 80 that the peers' gateways have for shop, and where they refuse it."""
+        found = set()
+        for site, cluster in self._clusters.items():
+            for name, way in cluster.gateway_clusters.items() if site != EAST else ():
+                if name.endswith(f"{ORDINARY}:80"):
+                    if any("/ns/shop/" in each.identity for each in way.refused):
+                        found.add((site.name, "refuses our waypoint"))
+                    if not name.startswith(PAST_WAYPOINT) or way.audience.names:
+                        found.add((site.name, name))
+        return found
+
+    def state(self):
+        """Return all that the peerds serve and report."""
+        parts = (
+            "mirrored",
+            "generated",
+            "exports",
+            "gateway_clusters",
+            "hop_routes",
+            "federation",
+            "diagnostics",
+        )
+        return {
+            (site.name, part, key): record
+            for site, cluster in self._clusters.items()
+            for part in parts
+            for key, record in getattr(cluster, part).items()
+        }
+
+
+def _of_ztunnel(records, host):
+    weights, client = Counter(), Client(EAST.network, cluster=EAST.name, locality=_PLACE)
+    with suppress(RefusedError):
+        for target in Ztunnel(records.values()).request(client, host, 80):
+            pod = target.workload
+            address = pod.addresses[0] if pod.addresses else pod.network_gateway.destination.address
+            weights[ip_text(address)] += target.share
+    return weights
