@@ -80,7 +80,7 @@ test-ztunnel: $(STAMP) apiserver helm  ## call between two installed clusters th
 
 test-istiod: $(STAMP) apiserver helm  ## the same with a real istiod in each cluster: ZTUNNEL=… ISTIO=/path/to/checkout, and optionally ISTIO_CSR=…
 	PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) PEERD_TEST_ISTIO=$(abspath $(ISTIO)) PEERD_TEST_ISTIO_CSR=$(abspath $(ISTIO_CSR)) \
-		$(BIN)/pytest tests/integration/test_install.py tests/e2e/test_real_istio_csr.py \
+		$(BIN)/pytest tests/integration/test_install.py tests/integration/test_istio_advice.py tests/e2e/test_real_istio_csr.py \
 		tests/e2e/test_real_istiod.py tests/e2e/test_real_sidecars.py tests/e2e/test_real_external_ca.py \
 		tests/e2e/test_real_http_failover.py tests/integration/test_mirror_like_remote_secret.py tests/integration/test_mirrors_with_istiod.py \
 		tests/integration/test_mirror_outliers.py tests/conformance/addon tests/conformance/no_harm tests/conformance/denials \

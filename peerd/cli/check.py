@@ -4,17 +4,21 @@ import asyncio
 import os
 import sys
 from pathlib import Path
+from typing import IO
 
 import click
 from msgspec.structs import replace
 
 from peerd.cli.contexts import Names, Session, contexts_option, with_session
-from peerd.cli.parameters import Duration, UserPath, choice
+from peerd.cli.join import read_values
+from peerd.cli.parameters import Duration, InputFile, Text, UserPath, choice
 from peerd.cli.terminal import fail, say, say_json
+from peerd.model import forms
 from peerd.operate.check import bug_report, report
 from peerd.operate.check.catalogue import DIALS, IDS
 from peerd.operate.check.gather import gather_all
 from peerd.operate.join.precheck import with_join
+from peerd.operate.join.site import Options
 from peerd.operate.upgrade_closures import upgrade_closures
 
 _EXAMPLES = """\b
@@ -34,6 +38,10 @@ _SECONDS = 5.0  # the pause between checks with --wait; peerd dials each peer at
 @with_session
 @contexts_option
 @click.option("-p", "--precheck", is_flag=True, help="Check whether the clusters can be joined or linked.")
+@click.option(
+    "--image", default="", type=Text(forms.IMAGE, optional=True), help="Try `peerd join` with this image."
+)
+@click.option("--values", type=InputFile("rb"), help="Try `peerd join` with this file of Helm values.")
 @click.option(
     "-v", "--verbose", is_flag=True, help="Show each cluster in full, also the results that are OK."
 )
@@ -63,6 +71,8 @@ async def check(
     *,
     contexts: tuple[str, ...],
     precheck: bool,
+    image: str,
+    values: IO[bytes] | None,
     verbose: bool,
     patience: float,
     only: tuple[str, ...],
@@ -78,6 +88,8 @@ async def check(
     if directory is not None and _has_files(directory):
         fail(f"--directory {directory}: is not empty; name a new directory")
 
+    given = read_values(values) if values else None
+    joining = Options(lambda _: None, session.kubeconfig, image=image, values=given, set_flags=True)
     probes = not precheck and not DIALS.isdisjoint(wanted)
     clusters = await session.open(contexts)
     loop, is_told = asyncio.get_running_loop(), False
@@ -85,7 +97,7 @@ async def check(
     while True:
         mesh = await gather_all(clusters, precheck=precheck, probes=probes)
         if "join" in wanted:
-            mesh = await with_join(mesh, clusters, session.kubeconfig)
+            mesh = await with_join(mesh, clusters, joining, values.name if values else "")
         if "policy" in wanted and not precheck:
             running = [
                 cluster for cluster, here in zip(clusters, mesh.clusters, strict=True) if here.replicas

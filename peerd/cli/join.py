@@ -110,8 +110,8 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
 @click.option(
     "--force",
     is_flag=True,
-    help="Remove remote secrets even if some callers lose endpoints, and link clusters of different IP"
-    " families.",
+    help="Remove remote secrets or a gateway even if some callers lose endpoints, and link clusters of"
+    " different IP families.",
 )
 @click.option(
     "--internal-load-balancer/--no-internal-load-balancer",
@@ -239,7 +239,7 @@ async def join(
         restart=not no_restart,
         force=force,
         image=image,
-        values=_read_values(values) if values else None,
+        values=read_values(values) if values else None,
         names=dict(each.rsplit("=", 1) for each in names),
         set_flags=set_istiod_flags,
         internal=internal,
@@ -347,7 +347,7 @@ def _check_contexts(option: str, given: Collection[str], clusters: Collection[Cl
         raise click.UsageError(f"{option}: {unknown[0]} is not one of --contexts")
 
 
-def _read_values(file: IO[bytes]) -> dict[str, Any]:
+def read_values(file: IO[bytes]) -> dict[str, Any]:
     fix = f"write Helm values below the keys {' and '.join(NAMES)}, at the top or below {CONTEXTS}.CONTEXT"
     try:
         values = msgspec.json.decode(

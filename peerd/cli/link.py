@@ -1,5 +1,6 @@
 """`peerd multicluster link`."""
 
+import asyncio
 from collections.abc import Iterable
 from functools import partial
 from pathlib import Path
@@ -19,7 +20,8 @@ from peerd.operate.card import Card, read_card
 from peerd.operate.card_links import are_alike
 from peerd.operate.errors import NotDoneError
 from peerd.operate.files import files
-from peerd.operate.link import Wanted, plan_links, plan_pin, steps, wait
+from peerd.operate.link import PlannedLink, Wanted, plan_links, plan_pin, steps, wait
+from peerd.operate.link_moves import finish_move
 from peerd.operate.links import read_side
 from peerd.operate.one_way import plan_one_way
 from peerd.operate.plan.executor import carry_out_and_tell
@@ -68,7 +70,7 @@ approve_root_option = partial(
     type=Text(forms.NAMESPACE, optional=True),
     show_default="the namespace of the existing link; else the namespace of the peer's gateway, if this"
     " cluster allows links there",
-    help="The namespace of the links. A link in another namespace moves there.",
+    help="The namespace of the links. A link in another namespace moves there, once the new one works.",
 )
 @click.option("--pin", is_flag=True, help="Accept only the peer's current CA, and that CA's successors.")
 @click.option(
@@ -139,7 +141,11 @@ async def link(
     if output:
         for planned in links:
             for other in planned.replaced:
-                say(f'Note: in cluster "{planned.side.name}", then delete Gateway {other}', error=True)
+                say(
+                    f'Note: in cluster "{planned.side.name}", delete Gateway {other} only when `peerd check`'
+                    f" finds no error in {planned}",
+                    error=True,
+                )
             if planned.summary:
                 say(f"Note: Gateway {planned} has {'; '.join(planned.summary)}", error=True)
         for file in files(links, values=output == "values"):
@@ -153,6 +159,14 @@ async def link(
             if planned.card not in wanted.cards or planned.card.cluster in replace:
                 await carry_out_and_tell(await plan_pin(planned), say)
             written.append(planned)
+
+    async def finish(planned: PlannedLink) -> None:
+        written.remove(planned)  # a failed move has waited already, and has said why
+        with session.attempt():
+            await finish_move(planned, say, patience)
+            written.append(planned)
+
+    await asyncio.gather(*[finish(planned) for planned in written if planned.replaced])
     if patience:
         await carry_out_and_tell([Step("", [wait(written, say)])], say, patience)
 

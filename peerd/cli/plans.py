@@ -10,7 +10,7 @@ from peerd.operate.clusters import Cluster
 from peerd.operate.errors import FINDINGS, TooEarlyError
 from peerd.operate.join.site import Options, Plan
 from peerd.operate.plan import executor
-from peerd.operate.plan.steps import alike
+from peerd.operate.plan.steps import alike, once
 
 
 class Dialogue:
@@ -80,15 +80,7 @@ class Dialogue:
             _say_lines(f"{title}: {chore}")
 
     def _once(self, lines: Iterable[str], word: str = "") -> list[str]:
-        """Merge the lines that differ only in the context that they begin with, after *word*."""
-        places: dict[str, list[str]] = {}
-        for line in dict.fromkeys(lines):
-            place, _, text = line.removeprefix(word).partition(": ")
-            if place in self._contexts:
-                places.setdefault(text, []).append(place)
-            else:
-                places[line] = []
-        return [f"{word}{', '.join(names)}: {text}" if names else text for text, names in places.items()]
+        return once(lines, self._contexts, word)
 
 
 def _say_lines(text: str, *, error: bool = False, indent: int = 4) -> None:

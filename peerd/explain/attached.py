@@ -60,9 +60,14 @@ def _attached(view: View, namespaces: set[str]) -> Iterator[tuple[str, Attached]
             yield from ((kind, msgspec.convert(each, Attached)) for each in view.objects.of(kind, namespace))
 
 
+def gateway_name(pod: Workload, view: View) -> str:
+    """Return the name of the Gateway to which a waypoint's *pod* belongs."""
+    return str(dig(view.pod(pod), "metadata", "labels", keys.GATEWAY_NAME) or pod.canonical_name)
+
+
 def judge_policies(service: Service | None, pod: Workload, request: Request, view: View) -> Judgement | None:
     """Judge *request* at the waypoint with this *pod*. Without policies, there is no judgement."""
-    name = dig(view.pod(pod), "metadata", "labels", keys.GATEWAY_NAME) or pod.canonical_name
+    name = gateway_name(pod, view)
     targets = {Place(GATEWAY, pod.namespace, name), *(() if service is None else (target_of(service, view),))}
     unread = sorted(
         {each.namespace for each in targets if not view.objects.has("AuthorizationPolicy", each.namespace)}

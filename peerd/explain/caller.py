@@ -2,12 +2,12 @@
 
 from peerd.derive.local.pod_facts import pod_uid
 from peerd.explain.facts import Call, Tree, dig
-from peerd.explain.records import identity_of
+from peerd.explain.records import behind_ztunnel, identity_of
 from peerd.explain.steps import Result, Step, StepKind, failure
 from peerd.explain.view import View
 from peerd.model.address import NetworkMode, TunnelProtocol, Workload
 from peerd.model.identity import SpiffeId
-from peerd.model.keys import DATAPLANE_MODE
+from peerd.model.keys import DATAPLANE_MODE, GATEWAY_MANAGED
 from peerd.model.problems.calls import CallProblem
 from peerd.model.record import Record
 
@@ -45,8 +45,11 @@ def find_caller(call: Call, home: View) -> tuple[Caller | None, Step]:
 
 
 def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, Step]:
-    if home.has_sidecar(workload):
-        text = f"{name} has a sidecar, and istiod decides where its calls go"
+    is_gateway = dig(home.pod(workload), "metadata", "labels", GATEWAY_MANAGED) and not behind_ztunnel(
+        workload
+    )
+    if is_gateway or home.has_sidecar(workload):
+        text = f"{name} {'is a gateway' if is_gateway else 'has a sidecar'}, and istiod decides where its calls go"
         return None, home.step(StepKind.CALLER, Result.UNKNOWN, text, "see `istioctl proxy-config`")
     if workload.tunnel_protocol is TunnelProtocol.NONE:
         problem = CallProblem.CallerOutsideMesh.of(name, *_outside_mesh(workload, home))

@@ -315,7 +315,7 @@ def _not_imported(call: Call, home: View, far: View) -> Cause:
     if link is None and not home.from_objects:
         fix = f"run `peerd multicluster link --from {home.context} --to {far.context}`"
         if home.served.mode.has_mirrors and far.served.mode.has_mirrors:
-            fix = f"run `peerd join --contexts {home.context},{far.context}`"
+            fix = f"run `peerd join --contexts {home.context},{far.context} --link-joined`"
         return f"{home.cluster} has no link to {far.cluster}, which exports it", fix
     if link is not None and link.state != "live":
         state = f"{link.state} ({link.error})" if link.error else link.state

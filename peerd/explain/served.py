@@ -1,7 +1,7 @@
 """Picks the resources that decide one call from all that peerd serves."""
 
 from collections.abc import Callable, Generator, Iterator
-from functools import cache
+from functools import cache, partial
 
 import msgspec
 
@@ -34,7 +34,7 @@ def collect(
     services = [key for key in addresses.names() if key.count("/") == 1]
     caller = pod_uid(cluster.cluster, call.namespace, call.pod)
     waiting = [caller, *(yield from _targets(call, cluster, addresses, services))]
-    resolve = cache(addresses.resolve)  # many workloads have the same gateway, and a search may be slow
+    resolve = cache(partial(_resolve, addresses))  # many workloads share a gateway, and a search may be slow
     payloads: dict[str, bytes] = {}
     records: list[Workload | Service] = []
     while waiting:
@@ -114,6 +114,13 @@ def _named(call: Call, cluster: Served, services: list[str]) -> Iterator[str]:
         host = key.partition("/")[2]
         if host in hosts or (host.startswith("*.") and call.host.endswith(host[1:])):
             yield key
+
+
+def _resolve(addresses: Collection, key: str) -> tuple[str, ...]:
+    """Return the resources at an address or a host name. That of a peer's gateway is part of its uid."""
+    host = key.partition("/")[2]
+    gateways = (name for name in addresses.names() if name.startswith("NetworkGateway/"))
+    return addresses.resolve(key) or tuple(name for name in gateways if name.split("/")[-2] == host)
 
 
 def _next(

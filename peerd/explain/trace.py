@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Generator, Iterator, Sequence
 from fractions import Fraction
+from itertools import chain
 
 import msgspec
 
@@ -238,6 +239,10 @@ class _Trace:
         is_istiods = view.served.mode.istiod_serves_only_envoys and name.is_ordinary(service.hostname, view)
         if view is not self._home or (is_istiods and any(map(view.owns, view.records.ready(service)))):
             return self._to_own(view, proxy, service, share)
+        if step := waypoint.only_local(proxy.workload, service, view, share):
+            return chain(
+                [step], () if step.result is Result.FAILED else self._to_own(view, proxy, service, share)
+            )
         return self._choose(proxy, service, share)
 
     def _tunnel_port(self, pod: Workload) -> int:

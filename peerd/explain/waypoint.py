@@ -3,13 +3,17 @@
 from fractions import Fraction
 
 from peerd.derive.policy.targets import Place
-from peerd.explain.attached import authorization_policies
+from peerd.explain.attached import authorization_policies, gateway_name
+from peerd.explain.derived import routed
+from peerd.explain.facts import dig
 from peerd.explain.records import key_of
 from peerd.explain.steps import ASK_OPERATOR, Result, Step, StepKind, listed
 from peerd.explain.view import View
 from peerd.model import keys
 from peerd.model.address import GatewayAddress, Service, Workload
+from peerd.model.ingress_controllers import AGENTGATEWAY, controller_of_gateway
 from peerd.model.problems.calls import CallProblem
+from peerd.model.problems.ingress import IngressProblem
 from peerd.model.routing import Reason
 
 
@@ -21,6 +25,21 @@ def pods(view: View, caller: Workload | None, address: GatewayAddress) -> list[W
     has_port = any(each.service_port == address.hbone_mtls_port for each in behind.ports)
     usable = [each for each in view.records.ready(behind) if has_port or each.application_tunnel]
     return list(filter(view.owns, usable)) if caller is None else view.records.nearest(behind, usable, caller)
+
+
+def only_local(pod: Workload, service: Service, view: View, share: Fraction) -> Step | None:
+    """Return a step if this waypoint *pod* is an agentgateway, which calls no peer that has the *service*."""
+    name = gateway_name(pod, view)
+    gateway_class = dig(view.objects.get("Gateway", pod.namespace, name), "spec", "gatewayClassName")
+    if controller_of_gateway(gateway_class or "") is not AGENTGATEWAY:
+        return None
+    has_mirrored_peers = view.served.mode.has_mirrors and any(to.link for to in view.served.shares)
+    if not (routed(service, view).others if view.from_objects else has_mirrored_peers):
+        return None
+    key = f"{pod.namespace}/{name}"
+    if any(map(view.owns, view.records.ready(service))):
+        return view.warns(StepKind.WAYPOINT, IngressProblem.WaypointStaysLocal.of(key), share)
+    return view.fails(StepKind.WAYPOINT, IngressProblem.WaypointHasNoBackend.of(key), share)
 
 
 def down(view: View, address: GatewayAddress, share: Fraction) -> Step:

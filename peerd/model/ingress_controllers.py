@@ -61,7 +61,14 @@ _OF_INGRESSES = (
         on_service=(_TRAEFIK,),
     ),
 )
+AGENTGATEWAY = Controller(
+    "agentgateway",
+    "use the class istio for an ingress gateway, or istio-waypoint for a waypoint, because istiod gives"
+    " agentgateway no endpoints of other clusters",
+    ("istio-agentgateway", "istio.io/agentgateway"),
+)
 _OF_GATEWAYS = (
+    AGENTGATEWAY,
     Controller(
         "Traefik",
         f"annotate the Service with {_TRAEFIK_FOR_ROUTES}=true, and {_IN_MESH}",

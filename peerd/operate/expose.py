@@ -9,6 +9,7 @@ from peerd.model import keys
 from peerd.model.keys import TRUST_DOMAIN
 from peerd.model.kube import kinds
 from peerd.model.kube.gateway import EAST_WEST_CLASS
+from peerd.model.mode import RunMode
 from peerd.operate import gateway_needs, manifests
 from peerd.operate.apply import Applied, plan_gateway
 from peerd.operate.clusters import Cluster
@@ -35,10 +36,10 @@ async def plan(cluster: Cluster, namespace: str, service_type: str) -> tuple[Ove
     overview = await read_overview(cluster)
     system = overview.system_namespace
     if not overview.network:
-        raise NotDoneError(
-            f"context {cluster.context}: Namespace {system} does not name the cluster's network; run"
-            f" kubectl {cluster.option} label namespace {system} {keys.NETWORK}=NAME"
-        )
+        fix = f"run kubectl {cluster.option} label namespace {system} {keys.NETWORK}=NAME"
+        if overview.mode is RunMode.ADDON:  # a new label would let istiod's ztunnels skip waypoints (D87)
+            fix = "set network=NAME in the values of the chart peerd"
+        raise NotDoneError(f"{cluster}: Namespace {system} does not name the cluster's network; {fix}")
     if await cluster.client.get(GATEWAY_CLASS, "", EAST_WEST_CLASS) is None:
         raise NotDoneError(
             f"context {cluster.context}: there is no GatewayClass {EAST_WEST_CLASS}; upgrade the chart peerd"

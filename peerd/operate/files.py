@@ -10,7 +10,6 @@ from peerd.model.documents import write_yaml
 from peerd.model.keys import GATEWAY_ACCOUNT, PREFERRED_SERVICE_TYPE, TRUST_DOMAIN
 from peerd.operate.apply import gateway_writes, owner_of
 from peerd.operate.link import PlannedLink
-from peerd.operate.links import Side
 from peerd.operate.plan.files import File, for_kubectl, yaml_name
 from peerd.operate.plan.steps import Write
 
@@ -18,12 +17,17 @@ _DEFAULT_ACCOUNT = "istio-eastwest"
 
 
 def files(links: Sequence[PlannedLink], *, values: bool) -> list[File]:
-    """Return one file for each cluster: manifests or, with *values*, Helm values for the chart `peering`."""
-    by_cluster: dict[str, list[PlannedLink]] = {}
-    for link in links:
-        by_cluster.setdefault(link.side.name, []).append(link)
+    """Return the files of each cluster: manifests or, with *values*, Helm values for the chart `peering`."""
     if values:
-        return [_values(planned[0].side, planned) for planned in by_cluster.values()]
+        releases: dict[str, dict[str, list[PlannedLink]]] = {}  # a release has the links of one namespace
+        for link in links:
+            namespace = link.gateway["metadata"]["namespace"]
+            releases.setdefault(link.side.name, {}).setdefault(namespace, []).append(link)
+        return [
+            _values(planned, f"{cluster}-{namespace}" if position else cluster)
+            for cluster, own in releases.items()
+            for position, (namespace, planned) in enumerate(sorted(own.items()))
+        ]
     writes: dict[str, dict[str, Write]] = {}  # links may need the same Namespace or trust domain
     for link in links:
         needed = [(addition.side, addition.write) for addition in link.additions]
@@ -33,12 +37,12 @@ def files(links: Sequence[PlannedLink], *, values: bool) -> list[File]:
     return [for_kubectl(name, list(own.values())) for name, own in writes.items()]
 
 
-def _values(side: Side, links: Sequence[PlannedLink]) -> File:
+def _values(links: Sequence[PlannedLink], name: str) -> File:
     """Return the Helm values. They include existing links, because Helm replaces all of `remote.items`."""
-    namespace, planned = links[0].gateway["metadata"]["namespace"], {link.card.cluster for link in links}
-    kept = (link for link in side.links if link.namespace == namespace or link.cluster not in planned)
+    side, namespace = links[0].side, links[0].gateway["metadata"]["namespace"]
+    kept = [link for link in side.links if link.namespace == namespace]
     trees = {str(link): link.tree for link in kept} | {str(link): link.gateway for link in links}
-    owners = [owner_of(link.tree) for link in side.links]
+    owners = [owner_of(link.tree) for link in kept]
     release = next((owner.name for owner in owners if owner and owner.name), "peering")
     command = [
         f'helm upgrade --install {release} "$(peerd charts)/peering"',
@@ -50,7 +54,7 @@ def _values(side: Side, links: Sequence[PlannedLink]) -> File:
     ]
     items = [item(tree) for tree in trees.values()]
     text = write_yaml([{"remote": {"create": True, "items": items}}])
-    return File(side.name, yaml_name(side.name), text, " ".join(command))
+    return File(side.name, yaml_name(name), text, " ".join(command))
 
 
 def item(tree: Mapping[str, Any]) -> dict[str, Any]:

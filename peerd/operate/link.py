@@ -19,7 +19,7 @@ from peerd.operate.errors import Attempt, NotDoneError
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.links import Link, Side, problem_of, read_sides
 from peerd.operate.pins import plan_new_pin
-from peerd.operate.plan.steps import Pause, Step, Wait, delete
+from peerd.operate.plan.steps import Step, Wait
 from peerd.operate.trees import NAMESPACE, Tree, annotation, key_of
 from peerd.operate.trust import (
     Addition,
@@ -37,8 +37,6 @@ _OWNERS_CHOICES = (
     *(keys.IMPORT_NAMESPACES, keys.SEGMENT_DOMAINS, keys.ALLOW_TAKEOVER, keys.ALLOW_STEERING),
     *(keys.EXPIRE_AFTER, keys.DRAINING_WEIGHT, keys.LOCAL_HOP),
 )
-_OVERLAP_SECONDS = 5.0
-"""The time for a new link to import the peer's services, before the link that it replaces is deleted."""
 
 
 class Wanted(Record, frozen=True):
@@ -62,8 +60,8 @@ class PlannedLink(Record, frozen=True):
 
     `manifests` ends with the Gateway. If the Namespace does not exist yet, its manifest comes first.
     `additions` are the trust domains that either cluster must list first. `summary` says what the link
-    trusts, if that comes from a file. `replaced` are the links to that cluster in other namespaces. They must
-    go, because a peer ends our older session when we open another.
+    trusts, if that comes from a file. `replaced` are the links to that cluster in other namespaces, which
+    link_moves.py deletes once this one works.
     """
 
     side: Side
@@ -230,15 +228,7 @@ async def steps(link: PlannedLink) -> list[Step]:
         link.manifests,
         lambda outcome: "\n  ".join((applied, str(outcome), *link.summary, *twins)),
     )
-    deletions = [
-        Step(
-            f'Gateway {other} deleted in cluster "{side.name}", because {link} replaces it',
-            [Pause(_OVERLAP_SECONDS), delete(side.cluster, GATEWAY, other.namespace, other.name)],
-            side.cluster.context,
-        )
-        for other in link.replaced
-    ]
-    return trust + writes + deletions
+    return trust + writes
 
 
 async def plan_pin(link: PlannedLink) -> list[Step]:

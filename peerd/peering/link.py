@@ -5,8 +5,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from dataclasses import dataclass, field
 from random import Random
+from zlib import crc32
 
 import structlog
+from msgspec.structs import replace
 
 from peerd.identity.open_streams import CertificateExpired
 from peerd.limits import PEER_CHANGES, PEER_DIALS, PEER_SYNCS, hit
@@ -111,7 +113,8 @@ class PeerLink:
         self._remote = remote
         self._key = remote.key
         self._parts = parts
-        self._hello = parts.hello  # a new one restarts the link
+        self._usual_hello = self._hello = parts.hello  # a new one restarts the link
+        self._is_displaced = False
         self._importer = parts.importer
         self._clock = parts.clock
         # The addresses of an automatic link come from other clusters, not from an operator. So they are
@@ -162,6 +165,7 @@ class PeerLink:
             except CertificateExpired:
                 self._ended(PeerEvent.LOST, "")  # the next connection gets the peer's renewed certificate
             except StreamClosed as closed:
+                self._is_displaced = closed.code is StatusCode.ABORTED
                 refused = closed.code in _REFUSALS
                 self._ended(
                     PeerEvent.REFUSED if refused else PeerEvent.LOST,
@@ -201,8 +205,20 @@ class PeerLink:
         if await is_set_within(self._retry_now, wait):
             self._log.info("peer_dialled_back")
 
+    def _next_hello(self) -> Hello:
+        """Return the Hello for the next connection. A displaced link takes an instance name of its own.
+
+        A peer serves one stream for each instance. While a link moves, the old and the new one lead to the
+        same peer, and would otherwise keep ending each other's stream.
+        """
+        hello = self._usual_hello
+        if not self._is_displaced:
+            return hello
+        return replace(hello, instance=f"{hello.instance}-{crc32(str(self._key).encode()):08x}")
+
     async def _connect_once(self) -> None:
         self._address, self._was_connected, self._shown = "", False, None
+        self._hello, self._is_displaced = self._next_hello(), False
         channel, stream = await self._open_any(await self.targets.find())
         try:
             async with self._parts.trusting(stream.certificate):

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from contextlib import AsyncExitStack
 
 import pytest
@@ -11,7 +12,7 @@ from peerd.model.diagnostic import Level
 from peerd.operate.check import report
 from tests.support.rigs.check_faults import AFTER_RESTART, FAULTS, TOGETHER, flat_network, host_names
 from tests.support.rigs.checked_pair import CheckedPair
-from tests.support.rigs.operated import peerd
+from tests.support.rigs.operated import paste, peerd
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -27,20 +28,45 @@ async def pair(module_api_servers, tmp_path_factory):
         await pair.close()
 
 
+async def follow(pair, fault, checked):
+    """Paste the fix, if it is a command that changes something. The complaint must then end."""
+    fix = fault.named_in(checked).fix
+    if command := re.search(
+        r"kubectl \S+ \S+ (label|annotate|set env) [^,]*|peerd multicluster link .*", fix
+    ):
+        await paste(command[0], pair.kubeconfig)
+        await pair.until(lambda again: not fault.named_in(again), dial=fault.check == "control")
+    return bool(command)
+
+
+async def shares_again(pair):
+    """Wait until each cluster is connected to the other, and has both its Services."""
+    await pair.until(
+        lambda checked: (
+            "\n".join(report.text(checked, symbols=False, verbose=True)).count("2 services, last") == 2
+        ),
+        dial=False,
+    )
+
+
 @pytest.mark.parametrize("fault", FAULTS, ids=[fault.inject.__name__ for fault in FAULTS])
 async def test_each_fault_is_named_with_its_object_and_fix(pair, fault):
     def named(report):
         return fault.named_in(report) and (fault.level is Level.ERROR or not report.count(Level.ERROR))
 
     async with fault.inject(pair):
-        await pair.until(named, dial=fault.check in {"control", "data"})
+        if await follow(pair, fault, await pair.until(named, dial=fault.check in {"control", "data"})):
+            await shares_again(pair)
 
 
 async def test_faults_of_several_objects_are_all_named(pair):
     async with AsyncExitStack() as stack:
         for fault in TOGETHER:
             await stack.enter_async_context(fault.inject(pair))
-        await pair.until(lambda report: all(fault.named_in(report) for fault in TOGETHER), dial=False)
+        checked = await pair.until(
+            lambda report: all(fault.named_in(report) for fault in TOGETHER), dial=False
+        )
+        assert await follow(pair, TOGETHER[0], checked)
 
 
 async def test_a_working_pair_is_fine(pair):
@@ -127,4 +153,7 @@ async def test_one_cluster_can_be_checked_before_it_is_linked(pair):
 async def test_faults_that_peerd_notices_at_its_start(pair):
     """This test must be the last in this file, because it leaves the two clusters broken."""
     async with AFTER_RESTART[0].inject(pair):
-        await pair.until(lambda checked: all(fault.named_in(checked) for fault in AFTER_RESTART), dial=False)
+        checked = await pair.until(
+            lambda report: all(fault.named_in(report) for fault in AFTER_RESTART), dial=False
+        )
+        assert await follow(pair, AFTER_RESTART[0], checked)

@@ -1,5 +1,6 @@
 """`peerd join` with the real helm and kubectl, on a real API server: its dry run, and its printed script."""
 
+import json
 import os
 import re
 
@@ -7,6 +8,7 @@ import pytest
 
 from peerd.kube.resources import SECRET
 from peerd.operate.clusters import open_clusters
+from peerd.operate.manifests import east_west_gateway
 from peerd.operate.plan.executor import dry_run
 from peerd.operate.plan.steps import Step, Write, delete, patch
 from tests.support.apiserver.client import ApiFailure
@@ -16,7 +18,7 @@ from tests.support.helm import CHARTS, helm
 from tests.support.helm.build import built
 from tests.support.rigs.documented import run_in_bash
 from tests.support.rigs.newcomer import again
-from tests.support.rigs.operated import peerd, write_kubeconfig
+from tests.support.rigs.operated import paste, peerd, write_kubeconfig
 from tests.support.waiting import until
 
 JOIN = "join", "--context=east", "--image=peerd:1", "--set-istiod-flags", "--yes", "--wait=0"
@@ -129,6 +131,53 @@ async def test_what_follows_from_the_releases_is_tried_too(new_api_server, tmp_p
     ):
         assert (f"would refuse {what}" in errors, f"would refuse {what}" in precheck) == (True, True), what
     assert admin.items("v1", "Secret", SYSTEM) == before
+
+
+async def test_the_precheck_passes_with_rules_about_registries_and_the_default_account(
+    new_api_server, tmp_path
+):
+    api_server = new_api_server(with_policies=True)
+    config, admin = await add_istio(api_server, tmp_path), api_server.admin
+    for account in ("default", "istiod"):
+        admin.apply(tree_of("v1", "ServiceAccount", account))
+    ours = "object.spec.containers.all(c, c.image.startsWith('example.com/'))"
+    forbid(admin, "pods", unless=f"{ours} && object.spec.serviceAccountName != 'default'")
+    precheck = "check", "--precheck", "--only=join", "--context=east", "--image=example.com/peerd:1"
+    refused = await until(lambda: peerd(*precheck, config=config, code=1), retry=AssertionError)
+    assert "peerd.settings.envoy-image" in refused.stdout
+    (tmp_path / "own").write_text("peerd: {settings: {envoy-image: 'example.com/envoy:v1.40.0'}}")
+    passed = await peerd(*precheck, f"--values={tmp_path}/own", config=config)
+    command = re.search("next: (.*)", passed.stdout)[1]
+    await paste(f"{command.replace(',OTHER', '')} --dry-run", config)
+
+
+async def test_the_printed_command_gives_a_second_gateway_the_source_ranges(new_api_server, tmp_path):
+    """At first the gateway has no parameters. Then it has some, which must stay."""
+    api_server, name = new_api_server(), "istio-eastwest"
+    config, admin = await add_istio(api_server, tmp_path), api_server.admin
+    await paste(
+        f"helm install peerd {CHARTS}/peerd --namespace {SYSTEM} --set mode=addon,clusterId=east", config
+    )
+    admin.apply(tree_of("v1", "Namespace", name, ""))
+    gateway = east_west_gateway(
+        name, name, cluster="east", network="net", region="", zone="", service_type="loadbalancer"
+    )
+    admin.create(gateway)
+    service = tree_of("v1", "Service", name, name)
+    admin.create(service | {"spec": {"type": "LoadBalancer", "ports": [{"port": 15008}]}})
+    join, own = (*JOIN, "--generate", f"--values={tmp_path}/own"), {}
+    for ranges in (["10.0.0.0/8"], ["10.1.0.0/16"]):
+        spec = {"loadBalancerSourceRanges": ranges}
+        (tmp_path / "own").write_text(json.dumps({"peering": {"eastwest": {"service": {"spec": spec}}}}))
+        errors = (await peerd(*join, config=config, code=1)).stderr
+        await paste(re.search("first run `(.*)`", errors)[1], config)
+        named = admin.get(gateway)["spec"]["infrastructure"]["parametersRef"]["name"]
+        parameters = tree_of("v1", "ConfigMap", named, name)
+        assert json.loads(admin.get(parameters)["data"]["service"]) == {"spec": own | spec}
+        admin.patch(service, {"spec": spec})  # as peerd does
+        assert "STAYS OPEN" not in (await peerd(*join, config=config)).stderr
+        own = {"externalTrafficPolicy": "Local"}
+        admin.patch(parameters, {"data": {"service": json.dumps({"spec": own | spec})}})
 
 
 async def test_a_quota_without_load_balancers_leads_to_node_ports(new_api_server, tmp_path):

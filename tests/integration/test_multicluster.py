@@ -9,6 +9,8 @@ import pytest_asyncio
 import yaml
 
 from peerd.model.keys import IMPORT_NAMESPACES, IMPORTERS
+from peerd.operate.trees import conditions
+from peerd.publish.conditions import CONNECTED
 from tests.support.apiserver import kubeconfig
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.balancer import Balancer
@@ -17,6 +19,7 @@ from tests.support.oracles import rbac
 from tests.support.rigs.documented import cluster_role
 from tests.support.rigs.operated import ROOT, peerd, running, write_kubeconfig
 from tests.support.rigs.ports import unused_ports
+from tests.support.waiting import until
 
 __all__ = ["running"]
 
@@ -93,8 +96,8 @@ async def test_a_second_gateway_in_istio_eastwest_runs_with_the_parameters_of_th
     east, west = pair
     config = write_kubeconfig(tmp_path / "config", {each.name: each.api for each in pair})
 
-    async def run(*words):
-        return (await peerd("multicluster", *words, config=config)).stdout
+    async def run(*words, code=0):
+        return (await peerd("multicluster", *words, config=config, code=code)).output
 
     await run("expose", "--contexts=east,west")
     await run("link", "--from=east", "--to=west")
@@ -115,8 +118,28 @@ async def test_a_second_gateway_in_istio_eastwest_runs_with_the_parameters_of_th
     service = west.api.admin.get(kube_object("Service", "istio-eastwest", "istio-eastwest"))
     assert service["spec"]["loadBalancerSourceRanges"] == ["10.0.0.0/8"]
 
-    link_command = "link", "--from=east", "--to=west", "--wait=0"  # the stand-in has only the first identity
-    said = await run(*link_command, "--namespace=istio-eastwest")
+    # The stand-in has the first gateway's identity, so the second one does not work yet.
+    link_command = "link", "--from=east", "--to=west", "--wait=0"
+    move = *link_command[:-1], "--namespace=istio-eastwest"
+    assert "keeps Gateway istio-system/" in await run(*move, "--wait=0")
+    assert "keeps Gateway istio-system/" in await run(*move, "--wait=3s", code=1)
+    assert "Gateway istio-eastwest/istio-remote-peer-west deleted" in await run(
+        *move[:-1], "--namespace=istio-system"
+    )
+    await run(*move, "--wait=0")
+
+    def connected():
+        links = (conditions(tree).get(CONNECTED, {}) for tree in gateways(east))
+        return [each.get("status") for each in links].count("True")
+
+    await until(lambda: connected() == 2)  # neither link ends the other's stream
+    try:
+        await west.stop_gateway()
+        await west.start_gateway(namespace="istio-eastwest")
+        said = await run(*move)
+    finally:
+        await west.stop_gateway()
+        await west.start_gateway()
     assert "Gateway istio-system/istio-remote-peer-west deleted" in said
     assert "unchanged" in await run(*link_command)
     (link,) = [tree for tree in gateways(east) if tree["spec"]["gatewayClassName"] == "istio-remote"]

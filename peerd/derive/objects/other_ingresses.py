@@ -1,7 +1,8 @@
 """Reports the ingress controllers that are not Istio's, and that reach only this cluster's Pods of a Service.
 
 The mesh sends calls to peers, but such a controller answers 503 once the last local Pod is gone.
-peerd/model/ingress_controllers.py says why, and how each controller is fixed.
+peerd/model/ingress_controllers.py says why, and how each controller is fixed. Istio's agentgateway has the
+same limit, also as a waypoint.
 """
 
 from collections.abc import Iterator
@@ -18,6 +19,7 @@ from peerd.derive.problems import keyed, some_of
 from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.ingress_controllers import (
+    AGENTGATEWAY,
     CLASS_ANNOTATION,
     POD_LABELS,
     Controller,
@@ -26,6 +28,7 @@ from peerd.model.ingress_controllers import (
 )
 from peerd.model.kube.attached import Attached
 from peerd.model.kube.core import Service
+from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.ingress import Ingress
 from peerd.model.kube.meta import ObjectMeta
 from peerd.model.problems.ingress import IngressProblem
@@ -77,7 +80,11 @@ class OtherIngresses:
         info = scoped.info
         if is_narrow(key) or info.source != SERVICE or not scoped.reach.takeover:
             return {}
-        if not ctx.find(self._ingresses, key) and not ctx.find(self._routes, key):
+        gateways = filter(
+            None, (ctx.get(self._inputs.gateways, f"{to.namespace}/{to.name}") for to in info.waypoints)
+        )
+        waypoints = {str(to.key) for to in gateways if self._of_gateway(ctx, to)[0] is AGENTGATEWAY}
+        if not (waypoints or ctx.find(self._ingresses, key) or ctx.find(self._routes, key)):
             return {}
         service = ctx.get(self._inputs.services, key)
         imports = [to for to in self._names.imports_of(ctx, info.key) if not to.is_closed(info.key)]
@@ -94,6 +101,9 @@ class OtherIngresses:
         problems: dict[str, Diagnostic] = {}
         for fix, callers in by_fix.items():
             problems |= keyed([kind(info.where, ATTACHED_FIELD, some_of(callers), fix)], fix)
+        if waypoints:
+            report = IngressProblem.WaypointHasNoBackend if fails else IngressProblem.WaypointStaysLocal
+            problems |= keyed([report(info.where, ATTACHED_FIELD, some_of(waypoints))], "waypoint")
         return problems
 
     def _by_ingress(self, ctx: Context, service: Service) -> Iterator[_Caller]:
@@ -107,13 +117,19 @@ class OtherIngresses:
     def _by_route(self, ctx: Context, service: str) -> Iterator[_Caller]:
         for route in ctx.find(self._routes, service):
             for gateway in filter(None, (ctx.get(self._inputs.gateways, key) for key in route.gateways)):
-                name, owners = gateway.spec.gateway_class_name, list[ObjectMeta]((gateway.metadata,))
-                if gateway_class := ctx.get(self._inputs.gateway_classes, name):
-                    name = gateway_class.spec.controller_name
-                    owners.append(gateway_class.metadata)
-                if not any(word in name for word in _OF_ISTIO):
-                    caller = f"{route.name} of Gateway {gateway.key}"
-                    yield _Caller(caller, controller_of_gateway(name), tuple(owners))
+                controller, owners = self._of_gateway(ctx, gateway)
+                if controller:
+                    yield _Caller(f"{route.name} of Gateway {gateway.key}", controller, owners)
+
+    def _of_gateway(self, ctx: Context, gateway: Gateway) -> tuple[Controller | None, tuple[ObjectMeta, ...]]:
+        """Return a Gateway's controller, or None for Istio's Envoys, and the `owners` of its routes."""
+        name, owners = gateway.spec.gateway_class_name, list[ObjectMeta]((gateway.metadata,))
+        if gateway_class := ctx.get(self._inputs.gateway_classes, name):
+            name = gateway_class.spec.controller_name
+            owners.append(gateway_class.metadata)
+        controller = controller_of_gateway(name)
+        is_envoy = controller is not AGENTGATEWAY and any(word in name for word in _OF_ISTIO)
+        return None if is_envoy else controller, tuple(owners)
 
     def _fix(self, ctx: Context, caller: _Caller, service: Service) -> str:
         """Return what the *caller* still needs to reach peers, or "" if it needs nothing or should not."""

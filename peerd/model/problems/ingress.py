@@ -1,6 +1,7 @@
 """Why an ingress gateway or controller does not reach the endpoints of other clusters."""
 
 from peerd.model.ingress import LABEL_FIX
+from peerd.model.ingress_controllers import AGENTGATEWAY
 from peerd.model.keys import INGRESS_UPSTREAM
 from peerd.model.problems.base import Area, Error, Warn
 
@@ -34,6 +35,14 @@ class IngressProblem(Area):
         _OR_LOCAL,
         means="an ingress controller that is not Istio's has no backend, although other clusters have Pods",
         remedy=_REMEDY,
+    )
+    WaypointStaysLocal = Warn[str](
+        "requests through waypoint {waypoint} reach only this cluster's Pods, so they will not fail over",
+        AGENTGATEWAY.fix,
+    )
+    WaypointHasNoBackend = Error[str](
+        "requests through waypoint {waypoint} fail: they reach only this cluster's Pods, and none is ready",
+        AGENTGATEWAY.fix,
     )
     IngressTakesBridge = Warn[str, str, str](
         "since Istio 1.32, gateway {gateways} calls {host} in {clusters} over the bridge for sidecars, which"

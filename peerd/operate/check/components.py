@@ -70,13 +70,21 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
             yield only(Level.OK, "AMBIENT_DNS_CAPTURE is true", f"ConfigMap/{key_of(tree)}")
             continue
         where = f"ConfigMap/{key_of(tree)}", "data.AMBIENT_DNS_CAPTURE"
-        fix = here.helm("istio-cni", "istio/cni", tree["metadata"]["namespace"], "ambient.dnsCapture=true")
+        agents = (
+            "daemonset",
+            "--selector",
+            "k8s-app=istio-cni-node",
+            "--namespace",
+            tree["metadata"]["namespace"],
+        )
+        restart = here.kubectl("rollout", "restart", *agents)  # the chart does not restart them
+        fix = f"{here.set_value(tree, 'cni', 'ambient.dnsCapture=true')}; {restart}"
         problem = CheckProblem.DnsCaptureOff(*where, value or "not set", fix)
         yield line_of([found(problem, works="ordinary names of Services")])
 
 
 def pods(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
-    before_join = {"peerd": "" if mesh.precheck else mesh.join_command} if here.awaits_join else {}
+    before_join = {"peerd": "" if mesh.precheck else mesh.join_command()} if here.awaits_join else {}
     optional = {"ztunnel": ""} if _has_only_sidecars(here) else {}
     for part, needed in (_PROGRAMS | before_join | optional).items():
         trees = here.items(f"{part} pods")

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from peerd.derive.objects.istiod_flags import istiod_flags, needed_flags
+from peerd.derive.objects.istiod_flags import flag_problem, istiod_flags, needed_flags
 from peerd.model.diagnostic import Level
 from peerd.model.generated import IstiodFlags
 from peerd.model.keys import ENTRY_GATEWAY
@@ -57,11 +57,14 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
             fine += "; --verbose lists the known faults of its release"
         yield line_of(findings or [Finding(Level.OK, fine, details=faults)], fine)
         return
-    value = {each.name: each.value for each in needed_flags(mode)}.get(flags.flag)
     name = flags.where.rpartition("/")[2]
-    set_flag = here.kubectl(
-        "set", "env", f"deployment/{name}", f"{flags.flag}={value}", "--namespace", namespace
+    programs = [each.spec.template.spec.containers[0] for each in istiods if each.metadata.name == name]
+    wrong = (
+        f"{flag.name}={flag.value}"
+        for flag in needed_flags(mode)
+        if flag.name == flags.flag or any(all(flag_problem(each, flag)) for each in programs)
     )
+    set_flag = here.kubectl("set", "env", f"deployment/{name}", *wrong, "--namespace", namespace)
     finding = Finding(
         IstiodProblem.IstiodFlagsWrong.severity,
         flags.problem,
@@ -70,7 +73,7 @@ def env(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
         works="ordinary Services within this cluster"
         if mode.has_mirrors
         else "ordinary Services; global names reach only the endpoints in other clusters",
-        fix=f"{set_flag}, and set the same flag in istiod's Helm values"
+        fix=f"{set_flag}, and set the same in istiod's Helm values"
         if flags.flag
         else "wait for the rollout, or set --istiod-flags of peerd",
         code=IstiodProblem.IstiodFlagsWrong.code,

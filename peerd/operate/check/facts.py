@@ -11,6 +11,7 @@ from peerd.model.kube.gateway import entrance_classes
 from peerd.model.mode import RunMode
 from peerd.model.older_versions import with_code
 from peerd.model.record import Record
+from peerd.operate.apply import owner_of
 from peerd.operate.check.findings import Finding
 from peerd.operate.clusters import peerd_command
 from peerd.operate.links import Link, find_links
@@ -28,7 +29,7 @@ from peerd.operate.pages import (
     PeerRow,
     TrustedDomain,
 )
-from peerd.operate.trees import Tree
+from peerd.operate.trees import Tree, annotation, label
 
 T = TypeVar("T")
 
@@ -234,9 +235,18 @@ class ClusterFacts(Record, frozen=True):
         metadata = tree["metadata"]
         return self.kubectl("describe", kind, metadata["name"], "--namespace", metadata["namespace"])
 
-    def helm(self, release: str, chart: str, namespace: str, value: str) -> str:
+    def set_value(self, tree: Tree, chart: str, value: str) -> str:
+        """Return the advice to set one *value* of the Istio *chart* that has made the object *tree*.
+
+        The command names the installed version, or Helm would also upgrade Istio to the latest one.
+        """
+        owner, version = owner_of(tree), label(tree, "helm.sh/chart").removeprefix(f"{chart}-")
+        if not (owner and owner.tool == "Helm" and owner.name and version):
+            return f"set {value} in the values of the chart {chart}"
+        namespace = annotation(tree, "meta.helm.sh/release-namespace") or tree["metadata"]["namespace"]
+        release = owner.name, f"istio/{chart}", "--version", version.replace("_", "+")
         where = "--kube-context", self.context, "--namespace", namespace
-        return shlex.join(("helm", "upgrade", release, chart, *where, "--reuse-values", "--set", value))
+        return shlex.join(("helm", "upgrade", *release, *where, "--reuse-values", "--set", value))
 
 
 class Mesh(Record, frozen=True):
@@ -256,12 +266,13 @@ class Mesh(Record, frozen=True):
         """The contexts for a command that needs two. OTHER stands for a missing one."""
         return [here.context for here in self.clusters] + ["OTHER"] * (len(self.clusters) == 1)
 
-    @property
-    def join_command(self) -> str:
-        """The README's command. It leaves out `--global-names asked` if that could remove names in use."""
+    def join_command(self, *words: str, image: str = "") -> str:
+        """Return the README's command, without `--global-names asked` if that could remove names in use."""
         is_safe = all(here.awaits_join or here.has_only_asked_names for here in self.clusters)
         names = ("--global-names", "asked") if is_safe else ()
-        return peerd_command("join", self.contexts, "--image", "IMAGE", "--set-istiod-flags", *names)
+        return peerd_command(
+            "join", self.contexts, "--image", image or "IMAGE", "--set-istiod-flags", *names, *words
+        )
 
     def find(self, cluster: str) -> ClusterFacts | None:
         """Return the facts of the cluster with this id, or None if no reachable context has that id."""

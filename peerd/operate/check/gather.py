@@ -128,8 +128,16 @@ def without_tenants(facts: ClusterFacts, trusted: frozenset[str]) -> ClusterFact
     try:
         places = facts.overview.gateway_namespaces
         own, remote = frozenset(places.east_west), frozenset(places.remote)
-    except UnknownError:  # assume peerd's defaults
-        own = remote = trusted | {DEFAULT_NAMESPACE}
+    except UnknownError:  # take peerd's defaults, and the arguments of those Pods that no tenant can start
+        ours = {
+            name: tuple(
+                tree for tree in facts.objects.get(name, ()) if tree["metadata"]["namespace"] in trusted
+            )
+            for name in ("peerd deployments", "peerd pods")
+        }
+        option = msgspec.structs.replace(facts, objects=ours).option
+        remote = trusted | {DEFAULT_NAMESPACE, *option("--trusted-gateway-namespaces").split(",")}
+        own = remote.union(option("--gateway-namespaces").split(","))
 
     def counts(name: str, tree: Tree) -> bool:
         namespace = tree["metadata"].get("namespace")

@@ -90,7 +90,7 @@ def peers(here: ClusterFacts, mesh: Mesh) -> Iterator[Line]:
     findings = [finding for link in links for finding in _peer(here, mesh, link)] + [*_one_way(here, mesh)]
     if not findings:
         fix = (
-            mesh.join_command
+            mesh.join_command()
             if here.mode is RunMode.ADDON
             else peerd_command("multicluster link", mesh.contexts)
         )

@@ -64,6 +64,9 @@ def _servers(other: ClusterFacts, service: Tree, *, caller: str) -> Iterator[str
 def _finding(here: ClusterFacts, mesh: Mesh, name: str, servers: Sequence[str]) -> Finding:
     peer = mesh.find(servers[0])
     contexts = here.context, peer.context if peer else servers[0]  # a context is often the cluster's id
-    fix = peerd_command("join" if here.mode is RunMode.ADDON else "multicluster link", contexts)
+    if here.mode is RunMode.ADDON:
+        fix = peerd_command("join", contexts, "--link-joined")
+    else:
+        fix = peerd_command("multicluster link", contexts)
     problem = CheckProblem.LinkMissing(name, "", name.partition("/")[2], some(servers), here.name, fix)
     return found(problem, reason="a cluster does not pass calls on between its peers")

@@ -59,7 +59,9 @@ def network(mesh: Mesh) -> Iterator[Line]:
                 Finding(Level.UNKNOWN, f"the network of {here.name} is not known", reason=str(error))
             )
     findings += [finding for here in mesh.clusters for finding in _links(here, mesh, names)]
-    details = tuple(f"{here.name}: {names.get(here.context) or 'none'}" for here in mesh.clusters)
+    details = tuple(
+        f"{here.name}: {names.get(here.context, 'not known') or 'none'}" for here in mesh.clusters
+    )
     fine = Finding(Level.OK, "network names agree", details=details)
     yield line_of((fine, *findings), fine.text)
 
@@ -78,17 +80,21 @@ def _ids(mesh: Mesh) -> Iterator[Finding]:
             yield Finding(Level.INFO, f"contexts {other.context} and {here.context} are the same cluster")
             continue
         where = f"Deployment/{here.system_namespaces[0]}/peerd", "--cluster-id"
-        fix = here.helm("peerd", "CHART", here.system_namespaces[0], "clusterId=OTHER")
+        fix = f"set clusterId=OTHER in the values of the chart peerd in {here.context}"
         problem = CheckProblem.ClustersShareId(*where, other.context, here.context, name, fix)
         reason = "peerd refuses a peer that has the same id as its own cluster"
         yield found(problem, reason=reason, works="each cluster by itself")
 
 
 def _network(here: ClusterFacts) -> str:
+    """Return the cluster's network, or "" if it is known to have none; raises UnknownError."""
     try:
         return here.basics.network
     except UnknownError:
-        return next(iter(_namespace_labels(here).values()), "")
+        name = next(iter(_namespace_labels(here).values()), "") or here.option("--network")
+        if not name and (here.items("peerd deployments") or here.items("peerd pods")):
+            raise  # a variable or a file may give peerd the name
+        return name
 
 
 def _namespace_labels(here: ClusterFacts) -> dict[str, str]:
@@ -109,6 +115,8 @@ def _own(here: ClusterFacts, mesh: Mesh, name: str) -> Iterator[Finding]:
             wanted = name or _guess(here, mesh)
             text = f"is called {written}, but peerd calls it {name}" if written else "has no name"
             fix = here.kubectl("label", "namespace", namespace, f"{keys.NETWORK}={wanted}", "--overwrite")
+            if here.mode is RunMode.ADDON:  # a new label would let istiod's ztunnels skip waypoints (D87)
+                fix = f"set network={written or wanted} in the values of the chart peerd"
             where = f"Namespace/{namespace}", _NETWORK_FIELD
             problem = CheckProblem.NetworkLabelWrong(*where, here.name, text, fix)
             yield found(problem, works="calls inside the cluster")
@@ -130,13 +138,12 @@ def _ztunnels(here: ClusterFacts, name: str) -> Iterator[Finding]:
     if here.mode is RunMode.ADDON:  # istiod goes by the label, even if peerd has a name of its own
         name = next(iter(_namespace_labels(here).values()), name)
     for tree in here.objects.get("daemon sets", ()):
-        metadata = tree["metadata"]
         if (tree["spec"]["template"]["metadata"].get("labels") or {}).get("app") != "ztunnel":
             continue
         written = variable(tree, "NETWORK") or ""
         if written != name and name:
             where = f"DaemonSet/{key_of(tree)}", "spec.template.spec.containers[istio-proxy].env[NETWORK]"
-            fix = here.helm(metadata["name"], "istio/ztunnel", metadata["namespace"], f"network={name}")
+            fix = here.set_value(tree, "ztunnel", f"network={name}")
             problem = CheckProblem.ZtunnelNetworkWrong(*where, here.name, written or "(none)", name, fix)
             yield found(problem, reason="these ztunnels treat the Pods of their own cluster as remote")
 

@@ -15,6 +15,7 @@ from peerd.operate.trees import Tree
 
 _RANGES = (*values.SERVICE_SPEC, "loadBalancerSourceRanges")
 _BALANCER = "loadbalancer"
+SOURCE_RANGES = "the source ranges"
 
 
 def has_gateway(state: Values) -> bool:
@@ -66,9 +67,7 @@ def _widenings(before: Values, after: Values, flags: Mapping[str, str]) -> Itera
             yield from (f"loses {name}: {old[name]}" for name in sorted(lost))
             if choices.becomes_internet_facing(before, after):
                 yield "gets the scheme internet-facing"
-        for name in sorted(filter(balancers.limits_clients, old)):
-            if str(old[name]) != str(new.get(name)):
-                yield f"loses {name}: {old[name]}"
+        yield from (f"loses {each}" for each in _lost_limits(old, new))
         if (balancer_class := value_at(before, BALANCER_CLASS)) not in {
             None,
             value_at(after, BALANCER_CLASS),
@@ -79,6 +78,12 @@ def _widenings(before: Values, after: Values, flags: Mapping[str, str]) -> Itera
                 yield f"loses the source ranges {', '.join(ranges)}"
             elif more := [each for each in source_ranges(after) if not _covers(ranges, each)]:
                 yield f"also admits {', '.join(more)}"
+
+
+def _lost_limits(old: Values, new: Values) -> list[str]:
+    """Return the annotations of *old* that limit clients, and that *new* lacks."""
+    names = sorted(filter(balancers.limits_clients, old))
+    return [f"{name}: {old[name]}" for name in names if str(old[name]) != str(new.get(name))]
 
 
 def _of_service(service: Tree) -> dict[tuple[str, ...], object]:
@@ -120,6 +125,24 @@ def _now_and_then(site: Site, live: Live, after: Values) -> tuple[Values, Values
     if live.values and _type(live.values) == _type(after) and not value_at(after, choices.TYPE_PATH):
         then = with_value(then, choices.TYPE_PATH, value_at(now, choices.TYPE_PATH))
     return now, then
+
+
+def limits_lacking(service: Tree, state: Values) -> list[str]:
+    """Name the limits of the values *state* that a gateway's *service* lacks."""
+    kind, theirs = service["spec"].get("type", "ClusterIP").lower(), Values()
+    if kind == "clusterip":
+        return []
+    for path, value in _of_service(service).items():
+        theirs = with_value(theirs, path, value)
+    wanted, present = map_at(state, SERVICE_ANNOTATIONS), map_at(theirs, SERVICE_ANNOTATIONS)
+    lacking = ["the type ClusterIP"] if choices.service_type(state) == "clusterip" else []
+    if INTERNAL.of(state) != OFF and INTERNAL.of(theirs) == OFF:
+        lacking.append("an internal load balancer")
+    lacking += _lost_limits(wanted, present)
+    ranges, admitted = source_ranges(state), source_ranges(theirs)
+    if ranges and not (admitted and all(_covers(ranges, each) for each in admitted)):
+        lacking.append(SOURCE_RANGES)
+    return lacking
 
 
 def describe(site: Site, live: Live, after: Values, flags: Mapping[str, str]) -> str:

@@ -26,6 +26,7 @@ from peerd.operate.join import (
     releases,
     restarts,
     roots,
+    takeovers,
 )
 from peerd.operate.join.checks import check_and_name
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
@@ -54,9 +55,10 @@ async def plan_files(sites: Sequence[Site], files: Sequence[CardPeer], charts: s
                 " --generate, or choose another --name",
             )
         await _plan_istio(plan, site, peers[site])
-        await reach.check(plan, site, await releases.plan_releases(plan, site, charts))
+        await reach.check(plan, site, await releases.plan_releases(plan, site, charts, sites))
     unready = {step.context for step in plan.steps if not step.actions}
     for site in sites:
+        await takeovers.plan_values(plan, site)  # no link has to wait for this step
         linked = links[site]
         if missing := sorted(linked - {site.name, *(other.name for other in peers[site])}):
             plan.notes.append(f"{site}: this file LACKS its links to {', '.join(missing)}; name all peers")
@@ -67,6 +69,7 @@ async def plan_files(sites: Sequence[Site], files: Sequence[CardPeer], charts: s
             await families.check_link(plan, site, other)
             if obstacle := await _try_link(plan, site, other, unready):
                 plan.add(site, f"Generate this file again for the link to {other}. First, {obstacle}", "")
+            pairs.note_new_link(plan, site, other, links, is_ready=not obstacle)
     return plan
 
 

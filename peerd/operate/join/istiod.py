@@ -1,5 +1,6 @@
 """The settings that istiod needs: its flags, and a network name for its Envoys."""
 
+import re
 from collections.abc import Mapping
 
 import msgspec
@@ -12,13 +13,16 @@ from peerd.operate.check.facts import containers, variable
 from peerd.operate.install.running_istio import PROXY_NETWORK
 from peerd.operate.join.journal import NAME
 from peerd.operate.join.replacement import a_sidecar
-from peerd.operate.join.site import NO_EFFECT, PROXY_CONFIG, Plan, Site, manager_of
+from peerd.operate.join.site import NO_EFFECT, PROXY_CONFIG, Plan, Site, keeps_changes, manager_of
 from peerd.operate.plan.steps import Write, delete
 from peerd.operate.trees import Tree, key_of
 
 MULTI_NETWORK, INGRESS = "AMBIENT_ENABLE_MULTI_NETWORK", "AMBIENT_ENABLE_MULTI_NETWORK_INGRESS"
 AMBIENT = Flag("PILOT_ENABLE_AMBIENT", needed=True, default=False)
 """Without it, istiod ignores the other flags and the scope of a Service. It needs no ztunnel."""
+
+BEFORE_VALUES = re.compile(r"\n(?=\w+:\n)")
+"""The line break between a sentence and the YAML of `where_to_add`."""
 
 Flags = dict[str, dict[str, str | None]]
 """Values by Deployment and flag. None removes a flag."""
@@ -75,7 +79,7 @@ def wrong_flags(site: Site, tree: Tree) -> tuple[dict[str, str | None], str]:
             wrong[flag.name] = flag.value
     manager = manager_of(tree)
     lacks, values = f"Deployment {key_of(tree)} lacks flags", _values(manager, wrong)
-    if wrong and manager.partition(" ")[0] not in {"", "Helm", "istioctl"}:
+    if wrong and not keeps_changes(tree):
         return wrong, f"{lacks}, and {manager} would undo a change by hand. Add {values}"
     if wrong and not site.options.set_flags:
         return wrong, f"{lacks}. Run the command again with `--set-istiod-flags`, or add {values}"
@@ -90,9 +94,10 @@ def _values(manager: str, flags: Mapping[str, str | None]) -> str:
 def where_to_add(manager: str, tree: Tree) -> str:
     """Return the end of a sentence that shows values of istiod, and says where its *manager* takes them."""
     place = "the values of the chart istiod" + (f" in {manager}" if manager else "")
-    if manager.lower().startswith("istio"):  # istioctl, or an operator's IstioRevision
+    if manager == "istioctl":  # there, spec.meshConfig wins over spec.values.meshConfig
+        tree, place = {"spec": tree if "meshConfig" in tree else {"values": tree}}, "your IstioOperator file"
+    elif manager.lower().startswith("istio"):  # an operator's IstioRevision
         tree, place = {"spec": {"values": tree}}, f"the resource that {manager} is made from"
-        place = "your IstioOperator file" if manager == "istioctl" else place
     return f"this to {place}:\n{write_yaml([tree], marked=False).rstrip()}"
 
 

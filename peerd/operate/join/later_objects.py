@@ -130,10 +130,13 @@ class _Trial:
         owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": str(uuid4())}
         metadata = {"generateName": f"{name}-", "namespace": namespace, "ownerReferences": [owner]}
         pod = merge(deployment["spec"]["template"], {"metadata": metadata})
-        account = pod["spec"].get("serviceAccountName", "default")
+        # Our account may not exist yet. istiod's stands in before `default`, which policies often forbid.
+        specs = pod["spec"], self._site.istio.istiods[0]["spec"]["template"]["spec"], {}
         try:
-            if not await self._client.get(SERVICE_ACCOUNT, namespace, account):
-                pod = merge(pod, {"spec": {"serviceAccountName": "default", "serviceAccount": "default"}})
+            for account in (spec.get("serviceAccountName", "default") for spec in specs):
+                if await self._client.get(SERVICE_ACCOUNT, namespace, account):
+                    break
+            pod = merge(pod, {"spec": {"serviceAccountName": account, "serviceAccount": account}})
             await self._client.create(POD, pod)
         except ApiError as error:
             self._note(error, f"the Pods of Deployment {key_of(deployment)}", fix)

@@ -5,7 +5,7 @@ from functools import partial
 from itertools import permutations
 
 from peerd.kube.resources import GATEWAY, SECRET
-from peerd.operate.clusters import access_options, peerd_command
+from peerd.operate.clusters import peerd_command
 from peerd.operate.control_plane import PageError
 from peerd.operate.drain import served_only_by
 from peerd.operate.errors import NotDoneError
@@ -78,7 +78,7 @@ async def plan_leave(leaving: Sequence[Site], staying: Sequence[Site], lost: Col
     for site in sorted(sites, key=lambda site: site in leaving):
         _plan_forgetting(plan, site, gone[site], lost, leaves=site in leaving)
     if plan.steps and staying:
-        options = access_options(staying[0].options.kubeconfig, staying[0].cluster)
+        options = staying[0].access
         plan.next = [
             f"`{peerd_command('status', map(str, staying), *options)}` says whether the mesh is well"
         ]

@@ -1,5 +1,6 @@
 """Links clusters that have joined."""
 
+import shlex
 import time
 from collections.abc import Sequence
 from functools import partial
@@ -14,21 +15,28 @@ from peerd.operate.describe import describe
 from peerd.operate.errors import NotDoneError
 from peerd.operate.expose import DEFAULT_NAMESPACE
 from peerd.operate.install.running_istio import argument
-from peerd.operate.join import families
+from peerd.operate.join import families, values
 from peerd.operate.join.site import CardPeer, Other, Plan, Site
+from peerd.operate.link_moves import finish_move
 from peerd.operate.links import Link, find_links, problem_of, read_side
 from peerd.operate.overview import read_overview
 from peerd.operate.plan.executor import carry_out_and_tell
 from peerd.operate.plan.steps import Action, Later, Wait, Write
+from peerd.operate.trees import label
 from peerd.publish import link_manifests
 from peerd.transport.tls import public_key_sha256
 
+_TRUSTED = ("peerd", "gateways", "trustedNamespaces")
+
 
 def trusted_namespaces(site: Site) -> set[str]:
-    """Return the namespaces in which a link has an effect."""
-    running = argument(site.peerd, "--trusted-gateway-namespaces") if site.peerd else DEFAULT_NAMESPACE
-    gateways = site.journal.values.get("peerd", {}).get("gateways") or {}
-    return {site.istio.namespace, *gateways.get("trustedNamespaces", running.split(","))} - {""}
+    """Return the namespaces in which a link has an effect, before or after this run."""
+    running = argument(site.peerd, "--trusted-gateway-namespaces") if site.peerd else ""
+    given = values.given(site)
+    listed = values.value_at(site.journal.values if given is None else given, _TRUSTED)
+    if not isinstance(listed, list):
+        listed = [] if site.peerd else [DEFAULT_NAMESPACE]
+    return {site.istio.namespace, *running.split(","), *map(str, listed)} - {""}
 
 
 async def read_links(site: Site) -> list[Link]:
@@ -79,7 +87,8 @@ async def needs_link(site: Site, other: Other) -> bool:
     """Whether the link to *other* is missing or outdated."""
     for each in await read_links(site):
         if each.cluster == other.name and await accepts(site, other, each):
-            return not site.peer(other).linked
+            is_renamed = isinstance(other, Site) and label(each.tree, keys.NETWORK) not in {"", other.network}
+            return is_renamed or not site.peer(other).linked
     return True
 
 
@@ -114,8 +123,10 @@ async def plan_link(plan: Plan, site: Site, other: Other, details: Sequence[str]
 
 def pin_command(site: Site, other: Other) -> str:
     if isinstance(other, Site):
-        return f"peerd multicluster link --from {site} --to {other} --pin"
-    return f"peerd multicluster link {site.cluster.option} --peer FILE --pin --replace {other}"
+        words = ["--from", str(site), "--to", str(other), "--pin"]
+    else:
+        words = ["--context", str(site), "--peer", "FILE", "--pin", "--replace", str(other)]
+    return shlex.join(("peerd", "multicluster", "link", *words, *site.access))
 
 
 def _sample(site: Site, other: Other) -> Write:
@@ -168,7 +179,8 @@ async def _write(site: Site, other: Other, planned: link.PlannedLink) -> list[Ac
     if isinstance(other, Site) or other.may_replace(site):
         writes.append(Later(partial(_end_other_cas, site, planned)))
     works = link.wait([planned], lambda line: site.options.say(f"  {line}"))
-    return [*writes, works] if site.options.patience else writes
+    move = partial(finish_move, planned, lambda line: site.options.say(f"  {line}"), site.options.patience)
+    return [*writes, Later(move), *([works] if site.options.patience else [])]
 
 
 async def _end_other_cas(site: Site, planned: link.PlannedLink) -> None:

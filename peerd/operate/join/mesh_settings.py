@@ -3,20 +3,23 @@
 from collections.abc import Iterator, Sequence
 
 from peerd.derive.names.scope import is_global_by_rule, sharing_label
+from peerd.derive.names.takeover_rules import sharing_rules
 from peerd.derive.objects.istiod_flags import COMPLIANCE_POLICY, ONLY_TLS_1_2, WITHOUT_TLS_1_3
 from peerd.kube.resources import ROOTS_CONFIG_MAP
 from peerd.model.keys import ISTIO_GLOBAL
+from peerd.model.kube.meta import LabelSelector
+from peerd.model.mesh import ScopeRule
 from peerd.model.mode import RunMode
 from peerd.operate.check.facts import containers, variable
 from peerd.operate.install.running_istio import argument
-from peerd.operate.join import istiod
 from peerd.operate.join.reach import variables_of
+from peerd.operate.join.scope_rules import as_values
 from peerd.operate.join.site import Plan, Site, manager_of
 from peerd.operate.trees import Tree, key_of
 
 _BAGGAGE = "AMBIENT_ENABLE_BAGGAGE"
 _LABEL = {ISTIO_GLOBAL: "true"}
-_RULE = {"servicesSelector": {"matchLabels": _LABEL}, "scope": "GLOBAL"}
+_RULE = ScopeRule(LabelSelector(), LabelSelector(_LABEL), "GLOBAL")
 _MESH_FILE = "/etc/istio/config/mesh"
 
 
@@ -31,7 +34,13 @@ async def check(plan: Plan, site: Site) -> None:
         else:
             plan.refuse(site, obstacle)
     is_first_run = not (site.peerd and site.journal_version)
-    if is_first_run:
+    rules = site.istio.mesh.service_scope_configs
+    if rules and not sharing_rules(rules):  # the manual of 0.7.0 led to this
+        notes.append(
+            f"the label {sharing_label(RunMode.ADDON)} SHARES NOTHING, because the rules for takeovers have"
+            f" replaced Istio's own rule. Add {_with_usual_rule(site)}"
+        )
+    elif is_first_run:
         notes += _unusual_rules(site)
     if is_first_run and not variables.get(_BAGGAGE):
         notes.append(
@@ -62,17 +71,20 @@ def _obstacles(site: Site, variables: dict[str, str]) -> Iterator[str]:
             f" but peerd reads {where}; move the configuration there, and remove that volume"
         )
     elif not any(rule.scope == "GLOBAL" for rule in istio.mesh.service_scope_configs):
-        values = istiod.where_to_add(manager_of(serving), {"meshConfig": {"serviceScopeConfigs": [_RULE]}})
         yield (
             f"{where} has no GLOBAL rule in serviceScopeConfigs, so istiod keeps every Service local,"
             f" whatever its labels. If you write that ConfigMap yourself, add the rule to its key mesh."
-            f" Otherwise add {values}"
+            f" Otherwise add {_with_usual_rule(site)}"
         )
     if variables.get(COMPLIANCE_POLICY) == WITHOUT_TLS_1_3:
         yield (
             f"Deployment {key_of(serving)} has {COMPLIANCE_POLICY}={WITHOUT_TLS_1_3}, so {ONLY_TLS_1_2};"
             " set it to fips-140-3"
         )
+
+
+def _with_usual_rule(site: Site) -> str:
+    return as_values(manager_of(site.istio.istiods[0]), (*site.istio.mesh.service_scope_configs, _RULE))
 
 
 def _mesh_volume(deployment: Tree) -> Tree | None:

@@ -10,9 +10,9 @@ from itertools import permutations
 
 from peerd.model.printable import some
 from peerd.operate.check.facts import containers
-from peerd.operate.clusters import access_options, peerd_command
+from peerd.operate.clusters import peerd_command
 from peerd.operate.join import choosing, linking
-from peerd.operate.join.site import Plan, Site
+from peerd.operate.join.site import Other, Plan, Site
 
 Pair = tuple[Site, Site]
 """The cluster that has a link, and the cluster to which it leads."""
@@ -69,17 +69,21 @@ def _continues(sites: Sequence[Site]) -> bool:
 
 
 def keep_unlinked(plan: Plan, sites: Sequence[Site], unlinked: set[Pair]) -> None:
-    """Take the pairs *unlinked* out of the journals, where they would count as unfinished links."""
+    """Note in the journals that this run leaves pairs *unlinked*, and print one command that links them."""
     for site in sites if unlinked else ():
         site.journal.named_together = {each.name for each in sites}
-        others = [other for other in sites if (site, other) in unlinked]
-        for other in others:
-            site.journal.peers.pop(other.name, None)
-        if others and site.options.link_joined is None:
-            plan.notes.append(
-                f"{site}: has NO LINK to {some(list(map(str, others)))}, and this run makes none; if you want"
-                f" one, run `{_link_command([site, others[0]])}`"
-            )
+    contexts = (str(site) for site in sites if any(site in pair for pair in unlinked))
+    command = peerd_command("join", contexts, "--link-joined", *sites[0].access)
+    _note_unlinked(plan, sites, unlinked, f"run `{command}`")
+
+
+def _note_unlinked(plan: Plan, sites: Sequence[Site], unlinked: set[Pair], fix: str) -> None:
+    if not unlinked or sites[0].options.link_joined is not None:
+        return
+    for site in sites:
+        if others := [str(other) for other in sites if (site, other) in unlinked]:
+            plan.notes.append(f"{site}: has NO LINK to {some(others)}, and this run makes none")
+    plan.notes.append(f"if you want all these links, {fix}")
 
 
 def unlinked_in_files(plan: Plan, sites: Sequence[Site], links: Links) -> set[Pair]:
@@ -92,10 +96,17 @@ def unlinked_in_files(plan: Plan, sites: Sequence[Site], links: Links) -> set[Pa
     if options.link_joined or (options.link_joined is None and not is_upgrade):
         return set()
     unlinked = {(site, other) for site, other in permutations(running, 2) if other.name not in links[site]}
-    for site in sites if options.link_joined is None else ():
-        if names := ", ".join(str(other) for other in sites if (site, other) in unlinked):
-            plan.notes.append(f"{site}: has NO LINK to {names}, nor has this file; --link-joined adds that")
+    _note_unlinked(plan, sites, unlinked, "run the command again with `--link-joined`")
     return unlinked
+
+
+def note_new_link(plan: Plan, site: Site, other: Other, links: Links, *, is_ready: bool) -> None:
+    """Name a link that a generated file adds, or prepares. Between two spokes, it may be unwanted."""
+    text = f"{site}: this file {'ADDS' if is_ready else 'prepares'} a link to {other}"
+    have_joined = isinstance(other, Site) and links[site] and links[other]
+    if have_joined and site.options.link_joined is None:
+        text += "; to leave it out, run the command again with `--no-link-joined`"
+    plan.notes.append(text)
 
 
 def note_absent_peers(plan: Plan, linked: set[Pair], sites: Sequence[Site], links: Links) -> None:
@@ -110,8 +121,3 @@ def note_absent_peers(plan: Plan, linked: set[Pair], sites: Sequence[Site], link
                 f"{site}: gets NO LINK to {names}, because the peers of {through} are not passed on; if it"
                 " needs their Services, add their contexts to --contexts"
             )
-
-
-def _link_command(sites: Sequence[Site]) -> str:
-    access = access_options(sites[0].options.kubeconfig, sites[0].cluster)
-    return peerd_command("join", map(str, sites), "--link-joined", *access)

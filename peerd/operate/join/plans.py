@@ -1,19 +1,19 @@
 """The plan of `join`. It has only the steps that are still missing."""
 
 from collections.abc import Sequence
-from copy import deepcopy
 from itertools import permutations
 
 from peerd.derive.names.scope import sharing_label
 from peerd.kube.resources import SECRET
 from peerd.model.mode import RunMode
-from peerd.operate.clusters import access_options, peerd_command
+from peerd.operate.clusters import peerd_command
 from peerd.operate.join import (
     access,
     card_peers,
     choices,
     choosing,
     entrance,
+    gateways,
     images,
     istiod,
     linking,
@@ -41,35 +41,45 @@ _FEW_ROOTS = 3
 
 
 async def plan_join(sites: Sequence[Site], files: Sequence[CardPeer] = ()) -> Plan:
-    """Return the plan for these clusters. If it would be empty, plan the links that they never had."""
+    """First let the clusters trust each other, then link them, and only then remove remote secrets.
+
+    A plan that has nothing else to do goes on with the links that the clusters never had.
+    """
+    plan, joining = Plan(), set(filter(images.is_joining, sites))
     links = await pairs.read_links(sites)
     unlinked, may_link = pairs.never_linked(sites, links), pairs.may_be_for_links(sites)
-    journals = deepcopy([site.journal for site in sites])
-    plan = await _plan(sites, files, links, unlinked)
-    if plan.steps or plan.problems or not (unlinked and may_link):
-        return plan
-    for site, journal in zip(sites, journals, strict=True):
-        site.journal = journal
-    return await _plan(sites, files, links, set())
-
-
-async def _plan(
-    sites: Sequence[Site], files: Sequence[CardPeer], links: pairs.Links, unlinked: set[pairs.Pair]
-) -> Plan:
-    """First let the clusters trust each other, then link them, and only then remove remote secrets."""
-    plan, joining = Plan(), set(filter(images.is_joining, sites))
     if not await check_and_name(plan, sites, files):
         return plan
     values.inherit(plan, sites)
-    pairs.keep_unlinked(plan, sites, unlinked)
-    wanted = [(site, other) for other, site in permutations(sites, 2) if (site, other) not in unlinked]
-    await _plan_istiods(plan, sites, files, unlinked)
-    for site in sites:
-        await mirrors.plan_second_ids(plan, site, site.journal.peers)
+    set_aside = {(site, other): site.journal.peers.pop(other.name) for site, other in unlinked}
+    _plan_journals(plan, sites)
+    await _plan_trust(plan, sites, files, unlinked)
+    await _plan_istiods(plan, sites)
     # Before the proxies restart, so that a wrong image costs no connection.
     await _plan_peerds(plan, sites, joining)
+    await _plan_links(plan, sites, files, links, set(permutations(sites, 2)) - unlinked)
+    if unlinked and may_link and not plan.steps and not plan.problems:
+        for (site, other), peer in set_aside.items():
+            site.journal.peers[other.name] = peer
+        await _plan_trust(plan, sites, files, set())
+        await _plan_istiods(plan, sites)
+        await _plan_links(plan, sites, (), links, unlinked)
+    else:
+        pairs.keep_unlinked(plan, sites, unlinked)
+    plan.next = await _next_steps(plan, sites, files)
+    return plan
+
+
+async def _plan_links(
+    plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer], links: pairs.Links, wanted: set[pairs.Pair]
+) -> None:
+    """Restart the proxies that lack a root, make the links, and let them replace remote secrets."""
     restarts.plan_proxies(plan, sites, adds_trust=True)
-    linked = {pair for pair in wanted if await linking.plan_link(plan, *pair)}
+    linked = {
+        (site, other)
+        for other, site in permutations(sites, 2)
+        if (site, other) in wanted and await linking.plan_link(plan, site, other)
+    }
     pairs.note_absent_peers(plan, linked, sites, links)
     by_file = {
         (site, file) for file in files for site in sites if await card_peers.plan_link(plan, site, file)
@@ -84,8 +94,6 @@ async def _plan(
         await mirrors.plan_wait(plan, site, sorted(peers - {site.name}))
     for site in sites:
         await restarts.plan_after_removal(plan, site)
-    plan.next = await _next_steps(plan, sites, files)
-    return plan
 
 
 async def _plan_peerds(plan: Plan, sites: Sequence[Site], joining: set[Site]) -> None:
@@ -94,6 +102,8 @@ async def _plan_peerds(plan: Plan, sites: Sequence[Site], joining: set[Site]) ->
     installed = {site: await read_live(site) for site in sites}
     choosing.choose(plan, installed)
     images.choose(plan, installed, joining)
+    for site in sites:
+        await takeovers.plan_downgrade(plan, site)
     planned = {site: await releases.plan_install(plan, site, live) for site, live in installed.items()}
     if any(site.peerd and not site.has_foreign_peerd and not site.journal.installed for site in sites):
         closures = await upgrade_closures([site.cluster for site in sites if site.peerd])
@@ -102,6 +112,8 @@ async def _plan_peerds(plan: Plan, sites: Sequence[Site], joining: set[Site]) ->
         await reach.check(plan, site, after)
         if after:
             images.check_downgrade(plan, site, installed[site], after, has_other_work=has_other_work)
+            await gateways.check_limits(plan, site, installed[site], after)
+            await gateways.check_removal(plan, site, installed[site], after, sites)
             await entrance.plan_move(plan, site, installed[site], after, sites)
         if after and site in new:
             access.check_new(plan, site, after, installed)
@@ -114,7 +126,7 @@ def _adds_links(sites: Sequence[Site]) -> bool:
 async def _next_steps(plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer]) -> list[str]:
     """Return the last lines of a run. They show the README's commands first."""
     first = sites[0]
-    options = access_options(first.options.kubeconfig, first.cluster)
+    options = first.access
     if waiting := [(site, file) for site in sites for file in files if not card_peers.trusts(file, site)]:
         return [card_peers.exchange(*pair) for pair in waiting]
     if len(sites) == 1 and not files and not await linking.read_links(first):
@@ -138,27 +150,36 @@ async def _next_steps(plan: Plan, sites: Sequence[Site], files: Sequence[CardPee
     return [f"label a Service in each cluster, as with `{label}`, and call it by its ordinary name", status]
 
 
-async def _plan_istiods(
-    plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer], unlinked: set[pairs.Pair]
-) -> None:
-    """Begin the journals, and give each istiod its roots, network and flags."""
+def _plan_journals(plan: Plan, sites: Sequence[Site]) -> None:
     for site in sites:
         if not site.journal_version:
             title = f"Create Secret {NAME}, which notes each change. Peers will call this cluster {site.name}"
             empty = Write(site.cluster, "apply", SECRET, secret_of(site.istio.namespace, NAME, {}))
             plan.add(site, title, NO_EFFECT, Later(site.store, like=[empty]))
+
+
+async def _plan_trust(
+    plan: Plan, sites: Sequence[Site], files: Sequence[CardPeer], unlinked: set[pairs.Pair]
+) -> None:
+    """Give each cluster the roots of its peers, and a network name for its Envoys."""
     everybody: list[Other] = [*sites, *files]
     for site in sites:
         others = [other for other in everybody if other is not site and (site, other) not in unlinked]
         await restarts.note_stale(plan, site, others)
         roots.plan_trust(plan, site, others)
         istiod.plan_network(plan, site)
-    for site in sites:
-        await takeovers.plan_rules(plan, site)
-    for site in sites:
-        await restarts.plan_istiod(plan, site, await istiod.plan_flags(plan, site))
     if len(plan.new_roots) > _FEW_ROOTS:
         plan.notes.append(
             "each further root restarts the proxies of all clusters; give a fleet one root"
             " (docs/platform/certificates.md)"
         )
+
+
+async def _plan_istiods(plan: Plan, sites: Sequence[Site]) -> None:
+    """Give each istiod its rules and flags, restart it if needed, and keep its cluster ids apart."""
+    for site in sites:
+        await takeovers.plan_rules(plan, site)
+    for site in sites:
+        await restarts.plan_istiod(plan, site, await istiod.plan_flags(plan, site))
+    for site in sites:
+        await mirrors.plan_second_ids(plan, site, site.journal.peers)

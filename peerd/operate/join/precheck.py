@@ -1,6 +1,5 @@
 """Tells `peerd check` whether clusters without peerd can join, by trying the plan of `peerd join`."""
 
-import shlex
 from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
@@ -12,7 +11,7 @@ from peerd.model.problems.checks import CheckProblem
 from peerd.operate.check.facts import Mesh
 from peerd.operate.check.findings import Finding, found
 from peerd.operate.check.istio_releases import image_of
-from peerd.operate.clusters import Cluster
+from peerd.operate.clusters import Cluster, access_options
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError, explain
 from peerd.operate.join import checks, istiod
@@ -21,12 +20,13 @@ from peerd.operate.join.later_objects import BALANCER_QUOTA
 from peerd.operate.join.plans import plan_join
 from peerd.operate.join.site import Options, Site, read_site
 from peerd.operate.plan.executor import dry_run
+from peerd.operate.plan.steps import once
 
 _ERRORS = (NotDoneError, ApiError, ApiUnreachableError, PageError)
 
 
-async def with_join(mesh: Mesh, clusters: Sequence[Cluster], kubeconfig: str) -> Mesh:
-    """Add what `join` would say, if one of the clusters awaits it. Nothing is written."""
+async def with_join(mesh: Mesh, clusters: Sequence[Cluster], options: Options, values_file: str = "") -> Mesh:
+    """Add what `join` would say with these *options*, if a cluster awaits it. Nothing is written."""
     if not any(here.awaits_join for here in mesh.clusters):
         return mesh
     sites, problems = [], []
@@ -34,37 +34,41 @@ async def with_join(mesh: Mesh, clusters: Sequence[Cluster], kubeconfig: str) ->
         if here.problem:
             continue
         try:
-            site = await read_site(cluster, Options(lambda _: None, kubeconfig, set_flags=True))
+            site = await read_site(cluster, options)
         except _ERRORS as error:
             problems.append(explain(error))
             continue
-        if here.awaits_join:  # a plan needs an image, so use istiod's, which this cluster already allows
-            site.options = replace(site.options, image=image_of(site.istio.istiods[0]))
+        if here.awaits_join and not options.image:  # a plan needs one, and the cluster allows istiod's
+            site.options = replace(
+                site.options, image=image_of(site.istio.istiods[0]), image_is_stand_in=True
+            )
         sites.append(site)
     names = _give_names(sites)
+    notes = [note for site in sites for note in _needed_flags(site)]
     findings: list[Finding] = []
     try:
-        findings += await _try_plan(sites, problems) if sites else ()
+        findings += await _try_plan(sites, problems, notes) if sites else ()
     except _ERRORS as error:
         problems.append(f"{explain(error)}; the checks after this one did not run")
     words = [word for context, name in names.items() for word in ("--name", f"{context}={name}")]
     if contexts := _without_balancers(sites, problems):
         findings.append(Finding(Level.INFO, f"{contexts}: a quota allows no load balancer for the gateway"))
         words += "--node-ports", contexts
-    command = f"{mesh.join_command} {shlex.join(words)}".rstrip()
-    verdict = [*map(_refusal, problems)] or [Finding(Level.INFO, f"next: {command}")]
-    installed = (finding for site in sites for finding in _installed(site))
-    return replace(mesh, joining=(*installed, *findings, *verdict))
+    words += ("--values", values_file) if values_file else ()
+    command = mesh.join_command(*words, *access_options(options.kubeconfig, clusters[0]), image=options.image)
+    refusals = [_refusal(problem) for problem in once(problems, mesh.contexts, "context ")]
+    remarks = map(_remark, once(notes, mesh.contexts))
+    verdict = refusals or [Finding(Level.INFO, f"next: {command}")]
+    return replace(mesh, joining=(*map(_installed, sites), *remarks, *findings, *verdict))
 
 
-async def _try_plan(sites: Sequence[Site], problems: list[str]) -> list[Finding]:
-    """Add the refusals to *problems*, and return the lesser findings."""
+async def _try_plan(sites: Sequence[Site], problems: list[str], notes: list[str]) -> list[Finding]:
+    """Add to *problems* and *notes* what the plan has, and return the warnings about ingress gateways."""
     plan = await plan_join(sites)
+    notes += plan.notes
     problems += plan.problems
     problems += await dry_run(plan.steps)
-    stand_ins = {site.options.image for site in sites} - {""}
-    notes = (note for note in plan.notes if not any(f"{image} has the tag" in note for image in stand_ins))
-    return [Finding(Level.INFO, _one_line(note)) for note in dict.fromkeys(notes)] + [
+    return [
         found(problem, reason=f"it runs in {site}")
         for site in sites
         if not site.peerd
@@ -92,17 +96,28 @@ def _give_names(sites: Sequence[Site]) -> dict[str, str]:
     return names
 
 
-def _installed(site: Site) -> Iterator[Finding]:
+def _installed(site: Site) -> Finding:
     first, *more = checks.findings(site)
-    yield Finding(Level.OK, f"{site}: {first}", details=tuple(more))
+    return Finding(Level.OK, f"{site}: {first}", details=tuple(more))
+
+
+def _needed_flags(site: Site) -> Iterator[str]:
     flags, obstacle = istiod.wrong_flags(site, site.istio.istiods[0])
     if flags and not obstacle:
-        yield Finding(Level.INFO, f"{site}: istiod needs {', '.join(flags)}; --set-istiod-flags sets that")
+        yield f"{site}: istiod needs {', '.join(flags)}; --set-istiod-flags sets that"
+
+
+def _remark(note: str) -> Finding:
+    text, values = _split(note)
+    return Finding(Level.INFO, text, manifest=values)
 
 
 def _refusal(problem: str) -> Finding:
-    return found(CheckProblem.CannotJoin.of(_one_line(problem)))
+    text, values = _split(problem)
+    return replace(found(CheckProblem.CannotJoin.of(text)), manifest=values)
 
 
-def _one_line(text: str) -> str:
-    return " ".join(text.split())
+def _split(text: str) -> tuple[str, str]:
+    """Return *text* as one line, and the values of istiod at its end, whose line breaks must stay."""
+    sentence, *values = istiod.BEFORE_VALUES.split(text, maxsplit=1)
+    return " ".join(sentence.split()), "".join(values)

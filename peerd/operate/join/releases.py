@@ -1,7 +1,7 @@
 """Installs and removes peerd's own two releases, as `peerd install` does."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from hashlib import sha256
 
@@ -15,7 +15,7 @@ from peerd.operate.install import fit, readiness, script
 from peerd.operate.install.install_file import GATEWAY_API, InstallFile, InvalidInstallFileError
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import Values, releases, with_defaults
-from peerd.operate.join import access, choices, choosing, entrance, images, later_objects, values
+from peerd.operate.join import access, choices, choosing, entrance, gateways, images, later_objects, values
 from peerd.operate.join.live import Live, read_objects
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import NAMES
@@ -95,7 +95,7 @@ async def plan_install(plan: Plan, site: Site, live: Live) -> Values | None:
     return after
 
 
-async def plan_releases(plan: Plan, site: Site, charts: str) -> Values | None:
+async def plan_releases(plan: Plan, site: Site, charts: str, sites: Sequence[Site]) -> Values | None:
     """Plan both releases from the command line alone, so that the same command prints the same file."""
     if site.journal.image:
         plan.notes.append(
@@ -113,6 +113,8 @@ async def plan_releases(plan: Plan, site: Site, charts: str) -> Values | None:
         plan.notes.append(f"{site}: runs with {now}, but THIS FILE HAS {then}")
     if live.service and (wider := access.describe(site, live, after, site.journal.choices)):
         plan.notes.append(f"{site}: with this file, {wider}")
+    await gateways.check_limits(plan, site, live, after)
+    await gateways.check_removal(plan, site, live, after, sites)
     plan.add(
         site,
         "peerd and its east-west gateway",
@@ -153,7 +155,8 @@ def _check(plan: Plan, site: Site, before: Values, after: Values) -> None:
     entrance.warn(plan, site, before, after)
     choosing.warn(plan, site, before, after)
     is_asked = choices.GLOBAL_NAMES.of(after) == "asked"
-    _report(plan, site, "--image", partial(fit.check_image, site.journal.image, has_asked_names=is_asked))
+    if not site.options.image_is_stand_in:
+        _report(plan, site, "--image", partial(fit.check_image, site.journal.image, has_asked_names=is_asked))
 
 
 def _report(plan: Plan, site: Site, option: str, check: Callable[[], str]) -> None:

@@ -13,7 +13,7 @@ from peerd.model.mirror_secret import MIRRORS_LABEL
 from peerd.model.record import Record
 from peerd.operate.apply import owner_of
 from peerd.operate.card import Card
-from peerd.operate.clusters import Cluster
+from peerd.operate.clusters import Cluster, access_options
 from peerd.operate.errors import NOT_ASKED
 from peerd.operate.install.running_istio import Ca, Istio, read_ca, read_istio
 from peerd.operate.join.journal import Journal, Part, Peer, journal_version, read_journal, write_journal
@@ -37,6 +37,8 @@ class Options(Record, frozen=True):
     restart: bool = True
     force: bool = False
     image: str = ""
+    image_is_stand_in: bool = False
+    """Whether `image` is another program's, which only lets a dry run try the Pods."""
     values: dict[str, Any] | None = None
     names: dict[str, str] = {}
     set_flags: bool = False
@@ -97,6 +99,11 @@ class Site:
     @property
     def tools(self) -> Tools:
         return Tools(self.options.kubeconfig, self.cluster.context)
+
+    @property
+    def access(self) -> tuple[str, ...]:
+        """The options with which a suggested command reaches this cluster."""
+        return access_options(self.options.kubeconfig, self.cluster)
 
     @property
     def proxy_config(self) -> Tree | None:
@@ -207,6 +214,11 @@ def manager_of(tree: Tree) -> str:
     if label(tree, "operator.istio.io/version"):  # its objects also have Helm's label
         return "istioctl"
     return str(owner_of(tree) or "")
+
+
+def keeps_changes(tree: Tree) -> bool:
+    """Return whether a change by hand stays in an object until its next upgrade."""
+    return manager_of(tree).partition(" ")[0] in {"", "Helm", "istioctl"}
 
 
 @dataclass

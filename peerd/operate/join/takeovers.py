@@ -1,125 +1,151 @@
-"""Adds the rules for takeovers to istiod's mesh configuration, and removes them.
+"""Plans the rules for takeovers in istiod's mesh configuration: when they are added, printed and removed."""
 
-The rules are whole lines in the text. So the owner's comments stay, and `leave` restores the text exactly.
-"""
-
-import json
-import re
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from itertools import product
 
-import msgspec
-
-from peerd.derive.local.mesh import parse_mesh
-from peerd.derive.names.takeover_rules import TAKEOVER_RULES
-from peerd.kube.base import NOT_FOUND
-from peerd.kube.resources import CONFIG_MAP, GATEWAY
+from peerd.derive.names.takeover_rules import TAKEOVER_RULES, sharing_rules
+from peerd.kube.base import FORBIDDEN, NOT_FOUND
+from peerd.kube.resources import CONFIG_MAP, GATEWAY, SERVICE
 from peerd.model import keys
-from peerd.model.kube.core import ConfigMap
 from peerd.model.kube.gateway import ISTIOS_EAST_WEST_CLASS
-from peerd.model.mesh import MeshConfig, ScopeRule
+from peerd.operate.check.istio_releases import image_of
 from peerd.operate.control_plane import PageError
 from peerd.operate.errors import NotDoneError
-from peerd.operate.join import values
+from peerd.operate.install.fit import release_of
 from peerd.operate.join.linking import trusted_namespaces
-from peerd.operate.join.site import Plan, Site, manager_of
+from peerd.operate.join.scope_rules import as_values, missing_rules, rules_in, with_rules, without_rules
+from peerd.operate.join.site import Plan, Site, keeps_changes, manager_of
 from peerd.operate.overview import read_overview
 from peerd.operate.plan.steps import Later, Write, patch
-from peerd.operate.trees import Tree, label
+from peerd.operate.trees import NAMESPACE, Tree, label
 
-_GUIDE = "docs/reference/names.md#takeovers-next-to-istiod"
-_LIST = re.compile(r"^serviceScopeConfigs: *\n(?P<indent> *)- .*(\n[ -].*)*", re.MULTILINE)
+_FIRST_RELEASE = (0, 7, 0)
+"""Older peerds take the rules for an export."""
+_USUAL_NAMESPACES = {"istio-eastwest", "istio-gateways", "istio-ingress"}  # of Istio's gateways
+_RULES = f"rules for {keys.TAKEOVER}"
+_EFFECT = f"Services with {keys.TAKEOVER} get the endpoints of peers; no further Service is exported"
 
 
 async def plan_rules(plan: Plan, site: Site) -> None:
-    """Plan to add the rules, if the user lets the command change istiod and the rules open nothing."""
-    if not site.options.set_flags:
-        return
-    trees = await _changing(site, with_rules)
-    trees = [tree for tree in trees if manager_of(tree).partition(" ")[0] in {"", "Helm", "istioctl"}]
-    if trees and await _opens_nothing(site):
-        effect = f"Services with {keys.TAKEOVER} get the endpoints of peers; no further Service is exported"
-        title = f"Add rules for {keys.TAKEOVER} to {_names(trees)}"
-        later = f"If you use that label, add them to istiod's values too ({_GUIDE})"
-        plan.add(site, f"{title}\n{later}", effect, *_writes(site, trees, with_rules))
+    """Plan to add the rules where the command may, and print the values with which they last."""
+    trees = await _lacking(site)
+    if ours := [tree for tree in trees if site.options.set_flags and _can_edit(tree, with_rules)]:
+        plan.add(site, f"Add {_RULES} to {_names(ours)}", _EFFECT, *_writes(site, ours, with_rules))
+    for tree in trees:
+        fault = "loses its rules in an upgrade of Istio" if tree in ours else "lacks its rules"
+        plan.chores.append(
+            f"{site}: if you use {keys.TAKEOVER}, {_names([tree])} {fault}; add {_values_with(tree)}"
+        )
+
+
+async def plan_values(plan: Plan, site: Site) -> None:
+    """Plan the missing rules as a step for istiod's owner. Refuse an image that would misread them."""
+    for tree in await _lacking(site):
+        plan.add(site, f"If you use {keys.TAKEOVER}, add {_values_with(tree)}", "")
+    if _misreads(site, site.options.image):
+        _refuse_downgrade(plan, site, await _having(site))
+
+
+async def plan_downgrade(plan: Plan, site: Site) -> None:
+    """Plan to remove the rules before an older peerd starts, which would export their Services."""
+    if _misreads(site, site.journal.image):
+        trees = await _having(site)
+        _refuse_downgrade(plan, site, [tree for tree in trees if not _can_edit(tree, without_rules)])
+        effect = "those to a Service that has only that label STAY IN THIS CLUSTER, as in the older release"
+        _plan_removal(plan, site, trees, effect)
 
 
 async def plan_removal(plan: Plan, site: Site) -> None:
-    if trees := await _changing(site, without_rules):
-        effect = "none fails, because the links are gone"
-        title = f"Remove the rules for {keys.TAKEOVER} from {_names(trees)}"
-        plan.add(site, title, effect, *_writes(site, trees, without_rules))
+    _plan_removal(plan, site, await _having(site), "none fails, because the links are gone")
 
 
-def with_rules(text: str) -> str:
-    """Return a mesh configuration with the rules that it lacks, if its own are a list of lines."""
-    found, before = _LIST.search(text), _parsed(text)
-    if found is None or before is None:
-        return text
-    missing = [rule for rule in TAKEOVER_RULES if rule not in before.service_scope_configs]
-    lines = "".join(f"\n{found['indent']}- {_text_of(rule)}" for rule in missing)
-    changed = text[: found.end()] + lines + text[found.end() :]
-    wanted = msgspec.structs.replace(before, service_scope_configs=(*before.service_scope_configs, *missing))
-    return changed if _parsed(changed) == wanted else text
+def _plan_removal(plan: Plan, site: Site, trees: list[Tree], effect: str) -> None:
+    if ours := [tree for tree in trees if _can_edit(tree, without_rules)]:
+        plan.add(
+            site, f"Remove the {_RULES} from {_names(ours)}", effect, *_writes(site, ours, without_rules)
+        )
+    plan.chores += (
+        f"{site}: if istiod's values have the {_RULES}, add {_values_without(tree)}" for tree in trees
+    )
 
 
-def without_rules(text: str) -> str:
-    """Return a mesh configuration without the lines that `with_rules` has added."""
-    for rule in TAKEOVER_RULES:
-        text = re.sub(rf"\n *- {re.escape(_text_of(rule))}$", "", text, flags=re.MULTILINE)
-    return text
+def _refuse_downgrade(plan: Plan, site: Site, trees: list[Tree]) -> None:
+    for tree in trees:
+        plan.refuse(
+            site,
+            f"--image: an older peerd takes the {_RULES} in {_names([tree])} for an export. To remove them"
+            f" first, add {_values_without(tree)}",
+        )
 
 
-def _text_of(rule: ScopeRule) -> str:
-    def without_empty(tree: Any) -> Any:
-        if isinstance(tree, dict):
-            fields = ((name, without_empty(value)) for name, value in tree.items())
-            return {name: value for name, value in fields if value}
-        return list(map(without_empty, tree)) if isinstance(tree, list | tuple) else tree
-
-    return json.dumps(without_empty(msgspec.to_builtins(rule)))
+def _values_with(tree: Tree) -> str:
+    return as_values(manager_of(tree), (*rules_in(_mesh(tree)), *missing_rules(_mesh(tree))))
 
 
-def _parsed(text: str) -> MeshConfig | None:
-    tree = {"metadata": {"name": "istio"}, "data": {"mesh": text}}
-    return parse_mesh(msgspec.convert(tree, ConfigMap)).config
+def _values_without(tree: Tree) -> str:
+    return as_values(manager_of(tree), sharing_rules(rules_in(_mesh(tree))))
 
 
 def _mesh(tree: Tree) -> str:
     return str((tree.get("data") or {}).get("mesh", ""))
 
 
-async def _changing(site: Site, edit: Callable[[str], str]) -> list[Tree]:
-    """Return the ConfigMaps of all revisions that *edit* would change."""
+def _can_edit(tree: Tree, edit: Callable[[str], str]) -> bool:
+    return keeps_changes(tree) and edit(_mesh(tree)) != _mesh(tree)
+
+
+async def _config_maps(site: Site) -> list[Tree]:
+    """Return the mesh configurations of all revisions."""
     revisions = {label(tree, keys.REVISION) or "default" for tree in site.istio.istiods}
     names = sorted("istio" if each == "default" else f"istio-{each}" for each in revisions)
     trees = [await site.cluster.client.get(CONFIG_MAP, site.istio.namespace, name) for name in names]
-    return [tree for tree in trees if tree and edit(_mesh(tree)) != _mesh(tree)]
+    return [tree for tree in trees if tree]
+
+
+async def _having(site: Site) -> list[Tree]:
+    """Return the ConfigMaps that have any of the rules."""
+    trees = await _config_maps(site)
+    return [tree for tree in trees if any(rule in TAKEOVER_RULES for rule in rules_in(_mesh(tree)))]
+
+
+async def _lacking(site: Site) -> list[Tree]:
+    """Return the ConfigMaps that should get the rules. Without a list, ours would hide a shared one."""
+    trees = [
+        tree for tree in await _config_maps(site) if rules_in(_mesh(tree)) and missing_rules(_mesh(tree))
+    ]
+    is_wanted = trees and (site.options.set_flags or await _has_takeovers(site))
+    return trees if is_wanted and await _opens_nothing(site) else []
+
+
+async def _has_takeovers(site: Site) -> bool:
+    for resource, selector in product(
+        (SERVICE, NAMESPACE), (f"{keys.TAKEOVER}=true", f"{keys.SCOPE}=global-only")
+    ):
+        if await site.cluster.client.list(resource, labels=selector, empty_on={FORBIDDEN}):
+            return True
+    return False
+
+
+def _misreads(site: Site, image: str) -> bool:
+    """Return whether *image* is too old for the rules. Without a version in its tag, --downgrade decides."""
+    release = release_of(image)
+    return release < _FIRST_RELEASE if release else site.options.downgrade
 
 
 async def _opens_nothing(site: Site) -> bool:
-    """Return whether no program takes the rules for an export, as Istio's gateway and older peerds do.
-
-    An upgrade adds no rules, because its way back leads to an older peerd.
-    """
+    """Return whether no program takes the rules for an export, as Istio's gateway and older peerds do."""
     gateways = await site.cluster.client.list(GATEWAY, empty_on={NOT_FOUND})
-    operators = _operators_namespaces(site)  # a tenant's Gateway must not change the plan
+    operators = trusted_namespaces(site) | _USUAL_NAMESPACES  # a tenant's Gateway must not change the plan
     classes = {to["spec"]["gatewayClassName"] for to in gateways if to["metadata"]["namespace"] in operators}
-    if site.remote_secrets or ISTIOS_EAST_WEST_CLASS in classes:
+    image = site.options.image or site.journal.image
+    if site.remote_secrets or ISTIOS_EAST_WEST_CLASS in classes or _misreads(site, image):
         return False
-    if site.peerd and not site.options.image:
+    if site.peerd and (release_of(image) or image in {site.journal.image, image_of(site.peerd)}):
         with suppress(NotDoneError, PageError):
             return (await read_overview(site.cluster)).knows_takeover_rules
     return not site.peerd
-
-
-def _operators_namespaces(site: Site) -> set[str]:
-    """Return the namespaces that peerd trusts before or after this run, and the usual ones for gateways."""
-    given = values.value_at(values.given(site) or {}, ("peerd", "gateways", "trustedNamespaces"))
-    after = map(str, given) if isinstance(given, list) else ()
-    return {*trusted_namespaces(site), *after, "istio-eastwest", "istio-gateways", "istio-ingress"}
 
 
 def _names(trees: list[Tree]) -> str:

@@ -116,3 +116,15 @@ class Step(Record, frozen=True):
 def alike(steps: Iterable[Step]) -> list[list[Step]]:
     """Group the neighbours that read the same in several clusters, so that they are printed once."""
     return [list(group) for _, group in groupby(steps, lambda step: (step.title, step.effect))]
+
+
+def once(lines: Iterable[str], contexts: Sequence[str], word: str = "") -> list[str]:
+    """Merge the lines that differ only in which of the *contexts* they begin with, after *word*."""
+    places: dict[str, list[str]] = {}
+    for line in dict.fromkeys(lines):
+        place, _, text = line.removeprefix(word).partition(": ")
+        if place in contexts:
+            places.setdefault(text, []).append(place)
+        else:
+            places[line] = []
+    return [f"{word}{', '.join(names)}: {text}" if names else text for text, names in places.items()]

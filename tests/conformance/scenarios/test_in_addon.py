@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from peerd.operate.join.takeovers import with_rules
+from peerd.operate.join.scope_rules import with_rules
 from tests.support.rigs.addon import PROFILE
 from tests.support.rigs.addon_scenarios import AddonScenario
 

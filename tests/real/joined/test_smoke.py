@@ -9,6 +9,7 @@ import pytest
 from tests.real import faults
 from tests.real.clusters import SYSTEM, at_once, until
 from tests.real.joined import host_names, strict
+from tests.real.joined.explained import expect_explained
 from tests.real.joined.game_day.judge import documented_costs
 from tests.real.joined.streams import DENIED, Stream, contexts, streaming
 from tests.real.joined.team import REMOTE, SERVERS, generated
@@ -53,6 +54,7 @@ def test_local_calls_go_on_while_the_clusters_join(apart):
 def test_pods_and_ingress_gateways_call_a_peer_and_the_status_is_good(team):
     with streaming(team.usual_calls()) as streams, streams.step("at rest"):
         time.sleep(5)
+        expect_explained(team, streams.plans)
     status = f"peerd status --contexts {','.join(ROLES)} || echo NOT WELL"
     until(lambda: "NOT WELL" not in team.run(status), "`peerd status` finds no error", 60, pause=10)
 
@@ -67,15 +69,18 @@ def test_the_deny_of_a_peer_holds(team):
         streams.step("west denies /admin"),
     ):
         time.sleep(5)
+        expect_explained(team, streams.plans)
 
 
 def test_calls_leave_a_cluster_that_is_cut_off(team, spread):
     east, west, north = team.clusters
     promised = documented_costs()["a peer's packets vanish"].direct
     with streaming({"east": spread}) as streams:
+        expect_explained(team, streams.plans)
         with faults.cut_off(west, faults.VANISH, [east, north]) as fault:
             time.sleep(promised + 10)
             shop.expect_routed(east, spread.service, contexts(east, north))
+            expect_explained(team, {"without west": spread._replace(answers=contexts(east, north))})
         streams.at_rest()
     calls = streams.calls(fault.began)["east"]
     print(f"\n{calls}\nfailed: {calls.failed()}")

@@ -170,10 +170,10 @@ def follow_advice(cluster, name, tree):
     )
 
 
-def explain(clusters, host, path, headers):
-    """Explain a request of the client in the first of *clusters*."""
+def explain(clusters, host, path, headers, caller=CLIENT):
+    """Explain a request of the *caller* in the first of *clusters*."""
     command = [
-        *("explain", f"http://{host}{path}", f"--from={NAMESPACE}/{CLIENT}", "--output=json", "--no-connect"),
+        *("explain", f"http://{host}{path}", f"--from={NAMESPACE}/{caller}", "--output=json", "--no-connect"),
         f"--contexts={','.join(each.context for each in clusters)}",
         *(f"--header={name}: {value}" for name, value in headers.items()),
     ]

@@ -23,6 +23,14 @@ def metadata(name, namespace="istio-system", **more):
     return {"name": name, "namespace": namespace, "creationTimestamp": HOURS_AGO, **more}
 
 
+def from_helm(chart):
+    """Return the labels and annotations that Helm gives the objects of one of Istio's charts."""
+    return {
+        "labels": {"helm.sh/chart": f"{chart}-1.31.6"},
+        "annotations": {"meta.helm.sh/release-name": chart},
+    }
+
+
 def condition(kind, status="True", message="", reason=""):
     return kube_objects.condition(kind, status, message=message, reason=reason, since=HOURS_AGO)
 

@@ -196,6 +196,9 @@ async def one_way(pair: CheckedPair) -> AsyncIterator[None]:
     tree = pair.west.gateway(pair.east)
     await asyncio.to_thread(pair.west.api.admin.delete, tree)
     yield
+    advised = kube_object("Gateway", "istio-remote-peer-east", SYSTEM)
+    if pair.west.api.admin.get(advised):
+        await asyncio.to_thread(pair.west.api.admin.delete, advised)
     await asyncio.to_thread(pair.west.api.admin.create, tree)
 
 
@@ -287,7 +290,7 @@ FAULTS = (
 
 TOGETHER = (
     Fault(wrong_network_of_gateway, "network", f"Gateway/{SYSTEM}/istio-eastwest", f"{NETWORK}=east-net"),
-    Fault(wrong_network_of_ztunnel, "network", f"DaemonSet/{SYSTEM}/ztunnel", "--set network=east-net"),
+    Fault(wrong_network_of_ztunnel, "network", f"DaemonSet/{SYSTEM}/ztunnel", "set network=east-net"),
     Fault(no_dns_capture, "dns", f"ConfigMap/{SYSTEM}/istio-cni-config", "ambient.dnsCapture=true"),
     Fault(unready_ztunnel, "pods", f"Pod/{SYSTEM}/ztunnel-1", "logs ztunnel-1"),
     Fault(pod_outside_the_mesh, "services", "Service/shop/both", "istio.io/dataplane-mode=ambient"),

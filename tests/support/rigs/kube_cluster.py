@@ -206,7 +206,9 @@ class KubeCluster:
         await replica.serve(seconds * BUSY)
         return replica
 
-    async def start_gateway(self, account: str = "istio-eastwest", domain: str = "cluster.local") -> None:
+    async def start_gateway(
+        self, account: str = "istio-eastwest", domain: str = "cluster.local", namespace: str = SYSTEM
+    ) -> None:
         """Answer peers' probes on `gateway_port`, in place of an Envoy."""
         ca = identities.cluster_bundle(self._issuer, self.name)
 
@@ -214,7 +216,9 @@ class KubeCluster:
             material: TlsMaterial = identities.material(ca, f"spiffe://{domain}/ns/{where}/sa/{name}")
             return material
 
-        gateway = gateway_of(certificate(SYSTEM, account), self.gateway_port, pods_of(self.api, certificate))
+        gateway = gateway_of(
+            certificate(namespace, account), self.gateway_port, pods_of(self.api, certificate)
+        )
         self.gateway_port = await self._gateway.enter_async_context(gateway)
 
     async def stop_gateway(self) -> None:

@@ -1,6 +1,7 @@
 """A new user, who knows the README's commands and then does only what peerd prints."""
 
 import re
+from textwrap import dedent
 from unittest.mock import patch
 
 from click.testing import CliRunner
@@ -26,6 +27,11 @@ def again(command, output):
 def next_command(output):
     """Return the command that the last line names."""
     return re.search(r"`(peerd .+?)`", output.splitlines()[-1])[1]
+
+
+def printed_values(output):
+    """Return each piece of YAML that *output* says to add to istiod's values, as its reader would copy it."""
+    return [dedent(found[0]) for found in re.findall(r"dd this to .*:\n(( +).*\n(?:\2.*\n)*)", output)]
 
 
 def fixes(output, about):

@@ -9,6 +9,8 @@ No Envoy runs. The gateway's port 15012 leads straight to peerd, and a stand-in 
 
 import asyncio
 import io
+import os
+import sys
 import time
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
@@ -23,6 +25,9 @@ from peerd.identity import ca_create
 from tests.support.apiserver import ApiServer, kubeconfig
 from tests.support.apiserver.client import ApiFailure
 from tests.support.fakes.balancer import Balancer
+from tests.support.helm import helm
+from tests.support.helm.build import built
+from tests.support.rigs.documented import run_in_bash
 from tests.support.rigs.kube_cluster import KubeCluster
 from tests.support.rigs.ports import address_block
 from tests.support.waiting import background
@@ -94,6 +99,15 @@ async def peerd(*words: str, config: str | Path, text: str = "", code: int | Non
     )
     assert code in {None, done.exit_code}, f"{words}: {done.exit_code}\n{done.output}\n{done.exc_info}"
     return done
+
+
+async def paste(command: str, config: Path) -> None:
+    """Run a *command* that peerd has printed, in a shell with the real kubectl and helm."""
+    helm("version")  # skips the test if there is none
+    path = os.pathsep.join((str(built()), str(Path(sys.executable).parent), os.environ["PATH"]))
+    environment = os.environ | {"KUBECONFIG": str(config), "HOME": str(config.parent), "PATH": path}
+    done = await asyncio.to_thread(run_in_bash, command, config.parent, environment)
+    assert done.returncode == 0, f"{command}\n{done.stdout}"
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

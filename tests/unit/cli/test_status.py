@@ -12,6 +12,7 @@ from tests.support.builders.checked_facts import (
     SECONDS_AGO,
     cluster,
     condition,
+    from_helm,
     metadata,
     overview,
     peer_row,
@@ -91,11 +92,11 @@ def test_a_lone_cluster_is_told_how_to_link_in_its_mode(mode, command):
 
 
 def test_a_problem_of_all_clusters_is_shown_once_with_the_fix_for_each():
-    off = ({"metadata": metadata("istio-cni-config"), "data": {}},)
+    off = ({"metadata": metadata("istio-cni-config", **from_helm("cni")), "data": {}},)
     pairs = ("east", "west"), ("west", "east")
     output = status_of(*(cluster(*pair, istio_cni_configuration=off) for pair in pairs)).output
     assert output.count("AMBIENT_DNS_CAPTURE") == 1
-    assert [line.split()[6] for line in output.splitlines() if "fix: helm" in line] == ["east", "west"]
+    assert [line.split()[8] for line in output.splitlines() if "fix: helm" in line] == ["east", "west"]
     assert "1 error, 0 warnings in 2 clusters" in output
 
 
@@ -183,12 +184,12 @@ def test_a_missing_link_is_named_where_a_service_needs_it():
     west = read_only("west", "east", services=reviews(SERVED))
     output = status_of(read_only("east", "west", "north"), west, north).output
     assert "WARNING north: Service shop/reviews has endpoints only in west, and north has no link" in output
-    assert "fix: peerd join --contexts to-north,to-west\n" in output
+    assert "fix: peerd join --contexts to-north,to-west --link-joined\n" in output
     assert "selector" not in output
 
     calls_west = condition(DETAILS, message='{"called": ["west"]}')
     hub = read_only("east", "west", "north", services=reviews(calls_west))
-    assert "fix: peerd join --contexts to-north,west\n" in status_of(hub, north).output
+    assert "fix: peerd join --contexts to-north,west --link-joined\n" in status_of(hub, north).output
 
 
 @pytest.mark.parametrize("in_north", [(), reviews(SERVED)])

@@ -121,3 +121,10 @@ def test_nothing_is_reported_if_no_such_controller_calls_a_shared_service(object
     mesh = mesh_of(ours())
     mesh.east.apply(objects)
     assert not reported(mesh)
+
+
+def test_istios_agentgateway_is_reported_like_another_ingress():
+    mesh = mesh_of(ours(), *routed(), gateway_class("istio.io/agentgateway-controller"))
+    assert "use the class istio " in reported(mesh)[FAILS].fix
+    mesh.east.apply([gateway_class("istio.io/gateway-controller")])
+    assert not reported(mesh)

@@ -8,7 +8,7 @@ from peerd.derive.names.scope import is_global_by_rule, read_reach
 from peerd.derive.names.takeover_rules import TAKEOVER_RULES
 from peerd.model.key import BareMetadata
 from peerd.model.keys import SCOPE, TAKEOVER
-from peerd.operate.join.takeovers import with_rules
+from peerd.operate.join.scope_rules import with_rules
 from tests.support.rigs.addon import PROFILE, mesh_of, ours
 from tests.support.rigs.clusters import config_map
 

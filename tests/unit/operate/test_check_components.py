@@ -13,6 +13,7 @@ from tests.support.builders.checked_facts import (
     SECONDS_AGO,
     cluster,
     condition,
+    from_helm,
     mesh,
     metadata,
     one,
@@ -37,7 +38,7 @@ def test_a_healthy_cluster_has_no_problem():
 @pytest.mark.parametrize("data", [{"AMBIENT_DNS_CAPTURE": "false"}, {}])
 @pytest.mark.provokes("DnsCaptureOff")
 def test_dns_capture_must_be_on(data):
-    maps = ({"metadata": metadata("istio-cni-config", "kube-system"), "data": data},)
+    maps = ({"metadata": metadata("istio-cni-config", "kube-system", **from_helm("cni")), "data": data},)
     line, problem = one(lines(components.dns, cluster("east", istio_cni_configuration=maps)))
     assert line.level is Level.ERROR
     assert problem.object == "ConfigMap/kube-system/istio-cni-config"

@@ -64,7 +64,7 @@ def test_no_flags_matter_without_an_istiod():
         (
             "split",
             {"PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES": "false"},
-            "AMBIENT_ENABLE_MULTI_NETWORK=true",
+            "AMBIENT_ENABLE_MULTI_NETWORK=true AMBIENT_ENABLE_MULTI_NETWORK_INGRESS=true",
         ),
         (
             "beside",

@@ -1,6 +1,7 @@
 """Checks that compare clusters: certificates, networks, ids and trust domains."""
 
 import pytest
+from msgspec.structs import replace
 
 from peerd.identity import ca_create
 from peerd.model.diagnostic import Level
@@ -11,6 +12,7 @@ from tests.support.builders.checked_facts import (
     ROOT,
     cluster,
     east_west,
+    from_helm,
     link,
     mesh,
     metadata,
@@ -143,7 +145,10 @@ def test_gateway_link_and_ztunnel_must_say_the_same_network():
     def ztunnel(network):
         env = [{"name": "NETWORK", "value": network}]
         template = {"metadata": {"labels": {"app": "ztunnel"}}, "spec": {"containers": [{"env": env}]}}
-        return {"metadata": metadata("ztunnel", "kube-system"), "spec": {"template": template}}
+        return {
+            "metadata": metadata("ztunnel", "kube-system", **from_helm("ztunnel")),
+            "spec": {"template": template},
+        }
 
     east = cluster("east", "west", daemon_sets=(ztunnel("east-net"),))
     assert problems(networks.network(mesh(east, WEST))) == []
@@ -198,3 +203,24 @@ def test_a_trust_domain_under_our_root_must_be_listed():
     assert one(certificates.certs(mesh(EAST, west)))[1].code == "TrustDomainNotListed"
     east = telling("east", "west", trustedDomains=[{"name": "west.local", "root": ""}])
     assert problems(certificates.certs(mesh(east, west))) == []
+
+
+@pytest.mark.parametrize(
+    ("arguments", "levels"), [(["--network=east-net"], []), ([], [Level.UNKNOWN]), (None, [Level.UNKNOWN])]
+)
+def test_a_peerd_that_cannot_be_asked_leads_to_no_advice_about_the_network(arguments, levels):
+    """Without arguments, the user may not even list its Deployment."""
+    peerd = {"metadata": metadata("peerd"), "spec": {"containers": [{"args": arguments}]}}
+    here = cluster(
+        "east", "west", namespaces=({"metadata": {"name": "istio-system"}},), peerd_deployments=(peerd,)
+    )
+    if arguments is None:
+        del here.objects["peerd deployments"]
+    found = problems(networks.network(mesh(replace(here, replicas=()))))
+    assert [(each.level, each.fix) for each in found] == [(level, "") for level in levels]
+
+
+def test_no_advice_labels_the_namespace_of_a_running_istio():
+    unnamed = replica("east", overview=overview("east", network="", mode="addon"))
+    here = cluster("east", replicas=(unnamed,), namespaces=({"metadata": {"name": "istio-system"}},))
+    assert one(networks.network(mesh(here)))[1].fix == "set network=east-net in the values of the chart peerd"

@@ -157,7 +157,7 @@ def test_what_holds_for_all_clusters_is_said_once(meshes):
 def test_the_last_lines_name_what_is_missing(meshes):
     east, *_ = apart(meshes, "east", "west", "north")
     end = succeed(meshes, ALONE).partition("Done.\n")[2]
-    assert end.startswith("To do: east: so that every later istiod has the flags too")
+    assert "To do: east: so that every later istiod has the flags too" in end
     assert next_command(end) == "peerd multicluster card --context east"
     assert meshes.run(f"{JOIN} --no-restart").output.splitlines()[-1].startswith("Run the command again at ")
     end = succeed(meshes, f"{JOIN} --kubeconfig own")

@@ -80,7 +80,7 @@ def test_joined_clusters_can_still_be_linked_also_after_an_interruption(meshes, 
 def test_the_note_names_a_command_that_links_and_the_flag_keeps_a_run_without_changes_from_it(meshes):
     one, _ = star(meshes)
     assert succeed(meshes, f"{STAR} {FIRST} --no-link-joined").endswith("There is nothing to do.\n")
-    succeed(meshes, re.search("if you want one, run `peerd (.*)`", succeed(meshes, f"{STAR} --local-hop"))[1])
+    succeed(meshes, re.search("all these links, run `peerd (.*)`", succeed(meshes, f"{STAR} --local-hop"))[1])
     assert links(one) == {"hub", "two"}
 
 
@@ -120,6 +120,34 @@ def test_generated_files_for_an_upgrade_have_no_new_link(meshes, flag, has_link)
         spoke.api.put(deployment)
     succeed(meshes, f"{STAR} --image peerd:2 --generate --dir .{flag}")
     assert ("link to two" in Path("one.sh").read_text().lower()) == has_link
+
+
+def test_one_printed_command_makes_all_missing_links(meshes):
+    four = apart(meshes, *"abcd")
+    for pair in ("a,b", "c,d"):
+        succeed(meshes, f"join --contexts {pair} {FIRST}")
+    (command,) = re.findall("`peerd (join .*)`", succeed(meshes, "join --contexts a,b,c,d --local-hop"))
+    assert "NO LINK" not in succeed(meshes, command)
+    assert [len(links(each)) for each in four] == [3] * 4
+
+
+def test_generate_names_each_new_link_and_the_flag_that_leaves_it_out(meshes):
+    star(meshes)
+    line = f"{STAR} --image peerd:1 --generate --dir ."
+    notes = re.findall(r"(\w+): this file \w+ a link to (\w+);.*`(.*)`", succeed(meshes, line))
+    assert [note[:2] for note in notes] == [("one", "two"), ("two", "one")]
+    succeed(meshes, f"{line} {notes[0][2]}")
+    assert "link to two" not in Path("one.sh").read_text().lower()
+
+
+def test_a_repeated_join_corrects_the_network_of_a_link(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    link, network = east.get("Gateway", "west"), "topology.istio.io/network"
+    link["metadata"]["labels"][network] = "former"
+    east.api.put(link | {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway"})
+    succeed(meshes, JOIN)
+    assert east.get("Gateway", "west")["metadata"]["labels"][network] == "west-net"
 
 
 def run_next_release(meshes, *, chart):

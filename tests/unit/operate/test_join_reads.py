@@ -104,7 +104,7 @@ def test_the_rule_that_the_refusal_prints_is_enough(meshes):
     add(meshes, "west", with_rules(None))
     values = yaml.safe_load(refusal(meshes, JOIN).partition(":\n")[2])
     add(meshes, "west", with_rules(values["meshConfig"]["serviceScopeConfigs"]))
-    assert "serviceScopeConfigs" not in succeed(meshes, JOIN)
+    assert "serviceScopeConfigs" not in succeed(meshes, JOIN).partition("Done.")[0]
 
 
 def test_an_upgrade_goes_on_without_the_rule(meshes):

@@ -1,13 +1,14 @@
 """`join` adds istiod's rules for takeovers only where they export nothing, and `leave` removes them."""
 
-from pathlib import Path
-
 import pytest
+import yaml
 
-from peerd.operate.join.takeovers import with_rules, without_rules
+from peerd.derive.names.takeover_rules import TAKEOVER_RULES
+from peerd.operate.join.scope_rules import missing_rules, rules_in, with_rules, without_rules
 from tests.support.fakes.running_istio import Meshes, tree_of
 from tests.support.rigs.addon import PROFILE
-from tests.unit.operate.joining import JOIN, LEAVE, apart, succeed, with_secrets
+from tests.support.rigs.newcomer import printed_values
+from tests.unit.operate.joining import JOIN, LEAVE, apart, refusal, steps, succeed, with_secrets
 
 AGAIN = "join --contexts east,west --set-istiod-flags"
 
@@ -85,6 +86,79 @@ def test_a_list_of_another_form_stays_as_it_is(text):
     assert with_rules(text) == text
 
 
-def test_the_manual_has_the_rules():
-    page = (Path(__file__).parents[3] / "docs/reference/names.md").read_text("utf-8")
-    assert with_rules(PROFILE).removeprefix(PROFILE) in page
+def upgrade_istio(cluster, values, **metadata):
+    """Write the mesh configuration as Helm does: a list in *values* replaces that of the profile."""
+    config = yaml.safe_load(mesh(cluster)) | yaml.safe_load(PROFILE) | yaml.safe_load(values)["meshConfig"]
+    tree = cluster.get("ConfigMap", "istio")
+    cluster.api.put(
+        tree | {"metadata": tree["metadata"] | metadata, "data": {"mesh": yaml.safe_dump(config)}}
+    )
+
+
+def printed_rules(output):
+    return next(each for each in printed_values(output) if "serviceScopeConfigs" in each)
+
+
+def test_the_printed_values_keep_the_owners_rules(meshes):
+    (east,) = apart(meshes, "east")
+    own = "{scope: GLOBAL, namespaceSelector: {matchLabels: {shared: ''}}}, {scope: LOCAL}"
+    upgrade_istio(east, f"meshConfig: {{serviceScopeConfigs: [{own}]}}")
+    before, line = rules_in(mesh(east)), JOIN.replace(",west", "")
+    upgrade_istio(east, printed_rules(succeed(meshes, line)))
+    assert rules_in(mesh(east)) == (*before, *TAKEOVER_RULES)
+    assert "takeover" not in succeed(meshes, line)
+
+
+def test_the_same_command_restores_what_an_upgrade_of_istio_dropped(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    upgrade_istio(east, "meshConfig: {}")
+    succeed(meshes, JOIN)
+    assert not missing_rules(mesh(east))
+
+
+def test_generate_lists_the_whole_rules_once_a_service_asks_for_a_takeover(meshes):
+    (east,) = apart(meshes, "east")
+    before, line = rules_in(mesh(east)), "join --context east --image peerd:1 --generate"
+    assert "takeover" not in succeed(meshes, line)
+    east.api.put(tree_of("v1", "Service", "web", labels={"solo.io/service-takeover": "true"}) | {"spec": {}})
+    upgrade_istio(east, printed_rules(succeed(meshes, line).replace("\n#", "\n")))
+    assert rules_in(mesh(east)) == (*before, *TAKEOVER_RULES)
+
+
+def test_join_prints_the_repair_where_the_rules_have_replaced_istios_own(meshes):
+    east, _ = apart(meshes)
+    values = yaml.safe_load(printed_rules(succeed(meshes, JOIN)))
+    del values["meshConfig"]["serviceScopeConfigs"][0]
+    upgrade_istio(east, yaml.safe_dump(values))
+    upgrade_istio(east, printed_rules(succeed(meshes, JOIN)))
+    assert rules_in(mesh(east)) == (*TAKEOVER_RULES, *rules_in(PROFILE))
+
+
+@pytest.mark.parametrize("image", ["peerd:0.6.0", "peerd:0.6.0 --set-istiod-flags", "peerd:old --downgrade"])
+def test_a_downgrade_first_removes_the_rules_also_in_helms_format(meshes, image):
+    east, west = apart(meshes)
+    before = rules_in(mesh(east))
+    upgrade_istio(east, printed_rules(succeed(meshes, JOIN)))
+    line = f"join --contexts east,west --image {image}"
+    output = succeed(meshes, line)
+    assert steps(output)[0] == "Remove the rules"
+    succeed(meshes, line)
+    assert rules_in(mesh(east)) == rules_in(mesh(west)) == before
+    upgrade_istio(east, printed_rules(output))
+    assert rules_in(mesh(east)) == before
+
+
+def test_a_downgrade_stops_until_git_has_removed_the_rules(meshes):
+    east, _ = apart(meshes)
+    upgrade_istio(east, printed_rules(succeed(meshes, JOIN)), labels={"argocd.argoproj.io/instance": "istio"})
+    line = "join --context east --image peerd:0.6.0"
+    assert "for an export" in refusal(meshes, f"{line} --generate")
+    upgrade_istio(east, printed_rules(refusal(meshes, line)))
+    succeed(meshes, line)
+
+
+def test_a_first_run_with_an_older_image_adds_no_rules(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, f"{JOIN} --image peerd:0.6.0")
+    assert "takeover" not in mesh(east)

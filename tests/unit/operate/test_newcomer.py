@@ -39,7 +39,7 @@ def test_before_join_check_and_status_name_the_command_that_works(meshes):
     with_ztunnel(*apart(meshes))
     output = succeed(meshes, CHECK)
     assert meshes.writes == 0
-    assert "east: istiod needs AMBIENT_ENABLE_MULTI_NETWORK" in output
+    assert "east, west: istiod needs AMBIENT_ENABLE_MULTI_NETWORK" in output
     assert "no Pod of peerd" not in output
     command = output.partition("next: peerd ")[2].splitlines()[0]
     assert command == re.sub(r"--image \S+", "--image IMAGE", JOIN), "it has the README's flags"

@@ -1,0 +1,114 @@
+"""Stops new values from missing a cluster's further gateways, or from removing one that peers still use."""
+
+import json
+import shlex
+from collections.abc import Sequence
+
+from peerd.kube.base import NOT_FOUND
+from peerd.kube.resources import CONFIG_MAP, GATEWAY, SERVICE
+from peerd.model.documents import UnreadableFileError, read_settings
+from peerd.model.kube.gateway import EAST_WEST_CLASS
+from peerd.model.printable import some
+from peerd.operate.apply import owner_of
+from peerd.operate.expose import DEFAULT_NAMESPACE
+from peerd.operate.install.releases import Values
+from peerd.operate.install.running_istio import argument
+from peerd.operate.join import access, linking
+from peerd.operate.join.live import Live
+from peerd.operate.join.site import Plan, Site
+from peerd.operate.join.values import GATEWAY as GATEWAY_VALUES
+from peerd.operate.join.values import map_at, value_at, with_value
+from peerd.operate.plan.tools import GATEWAYS
+from peerd.operate.trees import Tree, key_of
+
+_GUIDE = "docs/platform/link.md#gateways-in-istio-eastwest"
+_PARAMETERS = ("spec", "infrastructure", "parametersRef")
+
+
+async def check_limits(plan: Plan, site: Site, live: Live, after: Values) -> None:
+    """Refuse a new limit on access that another gateway lacks. For an old limit, only name that gateway.
+
+    The values reach only the gateway of the release `peering`, while peers may enter through the other.
+    """
+    if live.service:
+        is_new = bool(access.limits_lacking(live.service, after))
+    else:
+        is_new = map_at(live.values, GATEWAY_VALUES) != map_at(after, GATEWAY_VALUES)
+    for gateway in await _other_gateways(site, live):
+        metadata = gateway["metadata"]
+        service = await site.cluster.client.get(SERVICE, metadata["namespace"], metadata["name"])
+        if not service or not (lacking := access.limits_lacking(service, after)):
+            continue
+        command = ""
+        # The other limits would give it another address, and so break the links to it.
+        if lacking == [access.SOURCE_RANGES] and service["spec"]["type"] == "LoadBalancer":
+            command = await _ranges_command(site, gateway, access.source_ranges(after))
+        fix = f"run `{command}`" if command else f"change its parameters, or remove it ({_GUIDE})"
+        text = (
+            f"Gateway {key_of(gateway)} STAYS OPEN: it does not get {' and '.join(lacking)} from the values"
+        )
+        if is_new and not site.options.widen_access:
+            plan.refuse(site, f"{text}. If you mean this, add --widen-access. Otherwise first {fix}")
+        else:
+            plan.notes.append(f"{site}: {text}; {fix}")
+
+
+async def _other_gateways(site: Site, live: Live) -> list[Tree]:
+    """Return peerd's gateways besides that of the release. A tenant's Gateway must not stop the command."""
+    if not site.peerd:
+        return []
+    listed = argument(site.peerd, "--gateway-namespaces").split(",")
+    namespaces = {*linking.trusted_namespaces(site), *listed, DEFAULT_NAMESPACE}
+    return [
+        tree
+        for tree in await site.cluster.client.list(GATEWAY, empty_on={NOT_FOUND})
+        if tree["spec"]["gatewayClassName"] == EAST_WEST_CLASS
+        and tree["metadata"]["namespace"] in namespaces
+        and not (live.gateway and key_of(tree) == key_of(live.gateway))
+    ]
+
+
+async def _ranges_command(site: Site, gateway: Tree, ranges: list[str]) -> str:
+    """Return the command that adds *ranges* to a gateway's parameters, or "" if only their owner can."""
+    name, namespace = gateway["metadata"]["name"], gateway["metadata"]["namespace"]
+    named = map_at(gateway, _PARAMETERS).get("name")
+    map_name = named or f"{name}-parameters"
+    present = await site.cluster.client.get(CONFIG_MAP, namespace, map_name)
+    try:
+        service = read_settings(map_at(present or {}, ("data",)).get("service", "").encode()) or {}
+    except UnreadableFileError:
+        return ""
+    if owner_of(present or gateway) or not isinstance(service, dict) or (present and not named):
+        return ""
+    text = json.dumps(with_value(service, ("spec", "loadBalancerSourceRanges"), ranges))
+    if present:
+        commands = [_patch("configmap", map_name, {"data": {"service": text}})]
+    else:
+        reference = with_value({}, _PARAMETERS, {"group": "", "kind": "ConfigMap", "name": map_name})
+        create = "create", "configmap", map_name, f"--from-literal=service={text}"
+        commands = [shlex.join(create), _patch(GATEWAYS, name, reference)]
+    return " && ".join(f"{site.tools.kubectl} --namespace {namespace} {each}" for each in commands)
+
+
+def _patch(kind: str, name: str, changes: Tree) -> str:
+    return shlex.join(("patch", kind, name, "--type=merge", "--patch", json.dumps(changes)))
+
+
+async def check_removal(plan: Plan, site: Site, live: Live, after: Values, sites: Sequence[Site]) -> None:
+    """Refuse values that remove or rename the gateway while a link leads to it, or may."""
+    path = (*GATEWAY_VALUES, "name")
+    old, new = (value_at(each, path) or EAST_WEST_CLASS for each in (live.values or after, after))
+    is_ours = access.has_gateway(live.values) if live.values else live.gateway and owner_of(live.gateway)
+    if not (live.gateway and is_ours) or (access.has_gateway(after) and old == new):
+        return
+    callers = {link.cluster for link in await linking.read_links(site)} - {other.name for other in sites}
+    for other in sites:
+        links = await linking.read_links(other) if other is not site else ()
+        if any((link.cluster, link.namespace) == (site.name, site.gateway_namespace) for link in links):
+            callers.add(other.name)
+    if callers and not site.options.force:
+        plan.refuse(
+            site,
+            f"--values: they remove Gateway {key_of(live.gateway)}, so calls from {some(sorted(callers))}"
+            f" may fail. First move those links ({_GUIDE}), and name all contexts; or add --force",
+        )
