@@ -49,7 +49,8 @@ def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, St
         workload
     )
     if is_gateway or home.has_sidecar(workload):
-        text = f"{name} {'is a gateway' if is_gateway else 'has a sidecar'}, and istiod decides where its calls go"
+        what = "is a gateway" if is_gateway else "has a sidecar"
+        text = f"{name} {what}, and istiod decides where its calls go"
         return None, home.step(StepKind.CALLER, Result.UNKNOWN, text, "see `istioctl proxy-config`")
     if workload.tunnel_protocol is TunnelProtocol.NONE:
         problem = CallProblem.CallerOutsideMesh.of(name, *_outside_mesh(workload, home))

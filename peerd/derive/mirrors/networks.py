@@ -106,6 +106,7 @@ class _PeerNetwork(Record, frozen=True):
     network: str
     gateways: tuple[NetworkGateway, ...]  # the healthiest
     health: Health
+    rank: int  # among the links to its cluster; a new link, which no probe has tried yet, must not win
     sidecar_port: int
     is_avoided: bool
     hop: NetworkGateway | None
@@ -176,7 +177,9 @@ class MirrorNetworks:
             "links of mirrors", links, lambda _k, to: [to.cluster] if to.cluster else []
         )
         peers = engine.derive(
-            "mirrored peers", by_cluster, lambda _c, _k, group: min(group, key=lambda peer: peer.health)
+            "mirrored peers",
+            by_cluster,
+            lambda _c, _k, group: min(group, key=lambda to: (to.health, to.rank)),
         )
         self._healths = engine.distinct("healths of peers", (peers,), lambda peer: [peer.health])
         self.of_ztunnels = engine.derive(
@@ -225,6 +228,7 @@ class MirrorNetworks:
             network=network,
             gateways=healthiest(gateways),
             health=health,
+            rank=len(self._gateways.duplicates.preferred(ctx, link)),
             sidecar_port=0 if info is None else info.sidecar_port,
             is_avoided=health is Health.FAILING or not remaining_share(gateway, info),
             hop=ctx.get(self._hop.service, ONLY) if gateways and not is_flat else None,

@@ -84,7 +84,7 @@ class OtherIngresses:
             None, (ctx.get(self._inputs.gateways, f"{to.namespace}/{to.name}") for to in info.waypoints)
         )
         waypoints = {str(to.key) for to in gateways if self._of_gateway(ctx, to)[0] is AGENTGATEWAY}
-        if not (waypoints or ctx.find(self._ingresses, key) or ctx.find(self._routes, key)):
+        if not waypoints and not ctx.find(self._ingresses, key) and not ctx.find(self._routes, key):
             return {}
         service = ctx.get(self._inputs.services, key)
         imports = [to for to in self._names.imports_of(ctx, info.key) if not to.is_closed(info.key)]

@@ -131,7 +131,7 @@ class _Trial:
         metadata = {"generateName": f"{name}-", "namespace": namespace, "ownerReferences": [owner]}
         pod = merge(deployment["spec"]["template"], {"metadata": metadata})
         # Our account may not exist yet. istiod's stands in before `default`, which policies often forbid.
-        specs = pod["spec"], self._site.istio.istiods[0]["spec"]["template"]["spec"], {}
+        specs: list[Tree] = [pod["spec"], self._site.istio.istiods[0]["spec"]["template"]["spec"], {}]
         try:
             for account in (spec.get("serviceAccountName", "default") for spec in specs):
                 if await self._client.get(SERVICE_ACCOUNT, namespace, account):

@@ -8,7 +8,7 @@ from peerd.model.federation import Freshness
 from peerd.model.keys import CLUSTER
 from peerd.model.kube.meta import ObjectKey
 from tests.support.rigs.addon import BY_RULE, mesh_of, ours
-from tests.support.rigs.clusters import Cluster, pod, remote_gateway, system
+from tests.support.rigs.clusters import Cluster, gone, pod, remote_gateway, system
 from tests.support.rigs.routing import ADDRESSES, FAILING, change, notes, reviews
 from tests.unit.derive.builders import gateway, manifest
 
@@ -110,3 +110,12 @@ def test_a_peer_that_claims_the_id_of_a_failed_one_needs_the_same_pin(pin, takes
     mesh.east.pull("a-new", Cluster("west", [system("other"), *reviews("west", BY_RULE)]))
     assert (ADDRESS in str(mirror(mesh, "west")), bool(accounts(mesh))) == (takes_over, takes_over)
     assert "ClusterLinkedTwice" in mesh.east.codes(NEW)
+
+
+def test_a_second_link_to_the_same_cluster_takes_over_only_when_the_first_is_gone():
+    mesh = mesh_of(ours())
+    new_link(mesh, mesh.network("west"))
+    mesh.east.pull("a-new", mesh.peers["west"])
+    assert ADDRESS not in str(mirror(mesh, "west"))
+    mesh.east.apply([gone("Gateway", "istio-system", "west")])
+    assert ADDRESS in str(mirror(mesh, "west"))
