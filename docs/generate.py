@@ -76,7 +76,8 @@ _REACHABLE_LIMITS = {
         limits.PROMPT_STATUSES, limits.KUBE_WRITES,
     ),
     "One Service": (
-        limits.SPREAD_ENDPOINTS, limits.MIRROR_WEIGHT, limits.SELECTED_ACCOUNTS, limits.POD_NAMES,
+        limits.SPREAD_ENDPOINTS, limits.SPREAD_PEERS,
+        limits.MIRROR_WEIGHT, limits.SELECTED_ACCOUNTS, limits.POD_NAMES,
         limits.PLACES, limits.STEERED_CLUSTERS, limits.ROUTE_PARENTS, limits.COMPARED_SELECTORS,
         limits.COMPARED_LABELS, limits.BRIDGE_CALLERS,
     ),

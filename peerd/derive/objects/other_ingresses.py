@@ -20,7 +20,6 @@ from peerd.model import keys
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.ingress_controllers import (
     AGENTGATEWAY,
-    CLASS_ANNOTATION,
     POD_LABELS,
     Controller,
     controller_of_gateway,
@@ -29,7 +28,6 @@ from peerd.model.ingress_controllers import (
 from peerd.model.kube.attached import Attached
 from peerd.model.kube.core import Service
 from peerd.model.kube.gateway import Gateway
-from peerd.model.kube.ingress import Ingress
 from peerd.model.kube.meta import ObjectMeta
 from peerd.model.problems.ingress import IngressProblem
 from peerd.model.record import Record
@@ -67,7 +65,9 @@ class OtherIngresses:
     def __init__(self, engine: Engine, given: GivenNames, summaries: Summaries) -> None:
         self._inputs = inputs = given.inputs
         self._names, self._summaries = given.global_services, summaries
-        self._ingresses = engine.index("ingresses by backend", inputs.ingresses, _backends)
+        self._ingresses = engine.index(
+            "ingresses by backend", inputs.ingresses, lambda _key, each: each.services
+        )
         routes = engine.derive("routes of Gateways", inputs.attached, _route)
         self._routes = engine.index("routes of Gateways by Service", routes, lambda _key, to: to.services)
         pods = engine.distinct("running ingress controllers", (inputs.pods,), _controller_pods)
@@ -109,9 +109,10 @@ class OtherIngresses:
     def _by_ingress(self, ctx: Context, service: Service) -> Iterator[_Caller]:
         for ingress in ctx.find(self._ingresses, str(service.key)):
             meta = ingress.metadata
-            class_name = ingress.spec.ingress_class_name or meta.annotations.get(CLASS_ANNOTATION, "")
-            if "istio" not in class_name:
-                controller = controller_of_ingress(class_name, meta.annotations, service.metadata.annotations)
+            if not ingress.is_for_istio:
+                controller = controller_of_ingress(
+                    ingress.class_name, meta.annotations, service.metadata.annotations
+                )
                 yield _Caller(f"Ingress {ingress.key}", controller, (meta,))
 
     def _by_route(self, ctx: Context, service: str) -> Iterator[_Caller]:
@@ -149,12 +150,6 @@ class OtherIngresses:
                 " istio.io/dataplane-mode=ambient, and run them without hostNetwork"
             )
         return ""
-
-
-def _backends(_key: str, ingress: Ingress) -> list[str]:
-    paths = (path for rule in ingress.spec.rules for path in rule.http.paths)
-    names = {ingress.spec.default_backend.service.name, *(path.backend.service.name for path in paths)}
-    return [f"{ingress.metadata.namespace}/{name}" for name in sorted(names) if name]
 
 
 def _route(_ctx: Context, key: str, route: Attached) -> _Route | None:

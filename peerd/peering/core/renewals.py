@@ -1,4 +1,4 @@
-"""Makes the Envoys of peers renew their connections to a service, a quarter at a time (decision D106).
+"""Makes the Envoys of peers renew their connections to a service, a quarter at a time (decision D105).
 
 An export's `renewed_parts` is usually 0. An importer gives that many quarters of its endpoints another
 subzone, for which Envoys open new connections. So counting from 0 to 4 renews all, and so does counting back.

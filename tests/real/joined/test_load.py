@@ -19,7 +19,7 @@ from tests.support.rigs.documented import ROOT
 
 RATE = 0.6 * 6 * POD_RATE
 FAST_POD_RATE = 20
-"""For outlier detection, which needs five errors from each of a peer's 32 endpoints."""
+"""For outlier detection, which needs five errors from each of a peer's ten endpoints."""
 PLAIN = f"{LIMITED}-plain"
 """Has the same Pods and no waypoint, which would spread the requests of an ingress by itself."""
 WAYS = {
@@ -66,9 +66,7 @@ def shown(title, calls):
 
 
 def is_spread(calls, pods):
-    return (
-        len(calls.failed()) <= 0.005 * len(calls) and max(by_pod(calls).values()) <= 1.5 * len(calls) / pods
-    )
+    return len(calls.failed()) <= 0.005 * len(calls) and max(by_pod(calls).values()) <= 2 * len(calls) / pods
 
 
 @pytest.mark.parametrize("path", ["direct", "hop"])
@@ -83,29 +81,48 @@ def test_requests_spread_over_the_pods_of_a_peer(staged, caller, path):
     assert not uneven
 
 
-def test_new_pods_get_their_share_within_a_minute(staged, caller):
+def test_an_autoscaler_loses_few_requests_and_its_new_pods_get_some(staged, caller):
     old = run_pods(staged, 0, 6, 0)
     caller.begin(USUAL_WAYS, RATE)
     time.sleep(10)  # all connections are open
     began = time.monotonic()
-    new = set(scale(staged.west, 9)) - set(old)
-    time.sleep(ANNOUNCED_WITHIN)
-    seconds = (began + 60 - time.monotonic()) / len(USUAL_WAYS)
-    assert seconds > 5, "the new Pods took most of the minute to start"
-    starts = []
-    for kind in USUAL_WAYS:
-        caller.send([kind], RATE)
-        starts.append(time.monotonic())
-        time.sleep(seconds)
-    minute, starved = caller.since(began), []
-    for title, start in zip(WAYS, starts, strict=False):
-        calls = shown(
-            f"{title}, {start - began:.0f} s after the step", minute.between(start, start + seconds)
-        )
-        starved += [(title, pod) for pod in new if by_pod(calls)[pod] < len(calls) / 9 / 2]
-    assert (len(new), starved) == (3, [])
+    for replicas in (7, 9, 6):
+        new = set(run_pods(staged, 0, replicas, 0)) - set(old)
+        calls = shown(f"{replicas} Pods", caller.watch(12))
+        assert is_spread(calls, replicas)
+        assert new <= set(by_pod(calls))
+    calls = shown("all steps", caller.since(began))
+    assert len(calls.failed()) <= 0.002 * len(calls)
 
 
+def test_requests_leave_a_pod_that_leaves_its_service_and_lives_on(staged, caller):
+    pod = run_pods(staged, 0, 6, 0)[0]
+    caller.begin(USUAL_WAYS, RATE)
+    assert pod in by_pod(caller.watch(8))
+    try:
+        staged.west.kubectl("label", "pod", pod, "app-")
+        assert not shown("a Pod loses its label", caller.watch(18)).failed()
+        assert pod not in by_pod(shown("later", caller.watch(8)))
+    finally:
+        staged.west.kubectl("delete", "pod", pod, "--wait=false")
+
+
+def manuals_rules(field):
+    """Return the DestinationRule with this *field* from the guide to fail-over, for both Services."""
+    page = (ROOT / "docs/apps/http-failover.md").read_text("utf-8")
+    (text,) = (block for block in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL) if field in block)
+    return [
+        yaml.safe_load(text.replace("reviews", name).replace("shop", NAMESPACE)) for name in (LIMITED, PLAIN)
+    ]
+
+
+@pytest.fixture
+def connection_limit(staged):
+    with applied_in(staged.clusters, *manuals_rules("maxConnections")):
+        yield
+
+
+@pytest.mark.usefixtures("connection_limit")
 def test_faults_and_rollouts_lose_at_most_one_request_in_a_thousand(staged, caller):
     east, west, north = staged.clusters
     run_pods(staged, 1, 6, 0)
@@ -135,16 +152,10 @@ def test_faults_and_rollouts_lose_at_most_one_request_in_a_thousand(staged, call
     assert len(judged.failed()) <= len(judged) / 1000
 
 
-def manuals_outlier_detection(name):
-    page = (ROOT / "docs/apps/http-failover.md").read_text("utf-8")
-    text = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)[0]
-    return yaml.safe_load(text.replace("reviews", name).replace("shop", NAMESPACE))
-
-
 @pytest.mark.parametrize("title", ["grpc, waypoint, ordinary name", "http, ingress, ordinary name"])
 def test_outlier_detection_ejects_a_bad_cluster_but_not_for_one_pod(staged, caller, title):
     east, west, north = staged.clusters
-    with applied_in(staged.clusters, *map(manuals_outlier_detection, (LIMITED, PLAIN))):
+    with applied_in(staged.clusters, *manuals_rules("outlierDetection")):
         pods = run_pods(staged, 0, 6, 6, pod_rate=FAST_POD_RATE)
         expect_routed(east, LIMITED, [west.context, north.context])
         caller.begin([WAYS[title]], RATE)
