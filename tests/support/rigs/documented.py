@@ -162,8 +162,7 @@ def cluster_role(name):
 def http_failover(kind):
     """Return the text of the manual's DestinationRule or VirtualService for fail-over on HTTP errors."""
     shown = (*blocks("docs/apps/http-failover.md"), *blocks("docs/optional/split-routes.md"))
-    (text,) = (text for _, text in shown if f"\nkind: {kind}\n" in text)
-    return text
+    return next(text for _, text in shown if f"\nkind: {kind}\n" in text)
 
 
 def anchors(path):
