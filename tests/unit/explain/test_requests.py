@@ -59,7 +59,7 @@ def result(*arguments, **options):
         (
             attached("RequestAuthentication", targetRefs=[TO_ENTRY], jwtRules=[{"presence": "REQUIRED"}]),
             "GET /",
-            "failed",
+            "unknown",
         ),
         (policy(TO_WAYPOINT, notPorts=["80"]), "", "unknown"),
         (policy(TO_WAYPOINT, source={"serviceAccounts": ["cl.ent"]}), "", "ok"),
