@@ -96,7 +96,7 @@ def test_no_call_is_lost_while_annotations_come_and_go(team):
 )
 def test_calls_follow_the_annotation(team, annotations, wanted):
     _annotate(team, [one for one, share in zip(team.clusters, wanted, strict=True) if share], *annotations)
-    counts = {way: _answers(team.east, request, 1000) for way, request in WAYS.items()}
+    counts = dict(at_once(lambda way: (way, _answers(team.east, WAYS[way], 1000)), WAYS))
     print(listed(counts))
     for answers in counts.values():
         assert answers.keys() <= contexts(*team.clusters)

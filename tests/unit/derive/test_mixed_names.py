@@ -9,12 +9,14 @@ from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.generated import SecondServiceEntry
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mirror import IDENTITIES, LOCAL, MirrorPod
+from peerd.model.mode import RunMode
 from peerd.model.routing import Probed, ProbedAddress
 from tests.support.builders import attached, kube_objects
 from tests.support.builders.audiences import key_of
 from tests.support.builders.drafts import ANY, GATEWAY_IP, running_gateway
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
 from tests.support.builders.network_policies import IN_CLUSTER, IN_NAMESPACE, network_policy, to_ranges
+from tests.support.rigs import explained
 from tests.support.rigs.addon import BY_RULE, Addon, for_envoys, ours
 from tests.support.rigs.clusters import gone, namespace, pod, put, service
 from tests.support.rigs.routing import (
@@ -281,3 +283,14 @@ def test_our_gateway_stops_circles_of_waypoints_only_for_a_name_that_we_mix():
     assert east.gateway_clusters[f"{PAST_WAYPOINT}{HOST}:80"].refused
     east.apply([put("Service", attached.reviews())])
     assert not east.gateway_clusters[f"{PAST_WAYPOINT}{HOST}:80"].refused
+
+
+@pytest.mark.parametrize(("is_ready", "clusters"), [(True, {"east", "west"}), (False, {"east"})])
+def test_explain_names_the_clusters_that_answer(is_ready, clusters):
+    asks, own = (
+        kube_objects.service("reviews", GLOBAL, annotations=ANY),
+        kube_objects.pod("own", "reviews", "10.0.5.1"),
+    )
+    east = [attached.CLIENT, asks, own, *running_gateway(ready=is_ready)]
+    explanation = explained.Mesh(mode=RunMode.ADDON, east=east, west=[asks, attached.SERVER]).explain(HOST)
+    assert {step.cluster for step in explanation.steps if step.kind == "pods"} == clusters
