@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Self
 
 from peerd.mirror.api import MirrorApi
-from peerd.mirror.kubeconfigs import SecretEntry, kubeconfig, mirror_name, new_credentials
+from peerd.mirror.kubeconfigs import OWN_MIRRORS, SecretEntry, kubeconfig, mirror_name, new_credentials
 from peerd.mirror.store import MirrorStore
 from peerd.model.mirror import Mirrored, MirrorKey
 from peerd.model.mirror_secret import mirror_secret
@@ -21,6 +21,7 @@ class ServedMirrors:
 
     def __init__(self, mirrored: Mapping[MirrorKey, Mirrored]) -> None:
         self._mirrored = dict(mirrored)
+        self._own: dict[str, str] = {}
         self._store = MirrorStore()
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
@@ -43,7 +44,10 @@ class ServedMirrors:
 
     def secret(self, ids: Mapping[str, str] | None = None) -> Tree:
         """Return the Secret for istiod. *ids* maps its keys to clusters; by default, all have their names."""
-        ids = {mirror_name(key[0]): key[0] for key in self._mirrored} if ids is None else ids
+        if ids is None:
+            # Like peerd, keep our own mirrors when they are empty. Some istiods miss changes after a removal.
+            ids = self._own | {mirror_name(key[0]): key[0] for key in self._mirrored}
+            self._own = {name: cluster for name, cluster in ids.items() if name in OWN_MIRRORS}
         entries = (SecretEntry(key, mirror_name(cluster), self._credentials) for key, cluster in ids.items())
         data = {entry.id: b64encode(kubeconfig(entry)).decode() for entry in entries}
         return kube_object(
