@@ -18,6 +18,7 @@ from peerd.operate.install.gitops import gitops
 from peerd.operate.install.install_file import InstallFile, InvalidInstallFileError, read_install_file
 from peerd.operate.install.preflight import Preflight
 from peerd.operate.install.releases import releases
+from peerd.operate.join.gateways import check_install
 from peerd.operate.plan.executor import carry_out, dry_run
 from peerd.operate.plan.tools import Tools
 
@@ -105,6 +106,7 @@ def _carry_out(wanted: InstallFile, tools: Tools, patience: float) -> None:
     say("Checking tools, versions, permissions and charts")
     found = Preflight(wanted, tools)
     found.look()
+    check_install(found, tools)
     for warning in found.warnings:
         say(f"peerd: warning: {warning}", error=True)
     steps = list(script.steps(found.wanted, tools, waits=bool(patience)))

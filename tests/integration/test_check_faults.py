@@ -31,9 +31,7 @@ async def pair(module_api_servers, tmp_path_factory):
 async def follow(pair, fault, checked):
     """Paste the fix, if it is a command that changes something. The complaint must then end."""
     fix = fault.named_in(checked).fix
-    if command := re.search(
-        r"kubectl \S+ \S+ (label|annotate|set env) [^,]*|peerd multicluster link .*", fix
-    ):
+    if command := re.match(r"kubectl \S+ \S+ (label|annotate|set env) [^,]*|peerd multicluster link .*", fix):
         await paste(command[0], pair.kubeconfig)
         await pair.until(lambda again: not fault.named_in(again), dial=fault.check == "control")
     return bool(command)

@@ -17,7 +17,7 @@ from tests.support.fakes.balancer import Balancer
 from tests.support.helm import helm
 from tests.support.oracles import rbac
 from tests.support.rigs.documented import cluster_role
-from tests.support.rigs.operated import ROOT, peerd, running, write_kubeconfig
+from tests.support.rigs.operated import ROOT, paste, peerd, running, write_kubeconfig
 from tests.support.rigs.ports import unused_ports
 from tests.support.waiting import until
 
@@ -99,7 +99,8 @@ async def test_a_second_gateway_in_istio_eastwest_runs_with_the_parameters_of_th
     async def run(*words, code=0):
         return (await peerd("multicluster", *words, config=config, code=code)).output
 
-    await run("expose", "--contexts=east,west")
+    for advice in re.findall("run `(.*)`", await run("link", "--contexts=east,west", code=1)):
+        await paste(advice, config)  # the clusters have no gateways yet
     await run("link", "--from=east", "--to=west")
     private = {"service": "spec: {loadBalancerSourceRanges: [10.0.0.0/8]}"}
     west.api.admin.create(kube_object("ConfigMap", "private", "istio-system", data=private))

@@ -7,21 +7,25 @@ from collections.abc import Sequence
 from peerd.kube.base import NOT_FOUND
 from peerd.kube.resources import CONFIG_MAP, GATEWAY, SERVICE
 from peerd.model.documents import UnreadableFileError, read_settings
+from peerd.model.keys import GATEWAY_NAME, GENERATED_LABEL
 from peerd.model.kube.gateway import EAST_WEST_CLASS
 from peerd.model.printable import some
 from peerd.operate.apply import owner_of
 from peerd.operate.expose import DEFAULT_NAMESPACE
-from peerd.operate.install.releases import Values
+from peerd.operate.install.preflight import Preflight
+from peerd.operate.install.releases import Values, releases
 from peerd.operate.install.running_istio import argument
 from peerd.operate.join import access, linking
 from peerd.operate.join.live import Live
 from peerd.operate.join.site import Plan, Site
 from peerd.operate.join.values import GATEWAY as GATEWAY_VALUES
 from peerd.operate.join.values import map_at, value_at, with_value
-from peerd.operate.plan.tools import GATEWAYS
+from peerd.operate.plan.tools import GATEWAYS, Tools, ask
 from peerd.operate.trees import Tree, key_of
 
 _GUIDE = "docs/platform/link.md#gateways-in-istio-eastwest"
+_BY_HAND = f"change its parameters, or remove it ({_GUIDE})"
+_OPEN_SERVICE: Tree = {"metadata": {}, "spec": {"type": "LoadBalancer"}}
 _PARAMETERS = ("spec", "infrastructure", "parametersRef")
 
 
@@ -43,14 +47,38 @@ async def check_limits(plan: Plan, site: Site, live: Live, after: Values) -> Non
         # The other limits would give it another address, and so break the links to it.
         if lacking == [access.SOURCE_RANGES] and service["spec"]["type"] == "LoadBalancer":
             command = await _ranges_command(site, gateway, access.source_ranges(after))
-        fix = f"run `{command}`" if command else f"change its parameters, or remove it ({_GUIDE})"
-        text = (
-            f"Gateway {key_of(gateway)} STAYS OPEN: it does not get {' and '.join(lacking)} from the values"
-        )
+        fix = f"run `{command}`" if command else _BY_HAND
+        text = _stays_open(key_of(gateway), lacking)
         if is_new and not site.options.widen_access:
             plan.refuse(site, f"{text}. If you mean this, add --widen-access. Otherwise first {fix}")
         else:
             plan.notes.append(f"{site}: {text}; {fix}")
+
+
+def check_install(preflight: Preflight, tools: Tools) -> None:
+    """Do the same for `peerd install`, which reaches the cluster only through kubectl."""
+    wanted = preflight.wanted
+    after = {release.name: release.values for release in releases(wanted)}
+    if preflight.problems or not access.limits_lacking(_OPEN_SERVICE, after):
+        return
+    query = f"get services --all-namespaces --selector {GATEWAY_NAME},{GENERATED_LABEL} --output json"
+    listed = value_at(after, ("peerd", "gateways", "namespaces")) or ()
+    lacking = {
+        key_of(service): access.limits_lacking(service, after)
+        for service in json.loads(ask(f"{tools.kubectl} {query}"))["items"]
+        if service["metadata"]["namespace"] in {wanted.namespace, DEFAULT_NAMESPACE, *listed}
+    }
+    is_new = lacking.pop(f"{wanted.namespace}/{_name_in(after)}", None)
+    lines = preflight.problems if is_new else preflight.warnings
+    lines.extend(f"{_stays_open(key, limits)}; {_BY_HAND}" for key, limits in lacking.items() if limits)
+
+
+def _stays_open(gateway: str, lacking: Sequence[str]) -> str:
+    return f"Gateway {gateway} STAYS OPEN: it does not get {' and '.join(lacking)} from the values"
+
+
+def _name_in(state: Values) -> str:
+    return str(value_at(state, (*GATEWAY_VALUES, "name")) or EAST_WEST_CLASS)
 
 
 async def _other_gateways(site: Site, live: Live) -> list[Tree]:
@@ -96,8 +124,7 @@ def _patch(kind: str, name: str, changes: Tree) -> str:
 
 async def check_removal(plan: Plan, site: Site, live: Live, after: Values, sites: Sequence[Site]) -> None:
     """Refuse values that remove or rename the gateway while a link leads to it, or may."""
-    path = (*GATEWAY_VALUES, "name")
-    old, new = (value_at(each, path) or EAST_WEST_CLASS for each in (live.values or after, after))
+    old, new = _name_in(live.values or after), _name_in(after)
     is_ours = access.has_gateway(live.values) if live.values else live.gateway and owner_of(live.gateway)
     if not (live.gateway and is_ours) or (access.has_gateway(after) and old == new):
         return

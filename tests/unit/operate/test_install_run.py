@@ -1,5 +1,6 @@
 """`peerd install` as a user runs it. Stand-ins for kubectl and helm answer, and record what they are told."""
 
+import json
 import shutil
 
 import pytest
@@ -20,6 +21,7 @@ case "$told" in
   "helm upgrade"*) echo "NOTES: a long text" ;;
   */version) echo '{"gitVersion": "'$KUBERNETES'"}' ;;
   "kubectl get deployments --"*) echo "$ARGUMENTS" ;;
+  "kubectl get services "*) echo '{"items": ['"$SERVICES"']}' ;;
   "kubectl get deployments,"*) echo '{"items": ['"$ITEMS"']}' ;;
 esac
 """
@@ -92,6 +94,19 @@ def test_each_helm_gets_flags_that_it_knows(install, helm, flags, warns):
     assert "NOTES" not in result.output
     assert told.count(f"istio-system {flags} --values -") == 5
     assert ("is not supported" in result.stderr) == warns
+
+
+def test_source_ranges_that_miss_a_second_gateway_stop_the_installation(install):
+    services = (
+        json.dumps(
+            {"metadata": {"name": "istio-eastwest", "namespace": each}, "spec": {"type": "LoadBalancer"}}
+        )
+        for each in ("istio-system", "istio-eastwest")
+    )
+    fields = "values: {peering: {eastwest: {service: {spec: {loadBalancerSourceRanges: [10.0.0.0/8]}}}}}"
+    result, told = install(fields=fields, SERVICES=",".join(services))
+    assert "Gateway istio-eastwest/istio-eastwest STAYS OPEN" in result.stderr
+    assert (result.exit_code, " upgrade " in told) == (1, False)
 
 
 def test_an_older_kubernetes_gets_no_gateway(install):

@@ -140,6 +140,14 @@ def test_generate_names_each_new_link_and_the_flag_that_leaves_it_out(meshes):
     assert "link to two" not in Path("one.sh").read_text().lower()
 
 
+def test_the_printed_command_makes_a_deleted_link_again(meshes):
+    east, _ = apart(meshes)
+    succeed(meshes, JOIN)
+    east.api.delete("Gateway", east.namespace, "west")
+    succeed(meshes, re.search("`peerd (.*)` makes it again", succeed(meshes, JOIN))[1])
+    assert (links(east), "deleted" in succeed(meshes, JOIN)) == ({"west"}, False)
+
+
 def test_a_repeated_join_corrects_the_network_of_a_link(meshes):
     east, _ = apart(meshes)
     succeed(meshes, JOIN)
