@@ -1,7 +1,7 @@
 """The memory that spreading requests costs a real istiod and a real Envoy as ingress gateway.
 
-Two peers have 500 routed Services of five Pods each, and get all requests, which needs the most endpoints. The
-reference is one cluster with all these Pods. The Envoy gets all clusters and endpoints, but no request.
+Two peers have 500 routed Services of five Pods each, and get all requests, which needs the most endpoints.
+The reference is one cluster with all these Pods. The Envoy gets all endpoints, but no request.
 
 Set PEERD_TEST_ISTIO to a checkout of Istio that has `out/pilot-discovery`.
 """
@@ -185,5 +185,7 @@ def main() -> int:
     figures = Figures("spreading")
     (istiod, envoy), (usual_istiod, usual_envoy) = median_memory(in_peers=True), median_memory(in_peers=False)
     figures.figure("istiod-memory", istiod / usual_istiod, f"x ({istiod:.0f} to {usual_istiod:.0f} MiB)")
-    figures.figure("ingress-memory", envoy / usual_envoy, f"x ({envoy:.0f} to {usual_envoy:.0f} MiB)", at_most=1.5)
+    figures.figure(
+        "ingress-memory", envoy / usual_envoy, f"x ({envoy:.0f} to {usual_envoy:.0f} MiB)", at_most=1.5
+    )
     return figures.finish()

@@ -110,7 +110,7 @@ class FederatedService(Record, frozen=True):
     names_unasked: bool = False  # only a rule of the mesh shares it, such as `istio.io/global`
     suspect: bool = False  # the exporter's gateway has failed to reach it lately, so it is worth a probe
     endpoints_digest: int = 0  # when it changes, Envoys replace all connections. Release 0.7 knows only this
-    renewed_parts: int = 0  # with each step, they replace one part (peerd/peering/core/renewals.py)
+    renewed_parts: int = 0  # with each step, they replace one part (connection_renewals.py)
     no_spreading: bool = False  # its owner has set `spread-requests=false`
 
     @property

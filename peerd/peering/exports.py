@@ -19,8 +19,8 @@ from peerd.model.resource import (
     Resource,
     ResourceChange,
 )
+from peerd.peering.core.connection_renewals import ConnectionRenewals
 from peerd.peering.core.messages import DIGEST_NAME, Sync, SyncState, encode_sync, parse_offer
-from peerd.peering.core.renewals import Renewals
 from peerd.peering.core.resources import (
     PEER_INFO_NAME,
     encode_federated_service,
@@ -212,14 +212,14 @@ def encode_workload(workload: Workload | None) -> Resource | None:
 class ExportAnnouncer:
     """Calls *announce* with changed services: at once, or after they are steady (core/steady.py).
 
-    It also announces each step by which peers renew their connections (core/renewals.py).
+    It also announces each step by which peers renew their connections (core/connection_renewals.py).
     """
 
     def __init__(self, announce: Callable[[Iterable[ExportChange]], None], clock: Clock) -> None:
         self._announce = announce
         self._clock = clock
         self._steady = SteadyExports()
-        self._renewals = Renewals()
+        self._renewals = ConnectionRenewals()
         self._timer: asyncio.TimerHandle | None = None
         self._closed = False
 

@@ -2,7 +2,7 @@
 
 A connection of a peer's Envoy stays with its gateway replica and its Pod. A Pod that terminates ends it with
 GOAWAY or `Connection: close`. A Pod that leaves its Service and lives on does not, and a gateway cannot. So
-these connections must be renewed (peerd/peering/core/renewals.py).
+these connections must be renewed (peerd/peering/core/connection_renewals.py).
 """
 
 from collections.abc import Iterable, Iterator
@@ -31,9 +31,13 @@ class Departures:
 
     def __init__(self, engine: Engine, given: GivenWorkloads, summaries: Summaries) -> None:
         self._pods, self._scoped, self._summaries = given.inputs.pods, given.global_services.scoped, summaries
-        services = engine.derive("Services behind exports", summaries.table, self._services, joined=(self._scoped,))
+        services = engine.derive(
+            "Services behind exports", summaries.table, self._services, joined=(self._scoped,)
+        )
         wanted = engine.distinct("Services behind any export", (services,), lambda keys: keys)
-        self._ready = engine.index("ready workloads behind exports", given.workloads, _if_ready, wanted=wanted)
+        self._ready = engine.index(
+            "ready workloads behind exports", given.workloads, _if_ready, wanted=wanted
+        )
         self._changes = engine.output(engine.derive("backends of exports", services, self._backends))
         self._stopping = engine.index("stopping Pods of Gateways", self._pods, _gateway_if_stopping)
         self._gateway_changes = engine.output(

@@ -14,9 +14,9 @@ from msgspec.structs import astuple, replace
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.mirrors.endpoint_groups import Spread, main_locality
 from peerd.derive.mirrors.networks import private_network, switched_network
 from peerd.derive.mirrors.placeholder_pods import locality_via_waypoint
-from peerd.derive.mirrors.spreading import Spread, main_locality
 from peerd.derive.routing.assignment import EntryAssignment, LoadAssignment
 from peerd.derive.routing.remote_endpoints import fill_locality, remote_ports, remote_uid, remote_workloads
 from peerd.model.address import Locality, ServicePorts, Workload
@@ -113,7 +113,14 @@ def _with_spread_endpoints(plain: Workload, spread: Spread, locality: Locality) 
     for suffix, group in zip((".spread" if has_fallback else "", ".renewed"), groups, strict=False):
         uid = plain.uid + suffix
         workloads.append(
-            replace(plain, uid=uid, name=uid, network=group.network, locality=group.locality, capacity=group.weight)
+            replace(
+                plain,
+                uid=uid,
+                name=uid,
+                network=group.network,
+                locality=group.locality,
+                capacity=group.weight,
+            )
         )
     return workloads
 

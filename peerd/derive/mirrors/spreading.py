@@ -9,9 +9,7 @@ whose gateway lists ten ports. For a seventh Pod, the network with 12 ports take
 ten are the same, so Envoy keeps these endpoints with their connections.
 """
 
-from collections import Counter
-from collections.abc import Iterable, Sequence
-from math import ceil
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -22,11 +20,11 @@ from peerd.derive.attachments.routes import TrafficObject, distributed_to
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
+from peerd.derive.mirrors.endpoint_groups import Spread, network_size
 from peerd.derive.mirrors.networks import SpreadNetwork, network_of_envoys, private_network, switched_network
 from peerd.derive.problems import keyed, some_of
 from peerd.derive.routing.assignment import MESH_LOCALITY_RULE, LoadAssignment, NameFacts, PeerAssignment
 from peerd.limits import SPREAD_ENDPOINTS, SPREAD_ENDPOINTS_TOTAL, SPREAD_PEERS
-from peerd.model.address import Locality
 from peerd.model.bridge import Way
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import RENEWAL_PARTS
@@ -36,61 +34,6 @@ from peerd.model.record import Record
 
 _MOST_SPARE_ENDPOINTS = 10
 _NETWORKS_AT_ONCE = 16
-_FEW_SIZES = 1, 2, 4, 7, 12, 20, 40, SPREAD_ENDPOINTS.value  # divisors of WEIGHT_FACTOR
-
-
-class EndpointGroup(NamedTuple):
-    """Endpoints of a gateway that share one weight. A mirrored Pod or a WorkloadEntry stands for them."""
-
-    network: str
-    locality: Locality
-    weight: int
-
-
-class Spread(Record, frozen=True):
-    """How many endpoints Envoys get for one peer's gateway and one hostname, and in which locality."""
-
-    endpoints: int
-    generation: str  # when it changes, Envoys replace all connections
-    renewed_parts: int  # when it changes by one, they replace a quarter
-    keeps_zone: bool  # a rule selects zones
-    has_fallback: bool  # the gateway's plain endpoint stays, in case istiod lacks the others for a moment
-    rounds_up: bool = False  # only the networks of a few sizes exist
-
-    def groups(self, cluster: str, plain: str, locality: Locality, weight: int) -> list[EndpointGroup]:
-        """Return one group with all endpoints of the gateway of the network *plain*, or two during a renewal.
-
-        The second repeats the first ports in a subzone that sorts earlier. Envoy keeps the first of two equal
-        addresses, and opens new connections to an endpoint whose subzone has changed.
-        """
-
-        def group(subzone: str, endpoints: int, weight: int) -> EndpointGroup:
-            """Return the group of the gateway's first *endpoints*."""
-            size = _network_size(endpoints, rounds_up=self.rounds_up)
-            network = SpreadNetwork(cluster, plain, size).name if size > 1 else plain
-            return EndpointGroup(network, self._locality(locality, f"{subzone}-{self.generation}"), weight)
-
-        if not self.renewed_parts:
-            return [group("gateway", self.endpoints, weight)]
-        moved = ceil(weight * self.renewed_parts / RENEWAL_PARTS)
-        rest = group("gateway", self.endpoints, weight - moved)
-        renewed = group("fresh", ceil(self.endpoints * moved / weight), moved)
-        return [renewed._replace(weight=weight)] if renewed.network == rest.network else [rest, renewed]
-
-    def fallback_locality(self, locality: Locality) -> Locality:
-        """Return the locality of the gateway's single fallback endpoint.
-
-        It sorts last, so Envoy drops that endpoint as a duplicate while it has the others.
-        """
-        return self._locality(locality, "plain")
-
-    def _locality(self, locality: Locality, subzone: str) -> Locality:
-        """Return the region of *locality* with this *subzone*.
-
-        It usually has no zone, because the gateway chooses among all zones. With one of them, callers there
-        would prefer the whole peer.
-        """
-        return Locality(locality.region, locality.zone if self.keeps_zone else "", subzone)
 
 
 class _SpreadSettings(Record, frozen=True):
@@ -226,7 +169,7 @@ class Spreading:
         """Return a network of each size up to the *largest*."""
         rounds_up = ctx.get(self._has_many_links, ONLY) is not None
         sizes = {
-            _network_size(endpoints, rounds_up=rounds_up) for endpoints in range(2, largest.endpoints + 1)
+            network_size(endpoints, rounds_up=rounds_up) for endpoints in range(2, largest.endpoints + 1)
         }
         return tuple(replace(largest, endpoints=size) for size in sorted(sizes))
 
@@ -330,11 +273,6 @@ def _behind(peers: Sequence[PeerAssignment]) -> _Behind:
     )
 
 
-def _network_size(endpoints: int, *, rounds_up: bool) -> int:
-    """Return the size of the network for so many *endpoints*. With *rounds_up*, it is one of a few."""
-    return next(size for size in _FEW_SIZES if size >= endpoints) if rounds_up else endpoints
-
-
 def _cap(_ctx: Context, _key: object, sizes: Sequence[tuple[int, int, int]]) -> int | None:
     """Return the most endpoints that one peer gets for all ports of one name, or None below the total limit.
 
@@ -383,12 +321,3 @@ def _report(_ctx: Context, key: str, shortages: Sequence[tuple[str, str, str]]) 
     host = key.partition("/")[2]
     facts = host, some_of(clusters), min(causes)
     return keyed([AddonProblem.RequestsDoNotSpread(owners[0], ATTACHED_FIELD, *facts)], f"spreading {host}")
-
-
-def main_locality(weights: Iterable[tuple[Locality, int]]) -> Locality:
-    """Return the first locality of the region with the most weight, so that one Pod does not move a peer."""
-    regions, first = Counter[str](), dict[str, Locality]()
-    for locality, weight in sorted(weights, key=lambda pair: pair[0].path):
-        regions[locality.region] += weight
-        first.setdefault(locality.region, locality)
-    return first[regions.most_common(1)[0][0]] if regions else Locality()

@@ -8,15 +8,20 @@ from msgspec.structs import replace
 from peerd.model.address import Locality
 from peerd.model.federation import Capacity, FederatedService
 from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS, DRAIN_SECONDS
-from peerd.peering.core.renewals import Renewals
-from peerd.peering.core.resources import decode_capacity, decode_federated_service, service_payload, split_summary
+from peerd.peering.core.connection_renewals import ConnectionRenewals
+from peerd.peering.core.resources import (
+    decode_capacity,
+    decode_federated_service,
+    service_payload,
+    split_summary,
+)
 
 HOSTS = "reviews.shop.mesh.internal", "reviews.shop.svc.cluster.local"
 SERVICE = FederatedService("reviews", "shop", *HOSTS, capacity=(Capacity("west", Locality(), 6),))
 
 
 def begun(*names, delay=0):
-    renewals = Renewals()
+    renewals = ConnectionRenewals()
     renewals.put([(name, SERVICE) for name in names])
     renewals.begin([(name, delay) for name in names], 0)
     return renewals

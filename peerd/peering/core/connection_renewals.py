@@ -44,7 +44,7 @@ class _Renewal:
         self.stepped = now
 
 
-class Renewals:
+class ConnectionRenewals:
     """`put` and `due` return the changes to announce now. Times are monotonic seconds."""
 
     def __init__(self) -> None:
