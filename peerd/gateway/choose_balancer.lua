@@ -16,9 +16,8 @@ function envoy_on_route(handle)
 
   local now, open = math.floor(os.time() / WINDOW_SECONDS), cluster:numConnections()
   if now ~= window then window, seen = now, {} end
-  local name = seen[round_robin] or { added = 0, lowest = open }
-  seen[round_robin], name.lowest = name, math.min(name.lowest, open)
-  if name.added - (open - name.lowest) >= MAY_END then return round_robin end
-  name.added = name.added + 1
-  return least_request
+  local name = seen[round_robin] or { ended = 0, open = -1 }
+  if open <= name.open then name.ended = name.ended + 1 end -- a tunnel has ended since the last one opened
+  seen[round_robin], name.open = name, open
+  return name.ended > MAY_END and round_robin or least_request
 end
