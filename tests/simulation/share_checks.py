@@ -1,4 +1,4 @@
-"""Checks each cluster's share of a steered name, against the rules of docs/reference/routing.md."""
+"""Checks each cluster's share of a steered name, against the rules of docs/reference/where-calls-go.md."""
 
 from collections import Counter
 from dataclasses import replace

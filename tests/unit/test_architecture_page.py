@@ -27,7 +27,7 @@ def test_every_path_on_the_page_exists():
 
 
 def test_each_rule_of_routing_names_a_function_of_that_package():
-    page = (ROOT / "docs/reference/routing.md").read_text("utf-8").partition("### ")[0]
+    page = PAGE.partition("### The rules of routing")[2].partition("\n#")[0]
     cells = re.findall(r"^\| \d+ \|.*\| ([^|]*) \|$", page, re.MULTILINE)
     defined = set()
     for path in (ROOT / "peerd/derive/routing").glob("*.py"):

@@ -5,7 +5,7 @@ probes, and the local Services with their annotations and DestinationRules. `Rou
 judges one peer in every mode: it returns a `Route`, which has the peer's share of the calls and the reason.
 In mode addon, `assign_load` (rules.py) then takes all routes of a hostname, and returns a `LoadAssignment`:
 the endpoints and whole weights that istiod can express. The mirrors, the WorkloadEntries, the hop and the
-Service's status only read that result. docs/reference/routing.md lists each rule with its function.
+Service's status only read that result. docs/internals/architecture.md lists each rule with its function.
 
 For example, `shop/reviews` has one ready Pod in east, where this peerd runs, six in west and two in north.
 All three are on different networks, and north fails its probes:
