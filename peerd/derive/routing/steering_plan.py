@@ -1,6 +1,6 @@
 """Divides a service's calls among the healthy clusters, as its steering annotations say.
 
-The annotations are `weights`, `failover` and `min-ready` (docs/reference/where-calls-go.md). The clusters form
+The annotations are `weights`, `failover` and `min-ready` (docs/reference/where-calls-go.md). Clusters form
 priority groups, and all calls are offered to the first. A cluster that is drained or has too few Pods keeps
 only some of the calls that it is offered. The rest goes to the others of its group, or else to the next
 group.
