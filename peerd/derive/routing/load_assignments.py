@@ -198,7 +198,7 @@ class LoadAssignments:
         return (
             self._tables.routing.has_waypoint(ctx, name.key)
             or self.envoys.may_call(ctx, name.host)
-            or name.host == names.local_host(name.name, name.namespace)  # we do not read the kind Ingress
+            or name.host == names.local_host(name.name, name.namespace)  # an Ingress may lead to it
             or any(to.bridged is Way.FROM_SIDECARS for to in names.imports_of(ctx, name.key))
         )
 
