@@ -102,6 +102,7 @@ ROLLOUT_WINDOW = Key(
     "peering.peerd.io/rollout-window", SERVICES, partial(values.seconds, form=forms.WINDOW), 0,
     "How long waypoints [still count as equal](../apps/waypoints.md#allow-time-for-a-rollout)",
     example="10m", may_be_empty=False,
+    # Each unreadable value ends the window, also `*` and the empty one.
     restriction=Restriction(0, "there is no rollout window", "rolloutwindow", harmless="(?!)"))
 BRIDGE: Key[tuple[Callers, ...]] = Key(
     "peering.peerd.io/bridge", ("Service",), values.callers, (),
