@@ -7,7 +7,8 @@ configures its gateway.
 
 istiod gives all Envoys the same endpoints, so the caller can keep only all of them away. A *foreign* parent,
 which has another namespace and another waypoint, must not have that power. It is judged alone, and the
-owner's gateway refuses only its waypoint.
+owner's gateway refuses only its waypoint. Where the gateway cannot, the policy comes first, and all Envoys
+stay away.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator
@@ -172,6 +173,9 @@ class WaypointPairs:
 
         excused = self._excused_by(ctx, link, theirs, parents)
         verdict = judge_pair(own, (each.enforcement for each in parents), told, exported, excused)
+        if verdict.foreign and not self._gateway_can_refuse(ctx, link, theirs, len(parents)):
+            unmarked = (replace(each.enforcement, foreign_waypoints=()) for each in parents)
+            verdict = judge_pair(own, unmarked, told, exported, excused)
         needs_ours = own is not None and own.policies and not own.allows_gaps and theirs.waypoint
         return Pairing(
             in_place_of_ours=own is None or not needs_ours or told.enforced.matches(own),
@@ -218,6 +222,18 @@ class WaypointPairs:
     def find(self, ctx: Context, services: Iterable[int]) -> list[GuardedService]:
         """Return our services with these digests of their names."""
         return [each for service in services for each in ctx.find(self._by_digest, service)]
+
+    def _gateway_can_refuse(self, ctx: Context, link: str, theirs: FederatedService, parents: int) -> bool:
+        """Return whether a peer's gateway is on the way to its service, and knows our foreign parents.
+
+        It learns of them from our own summary of that service. Older releases and other modes ignore them.
+        """
+        scoped, view = ctx.get(self._scoped, theirs.resource_name), ctx.get(self._inputs.views, link)
+        if not (scoped and scoped.definition and view and view.info) or parents > ROUTE_PARENTS.value:
+            return False
+        if (theirs.waypoint or theirs.protection.route_parents) and not theirs.protection.follows_rollouts:
+            return False
+        return bool(theirs.waypoint) or view.info.network != self._mesh.of(ctx).network
 
     def _excused_by(
         self, ctx: Context, link: str, theirs: FederatedService, parents: list[GuardedService]

@@ -38,7 +38,7 @@ class RefusedRequests:
         """Return the problems of one service, and those of its foreign parents."""
         own = ctx.get(self._names.scoped, service)
         peers = [(name, peer) for name in names for peer in name.peers]
-        problems = list(_of_foreign_parents(service, peers, is_exported=bool(own and own.definition)))
+        problems = list(_of_foreign_parents(service, peers))
         if own is not None and own.waypoint:
             problems += self._of_service(ctx, own.info, [pair for pair in peers if _is_called(*pair)])
         return keyed(problems, service)
@@ -69,16 +69,13 @@ class RefusedRequests:
         return {str(pods) for each in backends for pods in self._ingresses.that_route_to(ctx, each)}
 
 
-def _of_foreign_parents(service: str, peers: _Peers, *, is_exported: bool) -> Iterator[Diagnostic]:
-    """Yield a problem for each foreign parent whose route to *service* is not safe.
-
-    A peer's gateway refuses that parent's waypoint only if it learns of the route from our own summary.
-    """
+def _of_foreign_parents(service: str, peers: _Peers) -> Iterator[Diagnostic]:
+    """Yield a problem for each foreign parent whose route to *service* is not safe."""
     unsafe, refusing = defaultdict[str, set[str]](set), defaultdict[str, set[str]](set)
     for assignment, peer in peers:
         for where in peer.facts.imported.pairing.foreign:
             unsafe[where].add(peer.cluster)
-            if is_exported and not peer.is_direct and _is_called(assignment, peer):
+            if _is_called(assignment, peer):
                 refusing[where].add(peer.cluster)
     for where, clusters in unsafe.items():
         kind = RefusedProblem.PeerRefusesRoute if refusing[where] else WaypointProblem.ForeignRouteSkipsPolicy

@@ -146,7 +146,8 @@ class WaypointProblem(Area):
         remedy="edit it before you enforce it",
     )
     ForeignRouteSkipsPolicy = Warn[str, str](
-        "its route to {service} may skip a policy in {clusters}, or be refused there", _SAME_ROUTE
+        "its route to {service} would skip a policy in {clusters}, so its requests will be refused there",
+        _SAME_ROUTE,
     )
     AllowMissesName = Warn[str, str, str, str](
         "{hosts} refuses requests that {policy} allows by the ordinary name",

@@ -60,10 +60,20 @@ def test_a_route_that_hides_callers_closes_only_the_way_of_its_own_waypoint():
 
 
 @pytest.mark.provokes("ForeignRouteSkipsPolicy")
-def test_without_a_gateway_on_the_way_the_route_gets_a_warning():
-    common = [*lab(), route_of_lab(), service("reviews", GLOBAL, ports=[HTTP])]
-    east, _ = linked(common, [*common, policy(TO_TRY, namespace="lab")], network="flat")
+def test_while_the_peer_gets_no_requests_the_route_gets_a_warning():
+    east, _ = linked([*lab(), route_of_lab(), ONLY_SHOP, reviews(failover="west")], [*lab(), ONLY_SHOP])
     assert east.codes("Service/lab/try") == ["ForeignRouteSkipsPolicy"]
+
+
+def test_without_a_gateway_on_the_way_the_policy_comes_first():
+    common = [*lab(), route_of_lab(), service("reviews", GLOBAL, ports=[HTTP])]
+    east, west = linked(
+        common, [*common, pod("far", "reviews", "10.7.0.1", ports={"http": 8080})], network="flat"
+    )
+    assert for_envoys(east, ORDINARY)
+    write(west, policy(TO_TRY, namespace="lab"))
+    settle(east, west)
+    assert not for_envoys(east, ORDINARY)
 
 
 @pytest.mark.parametrize("labels", [BOUND, {}], ids=["behind a waypoint", "without one"])
@@ -83,15 +93,16 @@ def test_an_outside_host_is_not_our_service(host):
     assert not east.exports["shop/reviews"].protection.route_parents
 
 
-def test_many_routes_of_another_team_do_not_use_up_the_limit():
+@pytest.mark.parametrize(("policies", "is_called"), [([], True), ([ONLY_SHOP], False)])
+def test_more_routes_than_the_gateway_knows_close_the_peer_only_if_they_are_unsafe(policies, is_called):
     names = [f"front-{number}" for number in range(ROUTE_PARENTS.value + 1)]
     fronts = [
         service(name, BOUND, ports=[HTTP], clusterIP=f"10.96.9.{at}", namespace="lab")
         for at, name in enumerate(names)
     ]
-    common = [*lab(), *fronts, route_of_lab(parents=names), ONLY_SHOP]
+    common = [*lab(), *fronts, route_of_lab(parents=names), *policies]
     east, west = linked(common, common)
-    assert (bool(for_envoys(east, ORDINARY)), gateway(west)) == (True, "passes")
+    assert (bool(for_envoys(east, ORDINARY)), gateway(west)) == (is_called, "passes")
 
 
 def test_a_route_at_our_own_waypoint_does_not_get_its_grant():
