@@ -176,7 +176,7 @@ class PastWaypoints:
         if len(reached) < len(served):
             alike.clear()  # only our waypoint reaches all endpoints
         alike.intersection_update(self._exports.audiences.among(ctx, alike).names)  # their links are pinned
-        wall = ctx.get(self._walled, export.resource_name)
+        wall = ctx.get(self._walled, export.resource_name) if served else None
         equals = [imported for imported in imports if imported.origin.cluster in alike and not wall]
         rules = OwnersRules(ctx, self._names, scoped, equals, waypoints)
         # A tunnel into a waypoint that refuses its requests must not outlast the next grant.
