@@ -24,7 +24,7 @@ from peerd.model.federation import (
 )
 from peerd.model.forms import Form
 from peerd.model.private_networks import PrivateNetwork
-from peerd.model.protection import Protection
+from peerd.model.protection import Enforcement, Protection
 from peerd.model.record import Record
 
 
@@ -85,7 +85,8 @@ _FORMS: dict[type[Record], dict[str, Form | None]] = {
     Capacity: {"network": _NETWORK, "locality": None},
     Locality: dict.fromkeys(("region", "zone", "subzone"), _PLACE),
     NamedPod: {"hostname": _LABEL, "workloads": _TEXT},
-    Protection: {"closed": _LONG, "open_by_grant": _LONG},
+    Protection: {"closed": _LONG, "open_by_grant": _LONG, "enforcement": None, "route_parents": None},
+    Enforcement: {"foreign_waypoints": _LONG},
     Workload: {
         "uid": _LONG,
         "name": forms.OBJECT,
