@@ -35,8 +35,8 @@ class Departures:
             "Services behind exports", summaries.table, self._services, joined=(self._scoped,)
         )
         wanted = engine.distinct("Services behind any export", (services,), lambda keys: keys)
-        self._ready = engine.index(
-            "ready workloads behind exports", given.workloads, _if_ready, wanted=wanted
+        self._ready = engine.index_parts(
+            "ready workloads behind exports", given.workloads, _if_ready, _uid_by_service, wanted=wanted
         )
         self._changes = engine.output(engine.derive("backends of exports", services, self._backends))
         self._stopping = engine.index("stopping Pods of Gateways", self._pods, _gateway_if_stopping)
@@ -74,7 +74,7 @@ class Departures:
         return scoped.info.key, *(key for keys in waypoints for key in keys)
 
     def _backends(self, ctx: Context, _key: str, services: tuple[str, ...]) -> _Backends:
-        return _Backends(services, tuple(each.uid for key in services for each in ctx.find(self._ready, key)))
+        return _Backends(services, tuple(uid for key in services for uid in ctx.find(self._ready, key)))
 
     def _stopping_pods(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> dict[str, bool]:
         return {pod.name: True for gateway in gateways for pod in ctx.find(self._stopping, str(gateway.key))}
@@ -82,6 +82,10 @@ class Departures:
 
 def _if_ready(_uid: str, workload: Workload) -> Iterable[str]:
     return [entry.service for entry in workload.services] if workload.status is WorkloadStatus.HEALTHY else ()
+
+
+def _uid_by_service(workload: Workload) -> dict[str, str]:
+    return {entry.service: workload.uid for entry in workload.services}
 
 
 def _gateway_if_stopping(_uid: str, pod: PodFacts) -> Iterable[str]:
