@@ -49,7 +49,12 @@ class MixingProblems:
         problems: dict[str, Diagnostic] = {}
         for obstacle, names in clusters.items():
             problem = AddonProblem.GlobalNameStaysHere(
-                request.service.where, request.field, host, some_of(names), obstacle.cause, obstacle.fix
+                request.service.where,
+                request.field,
+                host,
+                some_of(names),
+                obstacle.cause,
+                obstacle.fix or request.instead,
             )
             problems |= keyed([problem], f"{host} {obstacle.cause}")
         return problems

@@ -10,6 +10,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import LOCAL_NODE, SERVICE, ServiceInfo
 from peerd.derive.names.global_names import GlobalName
 from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.sharing_advice import how_to_share
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.keys import DISTRIBUTION
 from peerd.model.record import Record
@@ -19,7 +20,7 @@ class MixingObstacle(Record, frozen=True):
     """Why calls by a global name stay with the local Pods, and the fix. Both are parts of a message."""
 
     cause: str
-    fix: str = "label the Service istio.io/global=true, and call its ordinary name"
+    fix: str = ""  # empty: `MixingRequest.instead`
 
 
 class MixingRequest(Record, frozen=True):
@@ -30,6 +31,7 @@ class MixingRequest(Record, frozen=True):
     distribution: str
     moves_ztunnels: bool  # otherwise the peers only stand by in Envoys
     obstacle: MixingObstacle | None  # no proxy can follow it
+    instead: str  # how to reach the peers by the ordinary name
 
     @property
     def only_fails_over(self) -> bool:
@@ -84,7 +86,10 @@ class MixedNames:
             field, moves = ATTACHED_FIELD, False
         else:
             return None
-        return MixingRequest(info, field, distribution, moves, self._obstacle(ctx, info, name.host))
+        instead = "call its ordinary name"
+        if not (scoped.is_selected and scoped.reach.takeover):
+            instead = f"{how_to_share(self._settings.mode, scoped.diagnostics)}, and {instead}"
+        return MixingRequest(info, field, distribution, moves, self._obstacle(ctx, info, name.host), instead)
 
     def _obstacle(self, ctx: Context, info: ServiceInfo, host: str) -> MixingObstacle | None:
         """Return why istiod cannot give *host* both the local endpoints and the peers, or None."""
