@@ -161,3 +161,21 @@ def test_calls_fail_no_longer_than_the_table_of_events_says(team, event):
     seconds = {way: round(calls[-1].began - fault.complete, 1) for way, calls in failed.items() if calls}
     print(f"\n{event}: calls failed for so many seconds: {seconds}{listed(failed)}")
     assert max(seconds.values(), default=0) <= FAULT_SECONDS
+
+
+def test_calls_outlast_a_rollout_of_our_gateway_and_the_loss_of_our_last_pod(team):
+    east, west, north = team.clusters
+    _annotate(team, team.clusters, ANY, f"{WEIGHTS}-")
+    with _streaming(team, team.clusters) as streams:
+        with streams.step("our gateway rolls"):
+            east.roll_out(east.gateways()[0])
+        began = time.monotonic()
+        east.kubectl("label", "pod", "one", "app-")
+        try:
+            _expect(east, WAYS, [west, north])
+            time.sleep(FAULT_SECONDS + 2)
+        finally:
+            east.kubectl("label", "pod", "one", f"app={SERVERS['app']}")
+        _expect(east, WAYS, team.clusters)
+    print(listed(failed := {way: calls.failed() for way, calls in streams.calls(began).items()}))
+    assert all(call.began - began <= FAULT_SECONDS for calls in failed.values() for call in calls)
