@@ -45,7 +45,8 @@ class Commit(Record, frozen=True):
 
     # Summaries of our global services, by resource name.
     exports: tuple[tuple[str, FederatedService | None], ...] = ()
-    # The services whose callers must renew their connections, and the seconds to wait first. Not a state.
+    # The services whose callers must renew their connections, and the seconds to wait first.
+    # These are events, so no later commit removes them.
     renewals: tuple[tuple[str, float], ...] = ()
     # Our endpoints of global services, by uid. They are sent to peers on our own network (decision D31).
     flat_exports: tuple[tuple[str, Workload | None], ...] = ()

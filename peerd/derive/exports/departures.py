@@ -62,7 +62,7 @@ class Departures:
         return before.services != after.services or any(map(self._lives_on, {*before.uids} - {*after.uids}))
 
     def _lives_on(self, uid: str) -> bool:
-        """Return whether a workload may go on answering. Only of a Pod do we know that it stops."""
+        """Return whether a workload may go on answering. If it is not a Pod, assume that it does."""
         pod = self._pods.values.get(uid)
         return "//Pod/" not in uid if pod is None else not pod.terminating
 

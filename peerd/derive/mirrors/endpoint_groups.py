@@ -69,7 +69,7 @@ class Spread(Record, frozen=True):
 
 
 def network_size(endpoints: int, *, rounds_up: bool) -> int:
-    """Return the size of the network for so many *endpoints*. With *rounds_up*, it is one of a few."""
+    """Return the size of the network for so many *endpoints*. With *rounds_up*, use `_FEW_SIZES`."""
     return next(size for size in _FEW_SIZES if size >= endpoints) if rounds_up else endpoints
 
 

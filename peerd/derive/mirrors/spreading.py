@@ -118,15 +118,11 @@ class Spreading:
         if not peers or not ctx.same(self._called_by_envoys):
             return {}
         settings = self._settings(ctx, name, host)
+        behind = {peer.link: _behind([peer]) for peer in peers}
         # The local hop chooses the cluster again, so each of its endpoints may lead to any of these peers.
-        by_hop = {peer.link: peer for peer in peers if peer.facts.uses_hop and not peer.hop.bypass_reason}
-        behind_hop = _behind(list(by_hop.values())) if by_hop else None
-        return {
-            (key, to.cluster): _demand(
-                name, settings, to, (to.link in by_hop and behind_hop) or _behind([to])
-            )
-            for to in peers
-        }
+        if by_hop := [peer for peer in peers if peer.facts.uses_hop and not peer.hop.bypass_reason]:
+            behind |= dict.fromkeys((peer.link for peer in by_hop), _behind(by_hop))
+        return {(key, peer.cluster): _demand(name, settings, peer, behind[peer.link]) for peer in peers}
 
     def _settings(self, ctx: Context, name: NameFacts, host: str) -> _SpreadSettings:
         """Collect the settings of istiod, the mesh and DestinationRules that affect spreading for *host*."""
@@ -195,8 +191,9 @@ def _demand(
             )
     obstacle = settings.obstacle or _obstacle(name, peer, settings.owners_rules)
     most = 1 if obstacle else SPREAD_ENDPOINTS.value
+    # No request uses such a WorkloadEntry, so a renewal would only cost writes.
     is_unused = peer.envoy.entry is not None and not peer.envoy.entry.is_selected
-    generation, renewed_parts = ("0", 0) if is_unused else behind[1:]  # that saves writes
+    generation, renewed_parts = ("0", 0) if is_unused else (behind.generation, behind.renewed_parts)
     return _SpreadDemand(
         spread=Spread(
             min(needed, most), generation, renewed_parts, settings.selects_zones, not settings.distributes
@@ -212,7 +209,7 @@ def _demand(
 
 
 def _spare_endpoints(pods: int) -> int:
-    """Return how many endpoints a peer gets beyond one for each of its several *pods*.
+    """Return how many extra endpoints a peer with two or more *pods* gets.
 
     The gateway's replicas do not know each other's choices, so without spare connections some Pods get none.
     Each takes memory in every ingress gateway, so small Services get a little less than one for each Pod.
@@ -264,7 +261,7 @@ def _behind(peers: Sequence[PeerAssignment]) -> _Behind:
     digests = [0 if service.renewed_parts else service.endpoints_digest for service in services]
     ways = [to.envoy.passes_peer_routes for to in peers]
     shares = [to.weight and (to.route.share, to.route.part) for to in peers] if len(peers) > 1 else []
-    # The sum counts up and down in turn, so that a step of any peer is a step of the hop.
+    # Each step of a peer must change the hop's number by one. So the sums 5, 6 and 7 become 3, 2 and 1.
     parts = sum(service.renewed_parts for service in services) % (2 * RENEWAL_PARTS)
     return _Behind(
         pods=max(to.ready_pods for to in peers),
