@@ -184,7 +184,9 @@ async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
     lines = await run("unlink", "--cluster=west", "--contexts=east", code=1, text="n\n")
     assert lines[0] == 'Unlinking "west" from "east":'
     assert "  names that stay: 1 (served by east)" in lines
-    assert link in gateways(east)
+    (kept,) = [tree for tree in gateways(east) if tree["metadata"]["uid"] == link["metadata"]["uid"]]
+    # peerd may write the status meanwhile.
+    assert (kept["spec"], kept["metadata"]["annotations"]) == (link["spec"], link["metadata"]["annotations"])
     ending = {line.strip() for line in lines if line.startswith("    ")}
     lines = await run("unlink", "--cluster=west", "--contexts=east", "--yes", "--drain=1s")
     assert lines[-3].endswith(": draining weight 75 -> 100")

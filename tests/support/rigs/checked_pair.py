@@ -102,7 +102,9 @@ class CheckedPair:
         return await until(look, seconds=seconds, pause=1.0, retry=AssertionError)  # a check is costly
 
     async def until_fine(self) -> report.Report:
-        return await self.until(lambda result: not result.count(Level.ERROR) + result.count(Level.WARNING))
+        """Wait until all checks pass. A link that has just connected is unknown until it has synced."""
+        levels = Level.ERROR, Level.WARNING, Level.UNKNOWN
+        return await self.until(lambda result: not any(map(result.count, levels)))
 
     async def close(self) -> None:
         for cluster in (self.east, self.west):
