@@ -48,7 +48,7 @@ test:  ## lint, types, layers, generated code, all tests, the simulation's fixed
 QUICK := tests/unit tests/promises \
 	$(addprefix tests/conformance/,scenarios golden test_golden_multi.py addon/test_recorded.py addon/test_shares.py)
 QUICK_SEEDS := 10
-quick: $(STAMP)  ## about five minutes: lint, types, layers, unit tests, promises, the judge of routing and a few seeds
+quick: $(STAMP)  ## about six minutes: lint, types, layers, unit tests, promises, the judge of routing and a few seeds
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync types lint layers
 	$(BIN)/pytest $(QUICK) -q -m "not hypothesis" -n 2 --dist worksteal --durations=10
 	$(BIN)/python -m tests.simulation.simulate --seeds $(QUICK_SEEDS) --from $(TESTED_FROM) --workers 2

@@ -23,7 +23,7 @@ _INTERVAL = 1.0  # seconds
 
 
 class RolloutTimer:
-    """*emit* gives changes to derivation.
+    """Opens and ends the rollout windows, and gives each change to *emit*.
 
     *is_current* says whether we have all our objects, and the present summaries of a link's peer. Until then,
     waypoints may only seem equal.

@@ -45,9 +45,8 @@ def find_caller(call: Call, home: View) -> tuple[Caller | None, Step]:
 
 
 def _known(name: str, workload: Workload, home: View) -> tuple[Caller | None, Step]:
-    is_gateway = dig(home.pod(workload), "metadata", "labels", GATEWAY_MANAGED) and not behind_ztunnel(
-        workload
-    )
+    is_managed = dig(home.pod(workload), "metadata", "labels", GATEWAY_MANAGED)
+    is_gateway = is_managed and not behind_ztunnel(workload)
     if is_gateway or home.has_sidecar(workload):
         what = "is a gateway" if is_gateway else "has a sidecar"
         text = f"{name} {what}, and istiod decides where its calls go"

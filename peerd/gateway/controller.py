@@ -14,7 +14,6 @@ import msgspec
 import structlog
 
 from peerd.derive.gateways.gateway_config import is_own
-from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.gateway.issuers import with_issuer
 from peerd.gateway.manifests import RESOURCES, Installation, ParameterError, service_of_hop, workloads
 from peerd.gateway.parameters import read
@@ -170,7 +169,7 @@ class GatewayController:
         for key, gateway in sorted(
             here, key=lambda each: (each[1].metadata.creation_timestamp, each[0].name)
         ):
-            name = gateway_service_account(gateway)
+            name = gateway.service_account
             other = accounts.setdefault(name, key.name)
             left = _replicas_left(key.name, objects)
             facts = await self._one(key, gateway, other if other != key.name else "", left)
@@ -301,7 +300,7 @@ def _replicas_left(name: str, objects: Mapping[Resource, Sequence[Mapping[str, A
 def _check_account(gateway: Gateway, other: str) -> None:
     if other:
         raise ParameterError(
-            f"account {gateway_service_account(gateway)} also belongs to Gateway {other}, so both would have"
+            f"account {gateway.service_account} also belongs to Gateway {other}, so both would have"
             " the same identity; give this Gateway its own account with the annotation"
             " gateway.istio.io/service-account"
         )

@@ -16,7 +16,6 @@ from typing import Any
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.hop.links import wants_hop
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
-from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.gateway.pod_settings import EXIT_SECONDS, PodSettings, pod_settings
 from peerd.identity.trusted_domains import Entry, approved_roots, joined, pod_labels, under_own_roots
 from peerd.kube import resources
@@ -154,7 +153,7 @@ def workloads(
     if isinstance(budget, dict) and budget.get("minAvailable") is not None:
         budget.pop("maxUnavailable", None)  # Kubernetes does not allow it together with minAvailable
     objects = {}
-    names = {resources.SERVICE_ACCOUNT: gateway_service_account(gateway)}
+    names = {resources.SERVICE_ACCOUNT: gateway.service_account}
     for resource, tree in bodies.items():
         name = names.get(resource, gateway.metadata.name)
         ref = Ref(resource, gateway.metadata.namespace, name)
@@ -217,7 +216,7 @@ def _shape(value: Any) -> str:
 
 
 def _check(gateway: Gateway) -> None:
-    meta, account = gateway.metadata, gateway_service_account(gateway)
+    meta, account = gateway.metadata, gateway.service_account
     if not _NAME.fullmatch(meta.name):
         raise ParameterError(
             f"metadata.name: {meta.name!r} cannot name a Service; use up to 63 lower-case letters, digits"
@@ -371,7 +370,7 @@ def _deployment(
         "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"memory": "1Gi"}},
     }
     spec = {
-        "serviceAccountName": gateway_service_account(gateway),
+        "serviceAccountName": gateway.service_account,
         "terminationGracePeriodSeconds": settings.drain + EXIT_SECONDS,
         "securityContext": {
             "runAsNonRoot": True,
@@ -419,7 +418,7 @@ def _arguments(gateway: Gateway, installation: Installation, settings: PodSettin
     host = installation.host
     given = {
         "gateway": str(gateway.key),
-        "account": gateway_service_account(gateway),
+        "account": gateway.service_account,
         "dir": _DIRECTORY,
         "xds": f"{host}:15016",
         "ca": installation.ca,

@@ -6,7 +6,6 @@ import msgspec
 
 from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.imports.entrances import hbone_port, status_addresses
-from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.kube.base import ApiError
 from peerd.kube.resources import GATEWAY
 from peerd.model import keys
@@ -102,4 +101,4 @@ def _unannounced(overview: Overview, tree: Tree) -> GatewayPart:
         Entrance(each.type, each.value, each.port, exposed_port(gateway) or 0)
         for each in status_addresses(gateway, hbone_port(gateway))
     )
-    return GatewayPart(gateway.metadata.namespace, gateway_service_account(gateway), addresses)
+    return GatewayPart(gateway.metadata.namespace, gateway.service_account, addresses)

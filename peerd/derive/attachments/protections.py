@@ -22,7 +22,7 @@ from peerd.limits import STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Trust
 from peerd.model.identity import parse_spiffe_id
-from peerd.model.keys import GATEWAY_ACCOUNT, POLICY_GAPS
+from peerd.model.keys import POLICY_GAPS
 from peerd.model.kube.meta import ObjectMeta
 from peerd.model.problems.waypoints import ClosedProblem, WaypointProblem
 from peerd.model.protection import UNPROTECTED, Enforcement, Protection
@@ -136,8 +136,7 @@ class Protections:
         joining = (*by_caller, *sidecars) if self._settings.mode.has_istiod else ()
         told = replace(
             told,
-            needs_caller=not all(map(admits_by_name, conditions))
-            or self._names_waypoint(ctx, info, conditions),
+            needs_caller=not all(map(admits_by_name, conditions)) or self._names_waypoint(info, conditions),
             needs_single_uri=any(
                 c.refuses and whole_principals(c) for each in joining for c in each.of_caller
             ),
@@ -153,16 +152,13 @@ class Protections:
             misjudged=tuple(problem for _, problem in found[: STATUS_NAMES.value]),
         )
 
-    def _names_waypoint(self, ctx: Context, info: ServiceInfo, conditions: Iterable[Condition]) -> bool:
+    def _names_waypoint(self, info: ServiceInfo, conditions: Iterable[Condition]) -> bool:
         """Return whether a rule lists our waypoint. Peers' waypoints have that identity, whoever calls them.
 
         Only mode addon leads equal waypoints past ours. In the others, such a rule is how they are admitted.
         """
-        endings: list[str] = []
-        for waypoint in info.waypoints if self._settings.mode.has_mirrors else ():
-            gateway = ctx.get(self._inputs.gateways, str(waypoint))
-            account = gateway and GATEWAY_ACCOUNT.read(gateway.metadata)
-            endings += (f"/{waypoint.namespace}{part}{account or waypoint.name}" for part in ("/", "/sa/"))
+        waypoints = info.waypoints if self._settings.mode.has_mirrors else ()
+        endings = [f"/{to.namespace}{part}{to.service_account}" for to in waypoints for part in ("/", "/sa/")]
         values = (f"/{value}".removesuffix(",*") for each in conditions for value in each.values)
         return any(value.endswith(tuple(endings)) for value in values)
 

@@ -26,7 +26,6 @@ from peerd.derive.policy.normal_forms import hash_of
 from peerd.limits import ROUTE_PARENTS, hit
 from peerd.model.federation import FederatedService, Freshness
 from peerd.model.identity import SpiffeId
-from peerd.model.keys import GATEWAY_ACCOUNT
 from peerd.model.protection import Enforcement, Protection, RequestPart, grant_for, union_of
 from peerd.model.record import Record
 
@@ -330,16 +329,8 @@ class WaypointPairs:
         own = self._protections.enforcement(ctx, info)
         changes = union_of((own.changes, *(route.changes for route in routes)))
         own = replace(own, service=service_digest(str(info.object)), changes=changes)
-        gateways = filter(None, (ctx.get(self._inputs.gateways, str(each)) for each in info.waypoints))
         domain = self._mesh.of(ctx).identity_domain
-        identities = {
-            str(
-                SpiffeId(
-                    domain, each.metadata.namespace, GATEWAY_ACCOUNT.read(each.metadata) or each.metadata.name
-                )
-            )
-            for each in gateways
-        }
+        identities = {str(SpiffeId(domain, each.namespace, each.service_account)) for each in info.waypoints}
         return GuardedService(info, own, tuple(sorted(backends.difference(hosts))), tuple(sorted(identities)))
 
     def _resolved(self, ctx: Context, host: str) -> str:

@@ -27,8 +27,9 @@ from peerd.model.rollout import Rollout, RolloutKey, WaypointComparison
 
 
 class Rollouts:
-    """`compared` goes to the timer. The other tables have the `<namespace>/<name>` of the called service.
+    """Compares our waypoints with those of peers, and applies the windows that the timer keeps open.
 
+    `compared` goes to the timer. The other tables are by the `<namespace>/<name>` of the called service:
     `counted_equal` has the waypoints that are equal or in their window, and `running` only the latter.
     """
 

@@ -9,7 +9,6 @@ from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridge_policies import BridgePolicies
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import is_own
-from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import SERVICE
@@ -58,7 +57,7 @@ class Bridges:
         if obstacle := self._obstacle(ctx, scoped):
             return obstacle(*place)
         gateways = [
-            Callers(gateway.metadata.namespace, gateway_service_account(gateway))
+            Callers(gateway.metadata.namespace, gateway.service_account)
             for gateway in ctx.find(self._gateways, ONLY)
         ]
         if policies := some_of(self._policies.bypassed(ctx, scoped, callers, gateways)):

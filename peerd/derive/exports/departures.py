@@ -8,7 +8,7 @@ these connections must be renewed (peerd/peering/core/connection_renewals.py).
 from collections.abc import Iterable, Iterator
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
-from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.model.address import Workload, WorkloadStatus
@@ -70,8 +70,7 @@ class Departures:
         scoped = ctx.same(self._scoped)
         if scoped is None or not export.may_serve_http:
             return None
-        waypoints = (self._summaries.waypoint_services(ctx, to) for to in waypoints_of(scoped.info))
-        return scoped.info.key, *(key for keys in waypoints for key in keys)
+        return scoped.info.key, *self._summaries.services_of_waypoints(ctx, scoped.info)
 
     def _backends(self, ctx: Context, _key: str, services: tuple[str, ...]) -> _Backends:
         return _Backends(services, tuple(uid for key in services for uid in ctx.find(self._ready, key)))

@@ -10,7 +10,7 @@ from peerd.derive.gateways.gateway_config import exposed_port
 from peerd.derive.gateways.node_ports import NodePorts
 from peerd.derive.given import Given
 from peerd.derive.imports.entrances import hbone_port, select_addresses, sidecar_port, status_addresses
-from peerd.derive.imports.network_gateways import gateway_service_account, untrusted
+from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -140,7 +140,7 @@ class OwnPeerInfo:
             segment=segment.name,
             segment_domain=segment.domain,
             addresses=tuple(address for gateway in gateways for address in self._addresses(ctx, gateway)),
-            gateway_service_account="" if first is None else gateway_service_account(first),
+            gateway_service_account="" if first is None else first.service_account,
             gateway_namespace="" if first is None else first.metadata.namespace,
             capabilities=(SUSPECTS_CAPABILITY,) if ctx.get(self._reads_gateways, ONLY) else (),
             draining=ctx.get(self.draining, ONLY) or 0,

@@ -21,9 +21,9 @@ from peerd.model.problems.waypoints import ClosedProblem
 
 
 class Relays:
-    """`closed` has the problems of each such service, under its `<namespace>/<name>`.
+    """Finds the services that must close. `closed` has their problems, by `<namespace>/<name>`.
 
-    `restricted` has the imports that only chosen clusters may call. The functions are those of `Summaries`.
+    `restricted` has the imports that only chosen clusters may call. `Summaries` passes two of its methods.
     """
 
     def __init__(

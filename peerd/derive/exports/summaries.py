@@ -16,7 +16,6 @@ from peerd.derive.exports.outside_endpoints import OutsideEndpoints
 from peerd.derive.exports.relays import Relays
 from peerd.derive.exports.waypoint_endpoints import WaypointEndpoints
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
-from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Context, Engine, Total
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
@@ -269,15 +268,19 @@ class Summaries:
         if gateway is None or gateway.spec.gateway_class_name != WAYPOINT_CLASS:
             return identities
         domain = self._mesh.of(ctx).identity_domain
-        return {str(SpiffeId(domain, gateway.metadata.namespace, gateway_service_account(gateway)))}
+        return {str(SpiffeId(domain, gateway.metadata.namespace, gateway.service_account))}
 
     def waypoint_identities(self, ctx: Context, info: ServiceInfo) -> set[str]:
-        services = (each for waypoint in waypoints_of(info) for each in self.waypoint_services(ctx, waypoint))
+        services = self.services_of_waypoints(ctx, info)
         return {each for service in services for each in self._identities_of(ctx, service, sidecar=False)}
 
     def _identities_of(self, ctx: Context, service: str, *, sidecar: bool) -> set[str]:
         domain, accounts = self._mesh.of(ctx).identity_domain, ctx.find(self._accounts, (service, sidecar))
         return {str(SpiffeId(domain, each.namespace, each.account)) for each in accounts}
+
+    def services_of_waypoints(self, ctx: Context, info: ServiceInfo) -> list[str]:
+        """Return the `<namespace>/<host>` of the Service of each waypoint that a local service uses."""
+        return [key for waypoint in waypoints_of(info) for key in self.waypoint_services(ctx, waypoint)]
 
     def waypoint_services(self, ctx: Context, waypoint: GatewayAddress) -> tuple[str, ...]:
         match waypoint.destination:

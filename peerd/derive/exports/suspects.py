@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import is_own
-from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.model.address import ip_text
@@ -45,7 +44,7 @@ class Suspects:
     def _addresses(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> tuple[str, ...] | None:
         addresses: list[str] = []
         for gateway in gateways:
-            pods = ctx.find(self._pods, (str(gateway.key), gateway_service_account(gateway)))
+            pods = ctx.find(self._pods, (str(gateway.key), gateway.service_account))
             if not pods or not is_own(gateway):  # Istio's gateways do not count by name
                 return None
             addresses += (ip_text(pod.addresses[0]) for pod in pods)

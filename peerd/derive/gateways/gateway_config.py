@@ -14,7 +14,7 @@ from peerd.derive.gateways.bridge_routes import BridgeRoutes
 from peerd.derive.gateways.gateway_endpoints import RANKED, Member, places
 from peerd.derive.gateways.sidecar_endpoints import SidecarEndpoints
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
-from peerd.derive.imports.network_gateways import gateway_service_account, untrusted
+from peerd.derive.imports.network_gateways import untrusted
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.names.global_names import global_load_balancing
 from peerd.derive.names.scoped_services import ScopedService
@@ -326,7 +326,7 @@ def _account(gateway: Gateway) -> OwnGateway:
     meta = gateway.metadata
     grace = _seconds(DRAIN_GRACE, gateway) if DRAINING_WEIGHT.read(meta) == 100 else 0
     age = _seconds(MAX_CONNECTION_AGE, gateway)
-    return OwnGateway(meta.namespace, meta.name, gateway_service_account(gateway), grace, age)
+    return OwnGateway(meta.namespace, meta.name, gateway.service_account, grace, age)
 
 
 def _seconds(key: Key[int], gateway: Gateway) -> int:

@@ -23,11 +23,8 @@ class MixingProblems:
         assignments: Collection[str, LoadAssignment],
         at_gateway: Collection[str, MixingObstacle],
     ) -> None:
-        self._waypoints, self._assignments, self._at_gateway = (
-            tables.routing.waypoints,
-            assignments,
-            at_gateway,
-        )
+        self._waypoints = tables.routing.waypoints
+        self._assignments, self._at_gateway = assignments, at_gateway
         self.diagnostics = engine.derive_many(
             "names that do not mix", tables.mixed.requests, self._check, joined=(assignments, at_gateway)
         )

@@ -5,7 +5,6 @@ from collections.abc import Iterable
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.gateways.gateway_config import bind_addresses, exposed_port, is_own
 from peerd.derive.imports.entrances import hbone_port, sidecar_port
-from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts
@@ -79,7 +78,7 @@ class HopLinks:
 
     def pods(self, ctx: Context, gateway: Gateway) -> tuple[PodFacts, ...]:
         """Return the Pods of a local east-west Gateway that expose the hop's port, ready or not."""
-        return ctx.find(self._pods, (str(gateway.key), gateway_service_account(gateway)))
+        return ctx.find(self._pods, (str(gateway.key), gateway.service_account))
 
     def _gateways_with_hop(
         self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]

@@ -6,7 +6,6 @@ from peerd.derive.given import Given
 from peerd.derive.hop.links import HopLinks, wants_hop
 from peerd.derive.imports.entrances import hbone_port
 from peerd.derive.imports.health import address_text
-from peerd.derive.imports.network_gateways import gateway_service_account
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY, MeshFacts
 from peerd.derive.local.waypoints import HBONE_PORT
@@ -138,7 +137,7 @@ def as_network_gateway(mesh: MeshFacts, gateway: Gateway, address: bytes, port: 
         network=mesh.network,
         address=GatewayAddress(NetworkAddress(mesh.network, address), port),
         namespace=gateway.metadata.namespace,
-        service_account=gateway_service_account(gateway),
+        service_account=gateway.service_account,
         trust_domain="" if mesh.identity_domain == "cluster.local" else mesh.identity_domain,
         gateway=gateway.key,
         value=ip_text(address),

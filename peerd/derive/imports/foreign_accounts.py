@@ -7,7 +7,7 @@ So in such a namespace, a peer may use only the accounts that our own Gateways n
 from msgspec.structs import replace
 
 from peerd.derive.given import Given
-from peerd.derive.imports.network_gateways import NetworkGateways, gateway_service_account
+from peerd.derive.imports.network_gateways import NetworkGateways
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.policy.targets import WAYPOINT_CLASS
 from peerd.derive.problems import keyed
@@ -54,7 +54,7 @@ class ForeignAccounts:
         who = parse_spiffe_id(uri)
         if self._is_open(link, who.namespace):
             return True
-        named = named_by and (named_by.metadata.namespace, gateway_service_account(named_by))
+        named = named_by and (named_by.metadata.namespace, named_by.service_account)
         return named == (who.namespace, who.service_account)
 
     def _is_open(self, link: Gateway, namespace: str) -> bool:

@@ -61,15 +61,6 @@ def remote_network(gateway: Gateway, view: PeerView | None) -> str:
     return network or ("" if view is None or view.info is None else view.info.network)
 
 
-def gateway_service_account(gateway: Gateway) -> str:
-    """Return the account in the Gateway's annotation, or the Gateway class's default (wire-contract §4.6)."""
-    account = GATEWAY_ACCOUNT.read(gateway.metadata)
-    if account:
-        return account
-    name = gateway.metadata.name
-    return f"{name}-{REMOTE_CLASS}" if gateway.spec.gateway_class_name == REMOTE_CLASS else name
-
-
 def network_gateways(
     gateway: Gateway, view: PeerView | None, mesh: MeshFacts, entrances: Entrances, *, spare: bool = False
 ) -> tuple[NetworkGateway, ...]:
@@ -84,7 +75,7 @@ def network_gateways(
     meta = gateway.metadata
     trust_domain = TRUST_DOMAIN.read(meta) or mesh.identity_domain
     info = None if view is None else view.info
-    account, namespace = gateway_service_account(gateway), meta.namespace
+    account, namespace = gateway.service_account, meta.namespace
     if info is not None and info.gateway_service_account and not GATEWAY_ACCOUNT.read(meta):
         account, namespace = info.gateway_service_account, info.gateway_namespace or namespace
     addresses = [(*entrance, False) for entrance in entrances.used]

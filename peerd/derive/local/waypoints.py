@@ -40,6 +40,7 @@ class Waypoint(Record, frozen=True):
 
     namespace: str
     name: str
+    service_account: str
     address: GatewayAddress | None
     # The traffic that the waypoint handles: `service`, `workload` or `all`. Any other value means no traffic.
     traffic: str
@@ -147,6 +148,7 @@ class Waypoints:
         return Waypoint(
             namespace=meta.namespace,
             name=meta.name,
+            service_account=gateway.service_account,
             address=gateway_address(gateway, self._mesh.of(ctx).network),
             traffic=meta.labels.get(keys.WAYPOINT_FOR, class_labels.get(keys.WAYPOINT_FOR, "service")),
             attach_from=attach_from,

@@ -135,9 +135,8 @@ def identity_objects(
     """
     if not identities:
         return {}
-    for_ztunnels = (
-        not target.has_waypoint
-    )  # placeholder_pods.py says why they must get no Pod behind a waypoint
+    # placeholder_pods.py says why ztunnels must get no Pod behind a waypoint.
+    for_ztunnels = not target.has_waypoint
     objects: dict[MirrorKey, Mirrored] = {(mirror, "services", target.namespace, target.name): target.service}
     endpoints = []
     for identity in identities:

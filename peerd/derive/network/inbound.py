@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from itertools import islice
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
-from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.exports.summaries import Summaries
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.services import ServiceInfo
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
-from peerd.derive.network.ends import OTHER_CLUSTERS, Ends, Group, PeerEnds
+from peerd.derive.network.ends import OTHER_CLUSTERS, Ends, PeerEnds
 from peerd.derive.network.openings import find_openings
 from peerd.derive.network.rules import Drop, End
 from peerd.limits import NETWORK_POLICY_DROPS
@@ -21,10 +21,15 @@ from peerd.model.problems.network_policies import NetworkPolicyProblem
 FIELD = "(NetworkPolicies)"
 
 
-def waypoint_pods(ctx: Context, ends: Ends, exports: Summaries, info: ServiceInfo) -> list[Group]:
+def waypoint_pods(ctx: Context, ends: Ends, exports: Summaries, info: ServiceInfo) -> list[End]:
     """Return the Pods of a Service's waypoints."""
-    services = (each for to in waypoints_of(info) for each in exports.waypoint_services(ctx, to))
-    return [group for service in services for group in ends.of_service(ctx, service)]
+    services = exports.services_of_waypoints(ctx, info)
+    return [ends.of_group(ctx, group) for service in services for group in ends.of_service(ctx, service)]
+
+
+def _ambient_pods(ctx: Context, ends: Ends, info: ServiceInfo) -> list[End]:
+    """Return the Pods of a Service that are in ambient mode."""
+    return [ends.of_group(ctx, group) for group in ends.of_service(ctx, info.key) if group.is_ambient]
 
 
 def only_through_waypoint(
@@ -39,12 +44,10 @@ def only_through_waypoint(
         if not scoped.waypoint or is_narrow(key) or not ends.has_policies(ctx):
             return None
         info = scoped.info
-        waypoints = [ends.of_group(ctx, each) for each in waypoint_pods(ctx, ends, exports, info)]
+        waypoints = waypoint_pods(ctx, ends, exports, info)
         drops = (
             drop
-            for pod in (
-                ends.of_group(ctx, each) for each in ends.of_service(ctx, info.key) if each.is_ambient
-            )
+            for pod in _ambient_pods(ctx, ends, info)
             if not any(ends.drops(ctx, waypoint, pod) for waypoint in waypoints)
             for gateway, _ in ends.gateways(ctx)
             for drop in ends.drops(ctx, gateway, pod)
@@ -84,8 +87,8 @@ class InboundDrops:
 
     def _drops(self, ctx: Context, info: ServiceInfo) -> Iterator[Drop]:
         ends = self._ends
-        pods = [ends.of_group(ctx, each) for each in ends.of_service(ctx, info.key) if each.is_ambient]
-        waypoints = [ends.of_group(ctx, each) for each in waypoint_pods(ctx, ends, self._exports, info)]
+        pods = _ambient_pods(ctx, ends, info)
+        waypoints = waypoint_pods(ctx, ends, self._exports, info)
         if not ends.of_service(ctx, info.key) and info.selector:
             return  # no peer calls a Service without Pods
         flat, are_all_flat = ctx.get(self._flat, ONLY) or ((), False)

@@ -53,7 +53,7 @@ class _Result(Record, frozen=True):
 
 
 class OutboundDrops:
-    """`blocked` has the keys of the imports that no known caller reaches."""
+    """Judges the callers of each Service. `blocked` has the keys of the imports that none of them reaches."""
 
     def __init__(
         self,
@@ -114,7 +114,7 @@ class OutboundDrops:
             {each.peer: each.cluster for each in ctx.find(self._names.definitions, name) if each.peer}
             for name in (info.key, scoped.definition.key)
         )
-        waypoints = [ends.of_group(ctx, each) for each in waypoint_pods(ctx, ends, self._exports, info)]
+        waypoints = waypoint_pods(ctx, ends, self._exports, info)
         hosts = info.service.hostname, scoped.definition.host, *scoped.aliases
         ingresses = [] if waypoints and info.service.ingress_use_waypoint else self._routing_to(ctx, hosts)
         blocked, failing, needed, guessed = set(), set(), list[Drop](), list[Drop]()

@@ -72,12 +72,7 @@ class IngressLimits:
         if guarded and info.service.ingress_use_waypoint:
             if self._waypoints is None:  # only mirrors give our waypoint's Service the endpoints of peers
                 return []
-            return [
-                to
-                for key in self._waypoints.services_of_waypoints(ctx, info)
-                for to in self._names.imports_of(ctx, key)
-                if not self._waypoints.loses_policy(ctx, to, key)
-            ]
+            return self._waypoints.stand_ins(ctx, info)
         imports = self._names.imports_of(ctx, f"{info.object.namespace}/{host}")
         return [to for to in imports if to.admits_envoys(behind_our_waypoint=guarded)]
 

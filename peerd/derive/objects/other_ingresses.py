@@ -80,9 +80,7 @@ class OtherIngresses:
         info = scoped.info
         if is_narrow(key) or info.source != SERVICE or not scoped.reach.takeover:
             return {}
-        gateways = filter(
-            None, (ctx.get(self._inputs.gateways, f"{to.namespace}/{to.name}") for to in info.waypoints)
-        )
+        gateways = filter(None, (ctx.get(self._inputs.gateways, str(to)) for to in info.waypoints))
         waypoints = {str(to.key) for to in gateways if self._of_gateway(ctx, to)[0] is AGENTGATEWAY}
         if not waypoints and not ctx.find(self._ingresses, key) and not ctx.find(self._routes, key):
             return {}

@@ -128,9 +128,7 @@ class ZtunnelAssignment(Record, frozen=True):
 
     # The local ports that the peer lacks. ztunnels would call them there too, so only Envoys get the peer.
     missing_ports: tuple[int, ...] = ()
-    closed_ports: tuple[
-        int, ...
-    ] = ()  # the same for the local ports that the peer has closed to this cluster
+    closed_ports: tuple[int, ...] = ()  # the same for the ports that the peer has closed to this cluster
     failing_ports: tuple[int, ...] = ()  # the peer lacks these, but steering sends it calls all the same
 
     @property

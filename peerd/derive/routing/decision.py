@@ -147,7 +147,7 @@ class Routing:
             return {}
         return {
             imported.origin.peer: self.route(ctx, imported, waypoint)
-            for waypoint in self.waypoints.services_of_waypoints(ctx, info)
+            for waypoint in self._exports.services_of_waypoints(ctx, info)
             for imported in self._global_services.imports_of(ctx, waypoint)
         }
 

@@ -13,7 +13,7 @@ from peerd.derive.attachments.protections import ATTACHED_FIELD
 from peerd.derive.attachments.routes import TrafficObject
 from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.exports.summaries import Summaries, waypoints_of
+from peerd.derive.exports.summaries import Summaries
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE, ServiceInfo
@@ -76,9 +76,14 @@ class PeerWaypoints:
             self._unguarded_by(ctx, imported.origin.peer, key) or self._relaying_parents(ctx, imported)
         )
 
-    def services_of_waypoints(self, ctx: Context, info: ServiceInfo) -> list[str]:
-        """Return the `<namespace>/<host>` of the Service of each waypoint that a local service uses."""
-        return [key for to in waypoints_of(info) for key in self._exports.waypoint_services(ctx, to)]
+    def stand_ins(self, ctx: Context, info: ServiceInfo) -> list[Import]:
+        """Return the peers' waypoints that may take the requests of a local service's waypoint."""
+        return [
+            imported
+            for key in self._exports.services_of_waypoints(ctx, info)
+            for imported in self._names.imports_of(ctx, key)
+            if not self.loses_policy(ctx, imported, key)
+        ]
 
     def _waits_for_grant(self, ctx: Context, info: ServiceInfo, imported: Import, host: str) -> bool:
         """Return whether both clusters have a waypoint, and some local Envoy may not bypass the peer's."""
@@ -191,7 +196,7 @@ class PeerWaypoints:
         """Return a local service under each of its waypoints whose own Service is global."""
         if info.source == SERVICE and not info.service.addresses:
             return {}  # the callers of a headless Service dial its Pods
-        waypoints = self.services_of_waypoints(ctx, info)
+        waypoints = self._exports.services_of_waypoints(ctx, info)
         return {(waypoint, key): info for waypoint in waypoints if ctx.get(self._names.names, waypoint)}
 
     def _check_sessions(self, ctx: Context, _key: str, scoped: ScopedService) -> dict[str, Diagnostic]:

@@ -95,8 +95,7 @@ class Preferences:
         # The nearest waypoint may lack some of the services that ours has.
         if plan or (own and any(port.service_port == HBONE_PORT for port in own.service.ports)):
             scopes = ()
-        waypoints = waypoints_of(own) if own and levels else ()
-        services = (key for to in waypoints for key in self._exports.waypoint_services(ctx, to))
+        services = self._exports.services_of_waypoints(ctx, own) if own and levels else ()
         localities = tuple(pods.locality for key in services for pods in self._exports.endpoints(ctx, key))
         ports = tuple(port.service_port for port in own.service.ports) if own and own.key == name.key else ()
         return shared(Preference(levels, scopes, ctx.find(self.zones, ONLY), localities, ports=ports))

@@ -3,6 +3,7 @@
 import msgspec
 
 from peerd.model.balancers import is_for_balancer
+from peerd.model.keys import GATEWAY_ACCOUNT
 from peerd.model.kube.meta import ConditionsStatus, KubeObject, KubeRecord, ObjectMeta, StatusCondition
 from peerd.model.mode import RunMode
 
@@ -102,6 +103,12 @@ class Gateway(KubeObject, frozen=True):
     metadata: GatewayMeta = GatewayMeta()
     spec: GatewaySpec = GatewaySpec()
     status: GatewayStatus = GatewayStatus()
+
+    @property
+    def service_account(self) -> str:
+        """The account in its annotation, or else the default of its class (wire-contract §4.6)."""
+        suffix = f"-{REMOTE_CLASS}" if self.spec.gateway_class_name == REMOTE_CLASS else ""
+        return GATEWAY_ACCOUNT.read(self.metadata) or self.metadata.name + suffix
 
 
 class GatewayClassSpec(KubeRecord, frozen=True):

@@ -70,13 +70,8 @@ def dns(here: ClusterFacts, _mesh: Mesh) -> Iterator[Line]:
             yield only(Level.OK, "AMBIENT_DNS_CAPTURE is true", f"ConfigMap/{key_of(tree)}")
             continue
         where = f"ConfigMap/{key_of(tree)}", "data.AMBIENT_DNS_CAPTURE"
-        agents = (
-            "daemonset",
-            "--selector",
-            "k8s-app=istio-cni-node",
-            "--namespace",
-            tree["metadata"]["namespace"],
-        )
+        namespace = tree["metadata"]["namespace"]
+        agents = "daemonset", "--selector", "k8s-app=istio-cni-node", "--namespace", namespace
         restart = here.kubectl("rollout", "restart", *agents)  # the chart does not restart them
         fix = f"{here.set_value(tree, 'cni', 'ambient.dnsCapture=true')}; {restart}"
         problem = CheckProblem.DnsCaptureOff(*where, value or "not set", fix)

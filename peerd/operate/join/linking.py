@@ -178,9 +178,12 @@ async def _write(site: Site, other: Other, planned: link.PlannedLink) -> list[Ac
     writes = [action for step in await link.steps(planned) for action in step.actions]
     if isinstance(other, Site) or other.may_replace(site):
         writes.append(Later(partial(_end_other_cas, site, planned)))
-    works = link.wait([planned], lambda line: site.options.say(f"  {line}"))
-    move = partial(finish_move, planned, lambda line: site.options.say(f"  {line}"), site.options.patience)
-    return [*writes, Later(move), *([works] if site.options.patience else [])]
+
+    def say(line: str) -> None:
+        site.options.say(f"  {line}")
+
+    writes.append(Later(partial(finish_move, planned, say, site.options.patience)))
+    return [*writes, link.wait([planned], say)] if site.options.patience else writes
 
 
 async def _end_other_cas(site: Site, planned: link.PlannedLink) -> None:

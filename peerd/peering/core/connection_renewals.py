@@ -45,7 +45,7 @@ class _Renewal:
 
 
 class ConnectionRenewals:
-    """`put` and `due` return the changes to announce now. Times are monotonic seconds."""
+    """Times the renewals. `put` and `due` return the changes to announce now. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self._services: dict[str, FederatedService] = {}

@@ -138,6 +138,11 @@ def put(kind, tree):
     return ObjectChange(known.name, obj.key, obj)
 
 
+def put_all(*trees):
+    """Return a `put` for each manifest, by its own kind."""
+    return [put(tree["kind"], tree) for tree in trees]
+
+
 def gone(kind, namespace, name):
     return ObjectChange(kind, ObjectKey(namespace, name), None)
 

@@ -7,7 +7,7 @@ import pytest
 from peerd.model.changes import MirrorSyncChange
 from tests.support.builders import attached
 from tests.support.rigs.addon import BY_RULE, GUARDED, HTTP, ORDINARY, mesh_of, ours, routed
-from tests.support.rigs.clusters import node, put
+from tests.support.rigs.clusters import node, put, put_all
 from tests.support.rigs.routing import FAILING, GOOD, HOST, SERVICE, change, notes, pods, reviews, scale
 
 DISTRIBUTION = "networking.istio.io/traffic-distribution"
@@ -23,7 +23,7 @@ def preferring(value, *east, **options):
 
 
 def our_waypoint(*, ready=True):
-    return [put(tree["kind"], tree) for tree in attached.waypoint(ready=ready)]
+    return put_all(*attached.waypoint(ready=ready))
 
 
 def only(mesh, host):

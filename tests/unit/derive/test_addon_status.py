@@ -26,7 +26,16 @@ from tests.support.rigs.addon import (
     twin,
     with_sidecars,
 )
-from tests.support.rigs.clusters import AMBIENT_PROFILE, config_map, namespace, node, pod, put, service
+from tests.support.rigs.clusters import (
+    AMBIENT_PROFILE,
+    config_map,
+    namespace,
+    node,
+    pod,
+    put,
+    put_all,
+    service,
+)
 from tests.support.rigs.routing import FAILING, GOOD, HOST, SERVICE, change, notes, pods, reviews, scale
 from tests.unit.derive.builders import GLOBAL
 
@@ -43,10 +52,6 @@ def status(mesh, kind=ROUTED):
 def called(mesh, host=ORDINARY):
     first = status(mesh).message.partition(";")[0].replace("this cluster", "east")
     return set(first.removeprefix(f"calls to {host} go to ").split(", "))
-
-
-def changes(*trees):
-    return [put(tree["kind"], tree) for tree in trees]
 
 
 @everywhere
@@ -132,7 +137,7 @@ def test_a_headless_service_is_refused_only_across_networks(flat, global_names):
 @pytest.mark.provokes("BackendStaysHere")
 def test_a_route_to_a_local_backend_is_reported_while_its_pods_are_ready():
     route = attached.route(attached.to(twin=100))
-    mesh = mesh_of(ours(GUARDED), twin(), *pods("east"), *changes(*attached.waypoint(), route))
+    mesh = mesh_of(ours(GUARDED), twin(), *pods("east"), *put_all(*attached.waypoint(), route))
     assert any(p.code == "BackendStaysHere" and TWIN in p.message for p in mesh.east.diagnostics.values())
     assert called(mesh) == {"the backends of HTTPRoute shop/rule"}
     mesh.east.apply([twin(BY_RULE)])
@@ -142,7 +147,7 @@ def test_a_route_to_a_local_backend_is_reported_while_its_pods_are_ready():
 
 def diverted(*objects, **weights):
     route = attached.route(attached.to(**weights))
-    return mesh_of(ours(GUARDED), *objects, *changes(*attached.waypoint(), route))
+    return mesh_of(ours(GUARDED), *objects, *put_all(*attached.waypoint(), route))
 
 
 def test_routed_is_false_while_no_backend_of_the_route_has_an_endpoint():
@@ -161,7 +166,7 @@ def test_routed_is_false_while_no_backend_of_the_route_has_an_endpoint():
 @pytest.mark.parametrize("weights", [{"twin": 1}, {"twin": 1, "reviews": 9}], ids=str)
 def test_routed_is_false_while_a_backend_is_only_in_a_peer_that_does_not_answer(weights, flat):
     route = attached.route(attached.to(**weights))
-    mesh = mesh_of(ours(GUARDED), twin(BY_RULE), *changes(*attached.waypoint(), route), flat=flat)
+    mesh = mesh_of(ours(GUARDED), twin(BY_RULE), *put_all(*attached.waypoint(), route), flat=flat)
     change(mesh, "west", twin(BY_RULE))
     assert status(mesh).status == "True"
     mesh.probed("west", FAILING)
@@ -179,7 +184,7 @@ def test_a_backend_outside_the_cluster_does_not_count_as_dead():
 def test_a_short_gap_in_the_backends_is_not_shown():
     mesh, steady = diverted(twin(), service("v1"), *pods("east"), twin=1), SteadyNames()
     steady.put("name", before := mesh.east.federation[f"shop/{ORDINARY}"])
-    mesh.east.apply(changes(attached.route(attached.to(v1=1))))
+    mesh.east.apply(put_all(attached.route(attached.to(v1=1))))
     steady.update("name", mesh.east.federation[f"shop/{ORDINARY}"], now=0)
     assert steady.shown["name"] == before
     assert [name.routes.idle_backends for name in steady.release(now=60)] == [True]
@@ -212,7 +217,7 @@ def test_the_status_lists_the_same_names_with_and_without_peers(labels, hosts):
 def test_an_ingress_route_to_a_subset_that_no_peer_fills_is_reported(label, ready, codes):
     subsets = [{"name": "stable", "labels": {label: "west"}}]
     http = [{"route": [{"destination": {"host": "reviews", "subset": "stable"}}]}]
-    objects = changes(
+    objects = put_all(
         attached.attached("DestinationRule", host="reviews", subsets=subsets),
         attached.attached("VirtualService", hosts=["www.example.com"], gateways=["public"], http=http),
     )
@@ -223,7 +228,7 @@ def to_subset(labels, space="shop"):
     """Return a DestinationRule, and the route of an ingress to its subset."""
     subsets = [{"name": "some", "labels": labels}]
     http = [{"route": [{"destination": {"host": ORDINARY, "subset": "some"}}]}]
-    return changes(
+    return put_all(
         attached.attached("DestinationRule", namespace=space, host=ORDINARY, subsets=subsets),
         attached.attached("VirtualService", namespace=space, hosts=["*"], gateways=["public"], http=http),
     )
@@ -289,7 +294,7 @@ def test_a_peer_in_several_zones_gets_all_that_is_distributed_to_its_region(of_m
     for to, zones, codes in (("west/*", "a", []), ("west/west-b/*", "ab", ["RuleSplitsPeer"])):
         setting = {"localityLbSetting": {"distribute": [{"from": "*", "to": {to: 70, "north/*": 30}}]}}
         rule = attached.attached("DestinationRule", host="reviews", trafficPolicy={"loadBalancer": setting})
-        mesh.east.apply([config_map(str(AMBIENT_PROFILE | setting))] if of_mesh else changes(rule))
+        mesh.east.apply([config_map(str(AMBIENT_PROFILE | setting))] if of_mesh else put_all(rule))
         listed = (
             member
             for _, part, _, member in mirrors(mesh.east)[1].endpoints()
@@ -305,7 +310,7 @@ def test_a_subset_by_network_is_reported_where_it_misses_sidecars():
         subsets = [{"name": "far", "labels": {f"topology.istio.io/{label}": "west"}}]
         http = [{"route": [{"destination": {"host": "reviews", "subset": "far"}}]}]
         rule = attached.attached("DestinationRule", host="reviews", subsets=subsets)
-        mesh.east.apply(changes(rule, attached.attached("VirtualService", hosts=["reviews"], http=http)))
+        mesh.east.apply(put_all(rule, attached.attached("VirtualService", hosts=["reviews"], http=http)))
         return "SubsetMissesSidecars" in mesh.east.codes(SERVICE)
 
     assert is_reported(with_sidecars(), "network")
@@ -360,7 +365,7 @@ def test_an_istiod_without_flags_counts_as_far_as_proxies_use_it():
 @pytest.mark.provokes("IngressMaySkipWaypoint")
 def test_the_label_that_an_istiod_may_forget_is_reported_until_the_namespace_has_it():
     label = {"istio.io/ingress-use-waypoint": "true"}
-    mesh = mesh_of(ours(GUARDED | label), *changes(*attached.waypoint()))
+    mesh = mesh_of(ours(GUARDED | label), *put_all(*attached.waypoint()))
     for step, is_reported in (
         (istiods(default=True), True),
         (istiods(default=True, image="10.1.2.3:5000/pilot:1.31.0-distroless"), False),

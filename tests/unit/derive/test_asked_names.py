@@ -13,7 +13,7 @@ from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import SAFE
 from tests.support.rigs import explained
 from tests.support.rigs.addon import BY_RULE, GUARDED, IN_MESH, ORDINARY, mesh_of, ours
-from tests.support.rigs.clusters import Cluster, namespace, put, system
+from tests.support.rigs.clusters import Cluster, namespace, put, put_all, system
 from tests.support.rigs.hop import choices, hop_of_addon
 from tests.support.rigs.routing import HOST, SERVICE, change, notes, pods, reviews
 from tests.unit.derive.builders import GLOBAL
@@ -113,7 +113,7 @@ def test_the_name_of_one_cluster_needs_the_label_too():
 
 def test_policies_must_name_the_global_name_only_once_it_exists():
     trees = [*attached.waypoint(), attached.policy(attached.TO_SERVICE), attached.route()]
-    east = asked(ours(GUARDED), *(put(tree["kind"], tree) for tree in trees), *pods("east")).east
+    east = asked(ours(GUARDED), *put_all(*trees), *pods("east")).east
     assert (east.codes(SERVICE), east.exports["shop/reviews"].open_hosts()) == ([], (ORDINARY,))
     east.apply([ours(GUARDED | GLOBAL)])
     assert {"AddedNameClosed", "RouteMissesName"} <= {*east.codes(SERVICE)}

@@ -10,7 +10,7 @@ from tests.support.builders.kube_objects import pod as pod_tree
 from tests.support.builders.network_policies import IN_CLUSTER, IN_NAMESPACE, network_policy, to_ranges
 from tests.support.rigs import two_waypoints
 from tests.support.rigs.addon import BY_RULE, GUARDED, IN_MESH, mesh_of, ours
-from tests.support.rigs.clusters import eastwest_gateway, namespace, pod, put, service
+from tests.support.rigs.clusters import eastwest_gateway, namespace, pod, put, put_all, service
 from tests.support.rigs.routing import ADDRESSES, FAILING, SERVICE, change, notes, pods, scale
 
 CLIENT, BACKUP = pod("client", "client", "10.1.0.50"), pod("backup", "backup", "10.1.0.51")
@@ -52,7 +52,7 @@ def test_blocked_callers_get_a_warning_and_move_calls_only_together(objects, sha
 
 
 def test_behind_a_waypoint_only_the_waypoint_counts():
-    mesh = mesh_of(ours(GUARDED), *pods("east", 1), CLIENT, *(put(tree["kind"], tree) for tree in waypoint()))
+    mesh = mesh_of(ours(GUARDED), *pods("east", 1), CLIENT, *put_all(*waypoint()))
     mesh.east.apply([wall("client")])
     assert mesh.of_envoys() == {"west": 2, "north": 2}
     mesh.east.apply([wall(), wall("client", {})])

@@ -11,7 +11,7 @@ from tests.support.builders import attached
 from tests.support.builders.istiod import deployment, read
 from tests.support.builders.kube_objects import GLOBAL, SYSTEM, kube_object
 from tests.support.rigs.addon import GUARDED, mesh_of, ours
-from tests.support.rigs.clusters import Cluster, put, remote_gateway, system
+from tests.support.rigs.clusters import Cluster, put, put_all, remote_gateway, system
 from tests.support.rigs.routing import HOST, change, pods, reviews, scale
 
 HALVES = {"west": 50, "north": 50}
@@ -88,7 +88,7 @@ def test_a_mesh_configuration_that_peerd_does_not_read_may_name_any_host():
 
 
 def test_our_waypoint_needs_no_route():
-    waypoint = (put(tree["kind"], tree) for tree in attached.waypoint())
+    waypoint = put_all(*attached.waypoint())
     assert entries(mesh_of(ours(GUARDED), *waypoint)) == ["north", "west"]
 
 

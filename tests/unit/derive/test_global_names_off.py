@@ -15,7 +15,7 @@ from tests.support.builders import attached, kube_objects
 from tests.support.oracles.beside import SAFE
 from tests.support.rigs import explained
 from tests.support.rigs.addon import BY_RULE, ORDINARY, Addon
-from tests.support.rigs.clusters import Cluster, namespace, put, service, system
+from tests.support.rigs.clusters import Cluster, namespace, put, put_all, service, system
 from tests.support.rigs.routing import FAILING, HOST, SERVICE, Mesh, change, notes, percent, pods, reviews
 from tests.unit.derive import sidecars
 from tests.unit.derive.builders import GLOBAL, manifest
@@ -105,7 +105,7 @@ def test_policies_and_routes_need_not_name_the_global_name():
         "reviews", BY_RULE | {"istio.io/use-waypoint": "wp"}, ports=[attached.HTTP]
     )
     trees = [guarded, *attached.waypoint(), attached.policy(attached.TO_SERVICE), attached.route()]
-    east = [*(put(tree["kind"], tree) for tree in trees), *pods("east")]
+    east = [*put_all(*trees), *pods("east")]
     with_names = Addon(*east, objects=SHARED).east
     assert {"AddedNameClosed", "RouteMissesName"} <= {*with_names.codes(SERVICE)}
     assert not [problem for problem in with_names.diagnostics.values() if "istio.io/global" in problem.fix]

@@ -9,7 +9,7 @@ from tests.support.builders.attached import attached, labelled, route, waypoint
 from tests.support.builders.drafts import BY_RULE, EAST, WEST, Draft
 from tests.support.builders.kube_objects import pod, service
 from tests.support.rigs.addon import GUARDED, ORDINARY, istiods_of, mesh_of, ours
-from tests.support.rigs.clusters import put
+from tests.support.rigs.clusters import put, put_all
 from tests.support.rigs.drafted import Drafted
 from tests.support.rigs.routing import HOST, SERVICE, change, notes, pods
 from tests.support.rigs.tenants import gateway_with_hop
@@ -17,10 +17,6 @@ from tests.support.rigs.tenants import gateway_with_hop
 MANAGED = "gateway.istio.io/managed"
 FIX = {MANAGED: "istio.io-gateway-controller"}
 BOTH = {"IngressLacksLabel", "IngressMissesPeers"}
-
-
-def changes(*trees):
-    return [put(tree["kind"], tree) for tree in trees]
 
 
 def proxy(labels=None):
@@ -71,14 +67,14 @@ BY_HAND = attached(
 def test_each_form_of_route_is_reported_before_a_fail_over_until_the_label_is_set(routes):
     mesh = mesh_of(ours(), *pods("east"), proxy(), gateway(istio="ingress"))
     assert reported(mesh) == {"IngressLacksLabel"}
-    mesh.east.apply(changes(*routes))
+    mesh.east.apply(put_all(*routes))
     assert reported(mesh) == BOTH
     mesh.east.apply([proxy(FIX)])
     assert not reported(mesh)
 
 
 def test_only_a_gateway_that_would_call_the_peers_gateway_counts():
-    objects = ours(), proxy(), gateway(), *changes(virtual("public"), *waypoint())
+    objects = ours(), proxy(), gateway(), *put_all(virtual("public"), *waypoint())
     assert reported(mesh_of(*objects, flat=True)) == {"IngressLacksLabel"}
     mesh = mesh_of(*objects, istiods_of((1, 31, 6)))
     for step, codes in (
@@ -101,7 +97,7 @@ def test_only_a_gateway_that_would_call_the_peers_gateway_counts():
 def test_an_ingress_that_istiod_sends_over_the_bridge_is_reported():
     own = proxy(FIX | {"gateway.networking.k8s.io/gateway-name": "public"})
     routes = attached("Gateway", "public", "edge"), route(parents=[{"name": "public", "namespace": "edge"}])
-    mesh = mesh_of(ours(), own, *changes(*routes), istiods_of((1, 32, 0)))
+    mesh = mesh_of(ours(), own, *put_all(*routes), istiods_of((1, 32, 0)))
     assert not reported(mesh)
     change(mesh, "west", *gateway_with_hop(), ours(annotations=notes(bridge="web/*")))
     assert reported(mesh) == {"IngressTakesBridge"}
@@ -116,7 +112,7 @@ def test_a_gateway_that_uses_our_waypoint_is_reported_while_a_peer_stands_in_for
         draft.service(site, "reviews", BY_RULE | bound | {"istio.io/ingress-use-waypoint": "true"})
         draft.pods(site)
     clusters.show([draft])
-    clusters.east.apply([proxy(), gateway(istio="ingress"), *changes(virtual("public"))])
+    clusters.east.apply([proxy(), gateway(istio="ingress"), *put_all(virtual("public"))])
     assert reported(clusters) == BOTH
     draft.service(EAST, "unshared", bound)
     clusters.show([draft])

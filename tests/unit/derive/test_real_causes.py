@@ -14,7 +14,7 @@ from tests.support.builders.kube_objects import pod, service
 from tests.support.reported import Reported
 from tests.support.rigs import two_waypoints
 from tests.support.rigs.addon import BY_RULE, GUARDED, HTTP, mesh_of, ours
-from tests.support.rigs.clusters import config_map, put
+from tests.support.rigs.clusters import config_map, put_all
 from tests.support.rigs.routing import ADDRESSES, SERVICE, change, notes, pods, reviews, scale
 
 SCOPE_RULE = "serviceScopeConfigs: [{scope: GLOBAL, servicesSelector: {matchLabels: {%s: 'true'}}}]"
@@ -99,7 +99,7 @@ def test_without_any_known_pod_the_owner_hears_of_a_missing_link_first():
 def test_a_headless_service_names_the_waypoint_that_hides_a_peers_pods_and_its_fix_works():
     headless = partial(reviews, labels=BY_RULE, clusterIP="None")
     mesh = mesh_of(*headless("east"), objects=headless, flat=True)
-    change(mesh, "west", *(put(tree["kind"], tree) for tree in waypoint()), ours(GUARDED, clusterIP="None"))
+    change(mesh, "west", *put_all(*waypoint()), ours(GUARDED, clusterIP="None"))
     assert mesh.east.problems(SERVICE) == [Reported("HeadlessBehindGateway", "west", "waypoint shop/wp")]
     assert "west" not in mesh.of_envoys()
     change(mesh, "west", ours(BY_RULE | {"istio.io/use-waypoint": "none"}, clusterIP="None"))

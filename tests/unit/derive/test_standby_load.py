@@ -6,7 +6,7 @@ from peerd.publish.service_conditions import service_conditions
 from tests.support.builders.attached import attached, waypoint
 from tests.support.reported import Reported
 from tests.support.rigs.addon import GUARDED, HTTP, ORDINARY, mesh_of, ours
-from tests.support.rigs.clusters import put
+from tests.support.rigs.clusters import put, put_all
 from tests.support.rigs.routing import FAILING, RECOVERING, SERVICE, change, notes, pods, scale
 
 WITH_METRICS = HTTP, {"name": "http-metrics", "port": 9090}
@@ -58,7 +58,7 @@ def test_a_service_that_keeps_calls_on_the_node_says_so_when_only_peers_have_pod
 
 
 def test_behind_our_waypoint_a_new_port_moves_no_call_at_all():
-    gate = (put(tree["kind"], tree) for tree in waypoint())
+    gate = put_all(*waypoint())
     mesh = one_here_and_six_in_west(ours(GUARDED, WITH_METRICS), *gate)
     assert (mesh.of_envoys(), mesh.of_envoys(port=9090), warnings(mesh)) == ({"west": 6}, {}, [])
 
