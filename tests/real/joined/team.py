@@ -30,6 +30,7 @@ _DEPLOYMENT = {"replicas": 1, "containers": [_ENVOY]}
 _GATEWAY = {"sidecars": True, "deployment": _DEPLOYMENT, "service": host_names.SERVICE_VALUES}
 _PEERD = {"requests": {"cpu": "100m", "memory": "192Mi"}, "limits": {"memory": "768Mi"}}
 """The chart's size `small` with a lower CPU request, so that all Pods fit on a node with two CPUs."""
+_DEFAULT_CPU = "250m"
 _VALUES = {"peerd": {"resources": _PEERD}, "peering": {"eastwest": _GATEWAY}}
 
 
@@ -130,10 +131,12 @@ class Team:
         trees = at_once(lambda cluster: cluster.get("deployment", "peerd", SYSTEM), self.clusters)
         return {tree and tree["spec"]["template"]["spec"]["containers"][0]["image"] for tree in trees}
 
-    def configure(self, global_names="asked", replicas=2, probes="on"):
+    def configure(self, global_names="asked", replicas=2, probes="on", *, default_cpu=False):
+        request = _DEFAULT_CPU if default_cpu else _PEERD["requests"]["cpu"]
+
         def change(cluster):
             settings = f"settings.global-names={global_names},settings.probe-failover={probes}"
-            values = f"--set-string={settings}", f"--set=replicas={replicas}"
+            values = f"--set-string={settings}", f"--set=replicas={replicas},resources.requests.cpu={request}"
             chart = ROOT / "manifests/charts/peerd"
             helm(cluster, "upgrade", "peerd", chart, f"--namespace={SYSTEM}", "--reuse-values", *values)
             cluster.settle(cluster.peerd())

@@ -67,7 +67,7 @@ def test_new_services_cost_two_writes_each_and_leave_a_lost_peer(team):
 def test_a_short_cut_causes_few_writes_and_no_race(team):
     """With the README's settings. North stands by for half of the Services, so these fail over and back."""
     east, west, north = team.clusters
-    team.configure("asked")
+    team.configure("asked", default_cpu=True)
     try:
         with services.own_accounts(team):
             services.create(team, standbys=SERVICES[1::2])
@@ -97,6 +97,7 @@ def test_a_short_cut_causes_few_writes_and_no_race(team):
         assert len(late.failed()) <= len(late) / 200
     finally:
         services.delete(team)
+        team.configure()
 
 
 @pytest.fixture(scope="module", params=["off", "on"], ids=["names-off", "names-on"])
