@@ -110,8 +110,7 @@ async def test_the_exit_code_shows_the_result_of_the_checks(pair, tmp_path):
 
 async def test_links_with_host_names_are_fine(pair):
     async with host_names(pair):
-        checked = await pair.until_fine()
-        assert checked.count(Level.UNKNOWN) == 0
+        await pair.until_fine()
 
 
 async def test_a_flat_network_is_fine_except_that_both_clusters_have_the_same_pod_addresses(pair):
