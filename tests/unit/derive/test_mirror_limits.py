@@ -9,10 +9,10 @@ from peerd.mirror.store import stored
 from peerd.model.changes import PortOverrideChange
 from peerd.model.mirror import IDENTITIES, PortOverride
 from tests.support.builders.attached import route_to
-from tests.support.rigs.addon import BY_RULE, HTTP, Addon
+from tests.support.rigs.addon import BY_RULE, GUARDED, HTTP, Addon, ours
 from tests.support.rigs.clusters import node, pod, put, service
 from tests.support.rigs.hop import choices, hop_of_addon
-from tests.support.rigs.routing import change
+from tests.support.rigs.routing import behind_waypoint, change
 
 PODS = 100
 BYTES = MIRROR_BYTES.value // MIRROR_PODS.value * PODS
@@ -120,3 +120,17 @@ def test_long_names_and_many_ports_count_as_bytes(flat, ports):
     objects = [manifest(key, record) for key, record in mesh.east.mirrored.items() if key[0] == "west"]
     assert sum(len(stored(tree).text) for tree in objects) <= BYTES
     assert "west" in mesh.percent("s0.shop.svc.cluster.local")
+
+
+def test_a_service_without_room_gets_no_entries_for_its_waypoint_either():
+    mesh = Addon(ours(), objects=behind_waypoint, flat=True, global_names=False)
+
+    def entries():
+        return [key for key in mesh.east.generated if "autogenvia.west." in key]
+
+    assert entries()
+    others = [service(f"s{n}", GUARDED, ports=[HTTP], selector={"app": "reviews"}) for n in range(3)]
+    mesh.east.apply(service(f"s{n}", BY_RULE, ports=[HTTP]) for n in range(3))
+    many = (pod(f"p{n}", "reviews", f"10.4.1.{n + 1}", account=f"a{n}") for n in range(40))
+    change(mesh, "west", *others, *many)
+    assert ("MirrorIsFull" in mesh.east.codes(WEST), entries()) == (True, [])

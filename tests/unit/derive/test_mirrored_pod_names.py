@@ -74,3 +74,15 @@ def test_a_local_pod_keeps_its_name_for_itself(spec):
 def test_a_peer_cannot_choose_the_name_of_another_mirrored_pod(name):
     ((found, address),) = members(mesh_of(shared("brokers"), name=name))
     assert (found.partition("-")[0], address) == ("brokers", "10.2.0.1")
+
+
+def test_a_pod_and_a_machine_with_one_name_do_not_get_each_others_ports():
+    seeds = service("seeds", BY_RULE, ports=[HTTP | {"targetPort": 7000}], clusterIP="None")
+    mesh = mesh_of(shared("brokers"), seeds)
+    spec = {"address": "10.2.0.9", "network": "flat", "labels": {"app": "seeds"}}
+    in_mesh = {"ambient.istio.io/redirection": "enabled"}
+    machine = kube_objects.kube_object("WorkloadEntry", "broker-0", "shop", annotations=in_mesh, spec=spec)
+    change(mesh, "west", put("WorkloadEntry", machine))
+    assert [address for _, address in members(mesh, "seeds.shop.svc.cluster.local")] == ["10.2.0.9"]
+    named = mesh.east.mirrored["west", "pods", "shop", "broker-0"]
+    assert [number for _, number in named.ports] == [8080 if named.addresses == ("10.2.0.1",) else 7000]

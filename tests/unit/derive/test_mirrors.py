@@ -347,3 +347,16 @@ def test_a_pod_depends_on_no_slice_and_behind_a_gateway_on_no_node(flat):
         for _, _, endpoint, member in members:
             assert "uid" not in endpoint["targetRef"]
             assert bool(member["spec"]["nodeName"]) == flat
+
+
+def test_a_mirrored_service_has_only_valid_ports_and_each_has_a_target():
+    """Objects from files lack the API server's defaults and checks."""
+    mesh = mesh_of(ours(ports=[{"name": "http", "port": 80}, {"name": "wrong", "port": 70_000}]))
+    ports = mesh.east.mirrored["west", "services", "shop", "reviews"].ports
+    assert [(port.number, port.target) for port in ports] == [(80, 80)]
+
+
+def test_a_service_with_one_account_has_its_pod_in_only_one_slice():
+    mirrored = mesh_of(ours(), global_names=False).east.mirrored
+    slices = [each for key, each in mirrored.items() if key[:2] == ("west", "endpointslices")]
+    assert sum(bool(each.endpoints) for each in slices) == 1

@@ -15,7 +15,7 @@ from peerd.model.mirror import MirrorGateway, MirrorPod, PortOverride
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import attached, to
 from tests.support.rigs.addon import BY_RULE, HTTP, ORDINARY, for_envoys, mesh_of, ours, routed
-from tests.support.rigs.clusters import gone, node, pod, put, service
+from tests.support.rigs.clusters import config_map, gone, node, pod, put, service
 from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
@@ -30,6 +30,9 @@ from tests.support.rigs.routing import (
 )
 
 CONFIRMED = PortOverrideChange(PortOverride())
+SHARING_RULE = (
+    "serviceScopeConfigs: [{scope: GLOBAL, servicesSelector: {matchLabels: {istio.io/global: 'true'}}}]"
+)
 OUTLIERS = {"outlierDetection": {"consecutive5xxErrors": 5}}
 both_names = pytest.mark.parametrize("host", [ORDINARY, HOST])
 
@@ -304,3 +307,33 @@ def test_with_outlier_detection_one_pod_elsewhere_does_not_move_a_peer(host, pla
     change(mesh, "west", node("m", *place), pod("new", "reviews", "10.7.0.1", node="m"))
     assert locality(mesh, host).startswith("west//")
     assert mesh.of_envoys(host) == {"west": 7, "north": 2}
+
+
+def test_a_rule_that_distributes_by_region_finds_no_plain_endpoint_to_overload():
+    def subzones(mesh):
+        entries = (each for key, each in mesh.east.generated.items() if "autogen.west." in key)
+        return sorted(each.locality.rpartition("/")[2].partition("-")[0] for each in entries)
+
+    mesh = behind_ingress(host=HOST)
+    assert subzones(mesh) == ["gateway", "plain"]
+    setting = {"distribute": [{"from": "east/*", "to": {"west/*": 80, "north/*": 20}}]}
+    mesh.east.apply([rule(HOST, trafficPolicy={"loadBalancer": {"localityLbSetting": setting}})])
+    assert subzones(mesh) == ["gateway"]
+
+
+def test_requests_to_an_external_authorizer_spread_without_a_route():
+    provider = f"extensionProviders: [{{name: opa, envoyExtAuthzGrpc: {{service: {ORDINARY}, port: 80}}}}]"
+    mesh = behind_ingress(gone("HTTPRoute", "shop", "reviews"), config_map(f"{SHARING_RULE}\n{provider}"))
+    assert len(of_west(mesh)) == 10
+
+
+def test_a_peer_on_our_network_needs_no_gateway_for_any_number_of_pods():
+    mesh = behind_ingress(flat=True, global_names=False)
+    scale(mesh, "west", SPREAD_ENDPOINTS.value + 1)
+    assert mesh.of_envoys()["west"] == SPREAD_ENDPOINTS.value + 1
+    assert (spread_gateways(mesh), mesh.east.codes(SERVICE)) == ({}, [])
+
+
+def test_a_peer_that_stands_by_already_has_an_endpoint_for_each_pod():
+    mesh = behind_ingress(ours(trafficDistribution="PreferClose"), *pods("east"))
+    assert len(of_west(mesh)) == 6
