@@ -351,9 +351,9 @@ def test_a_pod_depends_on_no_slice_and_behind_a_gateway_on_no_node(flat):
 
 def test_a_mirrored_service_has_only_valid_ports_and_each_has_a_target():
     """Objects from files lack the API server's defaults and checks."""
-    mesh = mesh_of(ours(ports=[{"name": "http", "port": 80}, {"name": "wrong", "port": 70_000}]))
+    mesh = mesh_of(ours(ports=[HTTP, {"name": "admin", "port": 81}, {"name": "wrong", "port": 70_000}]))
     ports = mesh.east.mirrored["west", "services", "shop", "reviews"].ports
-    assert [(port.number, port.target) for port in ports] == [(80, 80)]
+    assert [(port.number, port.target) for port in ports] == [(80, 8080), (81, 81)]
 
 
 def test_a_service_with_one_account_has_its_pod_in_only_one_slice():

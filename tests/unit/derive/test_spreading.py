@@ -14,7 +14,7 @@ from peerd.model.kube.ingress import Ingress
 from peerd.model.mirror import MirrorGateway, MirrorPod, PortOverride
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import attached, to
-from tests.support.rigs.addon import BY_RULE, HTTP, ORDINARY, for_envoys, mesh_of, ours, routed
+from tests.support.rigs.addon import BY_RULE, HTTP, ORDINARY, Addon, for_envoys, mesh_of, ours, routed
 from tests.support.rigs.clusters import config_map, gone, node, pod, put, service
 from tests.support.rigs.routing import (
     ADDRESSES,
@@ -327,8 +327,9 @@ def test_requests_to_an_external_authorizer_spread_without_a_route():
     assert len(of_west(mesh)) == 10
 
 
-def test_a_peer_on_our_network_needs_no_gateway_for_any_number_of_pods():
-    mesh = behind_ingress(flat=True, global_names=False)
+def test_a_peer_on_our_network_needs_no_gateway_for_any_number_of_pods(monkeypatch):
+    monkeypatch.setattr(Addon, "network", lambda _mesh, name: "far" if name == "north" else "near")
+    mesh = behind_ingress(global_names=False)
     scale(mesh, "west", SPREAD_ENDPOINTS.value + 1)
     assert mesh.of_envoys()["west"] == SPREAD_ENDPOINTS.value + 1
     assert (spread_gateways(mesh), mesh.east.codes(SERVICE)) == ({}, [])
