@@ -49,6 +49,12 @@ def gateways(cluster):
     return cluster.api.admin.items("gateway.networking.k8s.io/v1", "Gateway")
 
 
+def without_status(tree):
+    """Return an object without the fields that change when peerd writes its status."""
+    metadata = tree["metadata"] | {"resourceVersion": None, "managedFields": None}
+    return tree | {"metadata": metadata, "status": None}
+
+
 async def test_two_separate_clusters_become_a_pair(pair, tmp_path):
     """`expose` and `link` are enough. Both commands can be run again, and then report what they repaired."""
     east, west = pair
@@ -184,9 +190,7 @@ async def test_unlink_names_exactly_the_names_that_end(pair, tmp_path):
     lines = await run("unlink", "--cluster=west", "--contexts=east", code=1, text="n\n")
     assert lines[0] == 'Unlinking "west" from "east":'
     assert "  names that stay: 1 (served by east)" in lines
-    (kept,) = [tree for tree in gateways(east) if tree["metadata"]["uid"] == link["metadata"]["uid"]]
-    # peerd may write the status meanwhile.
-    assert (kept["spec"], kept["metadata"]["annotations"]) == (link["spec"], link["metadata"]["annotations"])
+    assert without_status(link) in map(without_status, gateways(east))
     ending = {line.strip() for line in lines if line.startswith("    ")}
     lines = await run("unlink", "--cluster=west", "--contexts=east", "--yes", "--drain=1s")
     assert lines[-3].endswith(": draining weight 75 -> 100")

@@ -15,7 +15,7 @@ from peerd.model.mirror import MirrorGateway, MirrorPod, PortOverride
 from peerd.model.mode import RunMode
 from tests.support.builders.attached import attached, to
 from tests.support.rigs.addon import BY_RULE, HTTP, ORDINARY, Addon, for_envoys, mesh_of, ours, routed
-from tests.support.rigs.clusters import config_map, gone, node, pod, put, service
+from tests.support.rigs.clusters import AMBIENT_PROFILE, config_map, gone, node, pod, put, service
 from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
@@ -30,9 +30,6 @@ from tests.support.rigs.routing import (
 )
 
 CONFIRMED = PortOverrideChange(PortOverride())
-SHARING_RULE = (
-    "serviceScopeConfigs: [{scope: GLOBAL, servicesSelector: {matchLabels: {istio.io/global: 'true'}}}]"
-)
 OUTLIERS = {"outlierDetection": {"consecutive5xxErrors": 5}}
 both_names = pytest.mark.parametrize("host", [ORDINARY, HOST])
 
@@ -322,8 +319,9 @@ def test_a_rule_that_distributes_by_region_finds_no_plain_endpoint_to_overload()
 
 
 def test_requests_to_an_external_authorizer_spread_without_a_route():
-    provider = f"extensionProviders: [{{name: opa, envoyExtAuthzGrpc: {{service: {ORDINARY}, port: 80}}}}]"
-    mesh = behind_ingress(gone("HTTPRoute", "shop", "reviews"), config_map(f"{SHARING_RULE}\n{provider}"))
+    provider = {"name": "opa", "envoyExtAuthzGrpc": {"service": ORDINARY, "port": 80}}
+    mesh_config = config_map(str(AMBIENT_PROFILE | {"extensionProviders": [provider]}))
+    mesh = behind_ingress(gone("HTTPRoute", "shop", "reviews"), mesh_config)
     assert len(of_west(mesh)) == 10
 
 
