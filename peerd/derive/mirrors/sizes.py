@@ -78,7 +78,7 @@ class MirrorSizes:
     def _within_limit(self, ctx: Context, _key: str, wanted: LoadAssignment) -> LoadAssignment:
         """Return a hostname's assignment, computed again with fewer Pods if a mirror is over its limit."""
         if ctx.get(self._has_large, ONLY) is None:
-            return wanted  # one dependency in locality of one for each peer
+            return wanted  # one dependency in place of one for each peer
         caps = {peer.link: ctx.get(self._caps, peer.link) for peer in wanted.peers if peer.is_mirrored}
         if (target := wanted.name.target) is None or not any(caps.values()):
             return wanted

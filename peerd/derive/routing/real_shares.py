@@ -1,0 +1,173 @@
+"""Predicts what proxies do with the endpoints and weights that rules.py gives istiod (`--mode=addon`).
+
+Nothing here changes an endpoint. The status and `explain` show the result: each cluster's real share of the
+calls of ambient Pods, and why a cluster gets none.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec.structs import replace
+
+from peerd.derive.routing.assignment import (
+    LoadAssignment,
+    NameFacts,
+    PeerAssignment,
+)
+from peerd.derive.routing.traffic_distribution import (
+    matching_levels,
+)
+from peerd.model.address import Locality
+from peerd.model.record import shared
+from peerd.model.routing import USUAL, WHOLE, ClusterRoute, Reason, Route
+
+_STANDBY_PART = 0.01  # a peer that stands by with a tiny weight gets less than this
+
+
+def with_real_shares(name: NameFacts, peers: list[PeerAssignment]) -> LoadAssignment:
+    """Return the finished assignment: the *peers*, each cluster's fraction of the calls, and its route."""
+    fractions = {} if name.override_routes else _call_fractions(name, peers)
+    routes = name.override_routes or tuple(_effective_routes(name, peers, fractions))
+    return LoadAssignment(name, tuple(peers), fractions, _mark_unsynced_mirrors(name, peers, routes))
+
+
+def _is_out_of_scope(name: NameFacts, peer: PeerAssignment) -> bool:
+    """Return whether callers lack a peer because istiod has no `serviceScopeConfigs`.
+
+    Mirrored endpoints count only for a global Service. The WorkloadEntries of a global name need none.
+    """
+    return name.lacks_scope_rule and (name.is_ordinary or not (name.has_waypoint or peer.is_direct))
+
+
+def _effective_weight(name: NameFacts, peer: PeerAssignment) -> int:
+    """Return a peer's weight in the proxy that chooses the endpoint: the local waypoint, or else a ztunnel.
+
+    It is 0 if istiod does not give that proxy the peer, for example without the flags for multi-network.
+    """
+    if not name.istiod_has_flags or (name.has_waypoint and not peer.envoy.is_eligible):
+        return 0
+    if _is_out_of_scope(name, peer):
+        return 0
+    if name.has_waypoint and peer.envoys_lack_family:
+        return 0
+    if name.has_waypoint:
+        return peer.envoy.entry.weight if peer.envoy.entry and not peer.hop.balances else peer.weight
+    # For ztunnels, istiod takes a mixed name's endpoints only from the ServiceEntry with the local Pods.
+    return peer.ztunnel_weight if peer.is_mirrored or (peer.is_direct and not name.is_mixed) else 0
+
+
+def weights_for_caller(name: NameFacts, peers: Sequence[PeerAssignment], caller: Locality) -> dict[str, int]:
+    """Return the weight of each cluster that gets calls from a caller in this locality.
+
+    With a traffic distribution, proxies use only the nearest endpoints, so the other clusters are left out.
+    """
+    if _stays_in_cluster(name):
+        return {name.cluster: 1} if name.serves_locally else {}
+    endpoints = [
+        (matching_levels(pods.locality, caller), name.cluster, pods.healthy) for pods in name.local_endpoints
+    ]
+    for peer in peers:
+        weight = 0 if peer.facts.sync_gap is Reason.NOT_TAKEN else _effective_weight(name, peer)
+        if weight and peer.is_direct:
+            endpoints += [
+                (matching_levels(locality, caller), peer.cluster, n)
+                for locality, n in peer.locality_weights.items()
+            ]
+        elif weight:
+            endpoints.append((0, peer.cluster, weight))
+    weights: dict[str, int] = defaultdict(int)
+    nearest = min(name.preference.levels, max(endpoints)[0]) if endpoints else 0
+    for level, cluster, weight in endpoints:
+        if level >= nearest:
+            weights[cluster] += weight
+    return weights
+
+
+def _call_fractions(name: NameFacts, peers: list[PeerAssignment]) -> dict[str, float]:
+    """Return each cluster's fraction of the calls, if the callers in each locality make equally many."""
+    fractions, callers = defaultdict[str, float](float), name.preference.callers
+    for weights in (weights_for_caller(name, peers, caller) for caller in callers):
+        total = sum(weights.values()) * len(callers)
+        for cluster, weight in weights.items():
+            fractions[cluster] += weight / total
+    waiting = {peer.cluster for peer in peers if peer.has_lower_priority or not peer.route.is_called}
+    return {
+        to: fraction for to, fraction in fractions.items() if fraction >= _STANDBY_PART or to not in waiting
+    }
+
+
+def _stays_in_cluster(name: NameFacts) -> bool:
+    """Return whether no call of the hostname goes to a peer, whatever the weights are.
+
+    That is so with `internalTrafficPolicy: Local`, and for a global name that local Pods serve, unless it is
+    mixed. Without a waypoint, ztunnels then also need the way through our own gateway.
+    """
+    mixes = name.is_mixed and (name.has_waypoint or (name.in_local_mirror and name.istiod_has_local_mirror))
+    return name.preference.stays_on_node or (name.serves_locally and not name.is_ordinary and not mixes)
+
+
+def _effective_routes(
+    name: NameFacts, peers: list[PeerAssignment], fractions: Mapping[str, float]
+) -> Iterator[ClusterRoute]:
+    """Yield the route of each cluster, corrected by the *fractions* of calls that it really gets."""
+    own = name.plan.routes[""].route if name.plan and "" in name.plan.routes else USUAL
+    if name.serves_locally:
+        fraction = fractions.get(name.cluster)
+        yield ClusterRoute(
+            name.cluster, "", _with_fraction(own, fraction) if fraction else Route(Reason.FARTHER)
+        )
+    for peer in peers:
+        route = peer.route
+        if peer.cluster in fractions:
+            route = _with_fraction(route, fractions[peer.cluster])
+        elif route.is_called:
+            route = _route_without_calls(name, peer)
+            if _is_out_of_scope(name, peer) and not _stays_in_cluster(name):
+                route = Route(Reason.NO_SCOPE_RULE, 0, last=not fractions)
+        yield ClusterRoute(peer.cluster, peer.link, route)
+
+
+def _with_fraction(route: Route, fraction: float) -> Route:
+    """Return the route with its real *fraction* of the calls, if steering annotations set one.
+
+    Other routes stay without a number, because it would change the status with each Pod.
+    """
+    return route if route.part is None else replace(route, share=route.share or WHOLE, part=fraction)
+
+
+def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> Route:
+    """Return a route that says why a peer gets no calls, although the rules of all modes give it some."""
+    if name.preference.stays_on_node and not name.serves_locally:
+        return Route(Reason.LEFT_OUT, 0)
+    if name.istiod_has_flags and (peer.has_lower_priority or _stays_in_cluster(name)):
+        return Route(Reason.FARTHER, peer.route.share)
+    if not (ports := peer.ztunnel).has_all_ports:
+        return Route(Reason.STANDBY, 0, missing_ports=ports.missing_ports, closed_ports=ports.closed_ports)
+    if _effective_weight(name, peer):
+        is_taken = peer.facts.sync_gap is not Reason.NOT_TAKEN  # otherwise the next rule gives the reason
+        return Route(Reason.FARTHER, peer.route.share) if is_taken else peer.route
+    is_rounded_away = (
+        peer.has_room and peer.pods and not peer.weight and name.local_endpoints and peer.route.part
+    )
+    return Route(Reason.SMALL_SHARE if is_rounded_away else Reason.LEFT_OUT, 0)
+
+
+def _mark_unsynced_mirrors(
+    name: NameFacts, peers: list[PeerAssignment], routes: Sequence[ClusterRoute]
+) -> tuple[ClusterRoute, ...]:
+    """Mark the routes of peers whose mirror istiod does not use, and return all routes that are unusual.
+
+    A peer gets calls only from proxies whose istiod has synced its mirror.
+    """
+    gaps = {peer.link: peer.facts.sync_gap for peer in peers}
+    noted = []
+    for to in routes:
+        route, gap = to.route, gaps.get(to.peer)
+        if gap is Reason.NOT_TAKEN and route.is_called:
+            is_last = all(gaps.get(other.peer) is gap for other in routes if other.route.is_called)
+            route = Route(gap, 0, last=is_last)
+        elif gap is not None and route.is_called and not route.last:
+            route = replace(route, reason=gap)
+        if name.override_routes or route.reason is not Reason.SERVING or route.part is not None:
+            noted.append(shared(replace(to, route=route)))
+    return tuple(noted)
