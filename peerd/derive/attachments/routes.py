@@ -137,7 +137,7 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
     head = kind, str(obj.key), obj.metadata.creation_timestamp
 
     def digest(*parts: object) -> int:
-        return hash_of(kind, _spelt(parts, namespace, domain))
+        return hash_of(kind, spelt(parts, namespace, domain))
 
     if kind == "DestinationRule":
         policy = spec.get("trafficPolicy", {})
@@ -146,7 +146,7 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
             "outlierDetection" in each or "localityLbSetting" in each.get("loadBalancer", ())
             for each in policies
         )
-        target = Place(HOSTNAME, namespace, _full(spec.get("host", ""), namespace, domain))
+        target = Place(HOSTNAME, namespace, full_host(spec.get("host", ""), namespace, domain))
         subsets = spec.get("subsets", ())
         by_place = {
             subset.get("name", ""): Area(*(labels.get(label, "") for label in _PLACES))
@@ -178,7 +178,9 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
     if kind == "VirtualService":
         gateways = set(spec.get("gateways") or ["mesh"])
         hosts = spec.get("hosts", ()) if "mesh" in gateways else ()
-        targets = dict.fromkeys(Place(HOSTNAME, namespace, _full(each, namespace, domain)) for each in hosts)
+        targets = dict.fromkeys(
+            Place(HOSTNAME, namespace, full_host(each, namespace, domain)) for each in hosts
+        )
         return TrafficObject(
             *head,
             "spec.hosts",
@@ -192,7 +194,7 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
                 for rule in spec.get("http", ())
                 if (to := rule.get("delegate"))
             ),
-            mirrors=tuple(_full(host, namespace, domain) for host in _istio_mirrors(spec)),
+            mirrors=tuple(full_host(host, namespace, domain) for host in _istio_mirrors(spec)),
             changes=union_of(_istio_changes(spec)),
         )
     if "parentRefs" not in spec:
@@ -212,7 +214,7 @@ def read_traffic_object(kind: str, obj: Attached, domain: str) -> TrafficObject:
         gateways=tuple(named_gateways(obj)),
         has_ingress=any(each.get("kind") not in {SERVICE, SERVICE_ENTRY} for each in spec["parentRefs"]),
         mirrors=tuple(
-            _full(to["name"], to.get("namespace", namespace), domain)
+            full_host(to["name"], to.get("namespace", namespace), domain)
             for each in _filters(spec)
             if (to := each.get("requestMirror", {}).get("backendRef"))
         ),
@@ -278,21 +280,21 @@ def _passes_through(owner: _Tree) -> bool:
     return bool(owner.get("trafficPolicy", {}).get("loadBalancer", {}).get("simple") == "PASSTHROUGH")
 
 
-def _spelt(tree: Any, namespace: str, domain: str) -> object:
+def spelt(tree: Any, namespace: str, domain: str) -> object:
     """Spell a part of an object in one way. Peers compare its hash, so a change ends their grants."""
     if isinstance(tree, list | tuple):
-        return [_spelt(each, namespace, domain) for each in tree]
+        return [spelt(each, namespace, domain) for each in tree]
     if not isinstance(tree, dict):
         return tree
     if isinstance(host := tree.get("host"), str):
-        tree = tree | {"host": _full(host, namespace, domain)}
+        tree = tree | {"host": full_host(host, namespace, domain)}
     # Each cluster may name other places to fail over to.
     return tuple(
-        (key, _spelt(tree[key], namespace, domain)) for key in sorted(tree) if key != "localityLbSetting"
+        (key, spelt(tree[key], namespace, domain)) for key in sorted(tree) if key != "localityLbSetting"
     )
 
 
-def _full(host: str, namespace: str, domain: str) -> str:
+def full_host(host: str, namespace: str, domain: str) -> str:
     return host if "." in host or host == "*" else hostname(host, namespace, domain)
 
 
@@ -306,7 +308,7 @@ def _istio_rules(spec: _Tree, namespace: str, domain: str) -> Iterator[RouteRule
             destinations = [(each["destination"], each.get("weight", 0)) for each in rule.get("route", ())]
             backends = tuple(
                 Backend(
-                    _full(to["host"], namespace, domain),
+                    full_host(to["host"], namespace, domain),
                     to.get("port", {}).get("number", 0),
                     weight if len(destinations) > 1 else 1,
                     to.get("subset", ""),
@@ -343,7 +345,7 @@ def _gateway_rules(
     for rule in spec.get("rules", ()):
         backends = tuple(
             Backend(
-                _full(each["name"], each.get("namespace", namespace), domain),
+                full_host(each["name"], each.get("namespace", namespace), domain),
                 each.get("port", 0),
                 each.get("weight", 1),
             )
