@@ -26,6 +26,7 @@ FOURTH = HERE / "e6ece763"
 FIFTH = HERE / "2061d1de"
 SIXTH = HERE / "106a1e52"
 SEVENTH = HERE / "eb334267"
+EIGHTH = HERE / "206d294b"
 RELEASES = {
     "2cf9844": json.loads((HERE / "released.json").read_text()),
     "e8cff3d2": json.loads((SECOND / "released.json").read_text()),
@@ -34,6 +35,7 @@ RELEASES = {
     "2061d1de": json.loads((FIFTH / "released.json").read_text()),
     "106a1e52": json.loads((SIXTH / "released.json").read_text()),
     "eb334267": json.loads((SEVENTH / "released.json").read_text()),
+    "206d294b": json.loads((EIGHTH / "released.json").read_text()),
 }
 
 

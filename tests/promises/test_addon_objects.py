@@ -6,13 +6,16 @@ import pytest
 
 from peerd.model.keys import ENTRY_CLUSTER
 from tests.promises.addon_cluster import addon_mesh, with_databases
-from tests.promises.samples import FIFTH, FOURTH, SEVENTH, SIXTH, contains
+from tests.promises.samples import EIGHTH, FIFTH, FOURTH, SEVENTH, SIXTH, contains
+from tests.support.builders.drafts import ANY, running_gateway
 from tests.support.builders.generated_objects import NORTH, WEST
+from tests.support.builders.kube_objects import GLOBAL
 from tests.support.reported import Reported
-from tests.support.rigs.addon import routed
+from tests.support.rigs.addon import Addon, ours, routed
 from tests.support.rigs.clusters import gone, service
 from tests.support.rigs.generated_writes import Replica
-from tests.support.rigs.routing import ADDRESSES, FAILING, change
+from tests.support.rigs.routing import ADDRESSES, FAILING, HOST, change, pods
+from tests.support.rigs.two_waypoints import write
 
 RELEASED = json.loads((FOURTH / "generated.json").read_text())
 everywhere = pytest.mark.parametrize("network", RELEASED)
@@ -168,7 +171,7 @@ async def test_of_these_only_the_entries_that_no_envoy_can_call_go(network):
 
 
 @pytest.mark.parametrize("name", ["autogen.shop.cache", "autogen.shop.orders"])
-@pytest.mark.parametrize("folder", [SIXTH, SEVENTH], ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH], ids=lambda folder: folder.name)
 async def test_the_service_entry_of_a_database_keeps_its_address_and_its_endpoints(name, folder):
     released = json.loads((folder / "generated.json").read_text())["databases"]
     (spec,) = (each["object"]["spec"] for each in released if each["object"]["metadata"]["name"] == name)
@@ -185,14 +188,28 @@ def global_names(replica):
 
 
 @pytest.mark.parametrize(
-    ("sample", "network"), [("flat", "flat"), ("gateways", "gateways"), ("spreading", "gateways")]
+    ("folder", "sample", "network"),
+    [
+        *((folder, network, network) for folder in (SEVENTH, EIGHTH) for network in RELEASED),
+        (SEVENTH, "spreading", "gateways"),
+    ],
 )
-async def test_global_names_stay_and_no_replaced_object_is_left(sample, network):
+async def test_global_names_stay_and_no_replaced_object_is_left(folder, sample, network):
     """WorkloadEntries, with their networks and localities, may change."""
     east = behind_ingress(network).east
-    replica = Replica(east, json.loads((SEVENTH / "generated.json").read_text())[sample])
+    replica = Replica(east, json.loads((folder / "generated.json").read_text())[sample])
     before = global_names(replica)
     await replica.work(30)
     assert before
     assert contains(global_names(replica), before)
     assert replica.objects.keys() == east.generated.keys()
+
+
+async def test_a_mixed_name_keeps_both_of_its_service_entries():
+    east = Addon(ours(GLOBAL, annotations=ANY), *pods("east", 1), routed(HOST)).east
+    write(east, *running_gateway())
+    replica = Replica(east, json.loads((EIGHTH / "generated.json").read_text())["mixed"])
+    before = global_names(replica)
+    await replica.work(30)
+    assert [hosts for hosts, _ in before.values()] == [[HOST], [HOST]]
+    assert global_names(replica) == before

@@ -24,6 +24,7 @@ from peerd.peering.persistence import ImportJournal
 from peerd.publish.snapshot_stores import InConfigMap
 from peerd.sources.decode import decode_tree
 from tests.promises.samples import (
+    EIGHTH,
     FIFTH,
     FOURTH,
     HERE,
@@ -55,6 +56,7 @@ STATES = {
     "2061d1de": (FIFTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "106a1e52": (SIXTH / "state", {"share_view": "on", "count_traffic": "off"}),
     "eb334267": (SEVENTH / "state", {"share_view": "on", "count_traffic": "off"}),
+    "206d294b": (EIGHTH / "state", {"share_view": "on", "count_traffic": "off"}),
 }
 GENERATED = json.loads((SECOND / "generated.json").read_text())
 EXPECTED = json.loads((SECOND / "state" / "expected.json").read_text())
@@ -144,13 +146,13 @@ async def test_a_state_directory_keeps_a_moved_pin(east, release):
     assert west["pinnedIssuers"][0] == expected["cas"]["west"][1]
 
 
-@pytest.mark.parametrize("release", ["eb334267"])
+@pytest.mark.parametrize("release", ["eb334267", "206d294b"])
 async def test_a_state_directory_keeps_its_addresses_and_imports(east, release):
     expected = json.loads((HERE / release / "state" / "expected.json").read_text())
     assert served(await east.ztunnel()) == expected["served"]
 
 
-@pytest.mark.parametrize("folder", [SIXTH, SEVENTH], ids=["a moved pin", "no pin"])
+@pytest.mark.parametrize("folder", [SIXTH, SEVENTH, EIGHTH], ids=lambda folder: folder.name)
 async def test_a_snapshot_is_restored(folder, tmp_path, certificates):
     expected = json.loads((folder / "state" / "expected.json").read_text())
     east = Restored(folder / "state", tmp_path / "east", certificates, snapshot_dir=str(tmp_path))

@@ -10,11 +10,15 @@ import msgspec
 import pytest
 
 from peerd.peering.core.resources import decode_federated_service
-from tests.promises.samples import SEVENTH, SIXTH, contains
+from tests.promises.samples import EIGHTH, SEVENTH, SIXTH, contains
 from tests.support.rigs.two_waypoints import calls_peer, gateway, learn, linked
 
 RELEASED = json.loads((SIXTH / "export.json").read_text())
-EXPORTS = {"without enforcement": RELEASED} | json.loads((SEVENTH / "exports.json").read_text())
+EXPORTS = {"without enforcement": RELEASED} | {
+    f"{folder.name}: {situation}": export
+    for folder in (SEVENTH, EIGHTH)
+    for situation, export in json.loads((folder / "exports.json").read_text()).items()
+}
 
 
 def released_export(sample):
