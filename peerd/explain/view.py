@@ -6,12 +6,14 @@ from fractions import Fraction
 import msgspec
 
 from peerd.derive import labels
+from peerd.derive.local.entry_facts import runs_sidecar
 from peerd.explain.facts import Call, Objects, Served, Tree, dig
 from peerd.explain.hostnames import GLOBAL_DOMAINS, object_of
 from peerd.explain.records import Records
 from peerd.explain.steps import Result, Step, StepKind, failure, warning
 from peerd.model.address import Service, Workload
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.kube.istio import WorkloadEntry
 from peerd.model.kube.networking import NetworkPolicy
 from peerd.xds.core.address import decode_address
 from peerd.xds.core.authorization import decode_policy
@@ -57,7 +59,11 @@ class View:
         return self._network_policies[namespace]
 
     def has_sidecar(self, workload: Workload) -> bool:
-        """Only the Pod tells: the record of a sidecar without HBONE is like one outside the mesh."""
+        """Only its object tells: the record of a sidecar without HBONE is like one outside the mesh."""
+        if "/WorkloadEntry/" in workload.uid:
+            tree = self.objects.get("WorkloadEntry", workload.namespace, workload.name)
+            has_istiod = self.served.mode.has_istiod
+            return bool(tree) and runs_sidecar(msgspec.convert(tree, WorkloadEntry), has_istiod=has_istiod)
         return labels.has_sidecar(dig(self.pod(workload), "metadata", "labels") or {})
 
     def is_global(self, host: str) -> bool:

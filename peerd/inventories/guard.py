@@ -11,8 +11,8 @@ import msgspec
 
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
+from peerd.derive.local.entry_facts import merged_labels
 from peerd.derive.names.clusterset import DOMAIN as CLUSTERSET
-from peerd.derive.workloads.workload_entries import merged_labels
 from peerd.inventories.entries import Entry, Key, inventory_of
 from peerd.inventories.settings import Namespaces
 from peerd.model import forms

@@ -36,11 +36,11 @@ _FOR_CAUSES = [
     _POLICIES[0],
     resources.NETWORK_POLICY,
     resources.SERVICE_ENTRY,
+    resources.WORKLOAD_ENTRY,
 ]
 _FOR_DERIVATION = [
     _POLICIES[1],
     resources.GATEWAY,
-    resources.WORKLOAD_ENTRY,
     resources.SERVICE_EXPORT,
     resource_of(kinds.ENDPOINT_SLICE),
 ]

@@ -3,12 +3,14 @@
 import re
 from collections.abc import Iterable, Sequence
 from copy import copy
+from functools import partial
 
 import msgspec
 
 from peerd.derive import labels
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.entry_facts import merged_labels, runs_sidecar
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.local.pod_facts import PodFacts
 from peerd.derive.local.services import ServiceInfo
@@ -133,7 +135,8 @@ class EnvoyPolicies:
         self._groups: Collection[Place, PolicyGroup] = engine.derive(
             "policy groups of Envoys", members, _group
         )
-        counts = engine.aggregate("workloads with Envoys", (inputs.pods, inputs.workload_entries), _labels_of)
+        labels_of = partial(_labels_of, has_istiod=given.settings.mode.has_istiod)
+        counts = engine.aggregate("workloads with Envoys", (inputs.pods, inputs.workload_entries), labels_of)
         label_sets = engine.derive("labels of workloads with Envoys", counts, lambda _c, key, _total: key[1])
         self._label_sets = engine.index("these labels by namespace", label_sets, lambda key, _set: key[:1])
         dry_runs = engine.derive("dry runs of Envoys", inputs.authorizations, _of_dry_run)
@@ -307,11 +310,13 @@ def _group(_ctx: Context, _target: Place, members: tuple[EnvoyPolicy, ...]) -> P
     )
 
 
-def _labels_of(_key: str, workload: PodFacts | WorkloadEntry) -> Iterable[tuple[labels.Selection, int]]:
+def _labels_of(
+    _key: str, workload: PodFacts | WorkloadEntry, *, has_istiod: bool
+) -> Iterable[tuple[labels.Selection, int]]:
     """Count only the workloads that have a sidecar or name a waypoint. Most have neither."""
     if isinstance(workload, PodFacts):
         namespace, pairs = workload.shape.namespace, workload.shape.labels
     else:
-        meta = workload.metadata
-        namespace, pairs = meta.namespace, labels.freeze(workload.spec.labels | meta.labels)
+        implied = {keys.TLS_MODE: "istio"} if runs_sidecar(workload, has_istiod=has_istiod) else {}
+        namespace, pairs = workload.metadata.namespace, labels.freeze(merged_labels(workload) | implied)
     return () if _MARKS_OF_ENVOYS.isdisjoint(dict(pairs)) else (((namespace, pairs), 1),)

@@ -26,7 +26,8 @@ class Kind(Record, frozen=True, order=True):
     policies: tuple[str, ...]
     has_ztunnel: bool
     has_sidecar: bool
-    takes_mtls: bool  # istiod assumes a sidecar, also for a WorkloadEntry that only names an account
+    takes_mtls: bool  # istiod assumes a sidecar, also for a WorkloadEntry with a host name and an account
+    is_machine: bool  # they are WorkloadEntries
 
 
 class Outsider(IntEnum):
@@ -96,9 +97,10 @@ def _by_service(
 
 def _kinds(workload: Workload) -> Iterable[Kind]:
     policies, ztunnel = workload.authorization_policies, has_ztunnel(workload)
-    takes_mtls = workload.sidecar or ("/WorkloadEntry/" in workload.uid and bool(workload.service_account))
+    is_machine = "/WorkloadEntry/" in workload.uid
+    takes_mtls = workload.sidecar or (is_machine and bool(workload.hostname and workload.service_account))
     return [
-        Kind(entry, workload.namespace, policies, ztunnel, workload.sidecar, takes_mtls)
+        Kind(entry, workload.namespace, policies, ztunnel, workload.sidecar, takes_mtls, is_machine)
         for entry in workload.services
     ]
 

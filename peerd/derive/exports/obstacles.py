@@ -102,6 +102,8 @@ class Obstacles:
         if ctx.find(self._endpoints.templates, info.key):
             options = shlex.join(("--namespace", info.object.namespace, "--selector", selector))
             return ReachProblem.NotReady(*place, options)
+        if any(kind.is_machine for kind in ctx.find(self._endpoints.kinds, info.key)):
+            return ReachProblem.MachinesNotHealthy(*place, info.object.namespace)
 
         def local(elsewhere: str) -> Diagnostic:
             if selector:
@@ -169,7 +171,7 @@ class Obstacles:
         fix = f"put a waypoint in front of the {scoped.info.source} ({keys.USE_WAYPOINT})"
         if not self._mode.waypoints_know_names:
             fix = f"run peerd with --mode=addon or --mode=split and {fix}"
-        if why is Outsider.MACHINE and self._mode.serves_ztunnels:
+        if why is Outsider.MACHINE and (self._mode.serves_ztunnels or self._mode.has_mirrors):
             fix = f"connect them with `peerd machine`, or {fix}"
         if why is not Outsider.SIDECAR:
             return _WITHOUT_ZTUNNEL[why](*_at_selector(scoped.info), names, fix)
@@ -184,6 +186,9 @@ class Obstacles:
         service = ctx.get(self._services, str(scoped.info.object))
         if service is not None and not keys.BRIDGE.text(service.metadata) and not is_restricted:
             fix += f", or list the callers in the annotation {keys.BRIDGE}"
+        kinds = ctx.find(self._endpoints.kinds, scoped.info.key)
+        if any(kind.is_machine and kind.has_sidecar for kind in kinds):
+            fix += f". If a machine runs a ztunnel, annotate its WorkloadEntry {keys.REDIRECTION}=enabled"
         return ReachProblem.Sidecars(*_at_selector(scoped.info), names, lost, fix)
 
     def _outside_ambient(self, ctx: Context, info: ServiceInfo, names: str) -> Diagnostic:

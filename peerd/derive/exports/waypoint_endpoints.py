@@ -35,7 +35,7 @@ class WaypointEndpoints:
         self, ctx: Context, uid: str, workload: Workload
     ) -> dict[tuple[str, str], tuple[str, bool]]:
         """Return, for each service of *workload*, its name and whether its address has another owner."""
-        why = workload.withheld or self._given.ownership.why_withheld(ctx, workload)
+        why = self._given.ownership.why_withheld(ctx, workload)
         if workload.hostname and self._is_foreign_host(ctx, workload.namespace, workload.hostname):
             why = Withheld.FOREIGN
         name = workload.workload_name or workload.name

@@ -85,17 +85,17 @@ class Ownership:
         return "" if first is None or first[1] == namespace else first[1]
 
     def _offer(self, ctx: Context, _uid: str, workload: Workload) -> Workload:
-        takes_calls = workload.sidecar or any(takes_names(workload, entry) for entry in workload.services)
-        if not takes_calls or workload.network != self._mesh.of(ctx).network:
+        by_name = any(takes_names(workload, entry) for entry in workload.services)
+        if not (by_name or workload.sidecar) or workload.network != self._mesh.of(ctx).network:
             return workload  # other clusters do not get it anyway
-        why = self.why_withheld(ctx, workload)
+        why = self.why_withheld(ctx, workload, any_port=not by_name)
         return replace(workload, withheld=why) if why else workload
 
-    def why_withheld(self, ctx: Context, workload: Workload) -> Withheld | None:
+    def why_withheld(self, ctx: Context, workload: Workload, *, any_port: bool = False) -> Withheld | None:
         """Return why other clusters may not reach an address that a user wrote, or None if they may."""
         # An Envoy dials an address directly if its network has no gateway, so the network does not count.
         places = (NetworkAddress(self._mesh.of(ctx).network, address) for address in workload.addresses)
-        reasons = (self._withheld(ctx, workload.namespace, to, any_port=workload.sidecar) for to in places)
+        reasons = (self._withheld(ctx, workload.namespace, to, any_port=any_port) for to in places)
         return next(filter(None, reasons), None)
 
     def _withheld(

@@ -2,10 +2,13 @@
 
 from collections.abc import Iterable, Mapping
 
+from msgspec.structs import replace
+
 from peerd.derive import labels
 from peerd.derive.addresses import parse_address
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.local.entry_facts import is_healthy, merged_labels, runs_sidecar
 from peerd.derive.local.service_entries import most_endpoints, resolution_of
 from peerd.derive.local.services import SERVICE_ENTRY, ServiceInfo, valid_port
 from peerd.derive.problems import keyed, name_of
@@ -18,6 +21,7 @@ from peerd.model.address import (
     ServicePorts,
     TunnelProtocol,
     Workload,
+    WorkloadStatus,
     parse_locality,
 )
 from peerd.model.diagnostic import Diagnostic
@@ -28,11 +32,6 @@ from peerd.model.problems.services import ServiceProblem
 from peerd.model.record import Record
 
 _DNS = {"DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}
-
-
-def merged_labels(entry: WorkloadEntry) -> dict[str, str]:
-    """Return the labels of spec and metadata; the labels of metadata win (golden: workload-entries)."""
-    return {**entry.spec.labels, **entry.metadata.labels}
 
 
 def split_locality(text: str) -> Locality | None:
@@ -96,6 +95,7 @@ class WorkloadEntries:
     def __init__(self, engine: Engine, given: GivenNames, endpoints: Endpoints) -> None:
         self._cluster = given.settings.cluster_id
         self._mesh = given.mesh
+        self._has_istiod = given.settings.mode.has_istiod
         self._endpoints = endpoints
         admitted = engine.derive("workload entries", given.inputs.workload_entries, self._admit)
         entries_written = engine.derive_many("written entry workloads", admitted, self._entry)
@@ -141,6 +141,15 @@ class WorkloadEntries:
                 ctx, self._endpoints.services(ctx, meta.namespace, frozen), usable_ports(spec)
             ),
             policies=self._endpoints.policies.listed(ctx, meta.namespace, frozen),
+        )
+        healthy = is_healthy(entry, has_istiod=self._has_istiod)
+        # istiod also puts the tunnel label on a ztunnel that registers itself. Peers would see a sidecar.
+        is_registered_ztunnel = REGISTRATION_GROUP.read(meta) and REDIRECTION.read(meta) == "enabled"
+        workload = replace(
+            workload,
+            status=WorkloadStatus.HEALTHY if healthy else WorkloadStatus.UNHEALTHY,
+            sidecar=runs_sidecar(entry, has_istiod=self._has_istiod),
+            native_tunnel=workload.native_tunnel and not is_registered_ztunnel,
         )
         return {uid: Written(workload, meta.creation_timestamp)}
 

@@ -2,6 +2,7 @@
 
 import msgspec
 
+from peerd.model.kube.core import Condition
 from peerd.model.kube.meta import AnnotatedMeta, KubeObject, KubeRecord, LabelSelector, TargetReference
 
 
@@ -66,10 +67,17 @@ class ServiceEntry(KubeObject, frozen=True):
     status: ServiceEntryStatus = ServiceEntryStatus()
 
 
+class WorkloadEntryStatus(KubeRecord, frozen=True):
+    """istiod writes the result of a sidecar's readiness probe here."""
+
+    conditions: tuple[Condition, ...] = ()
+
+
 class WorkloadEntry(KubeObject, frozen=True):
     """A workload that is not a Pod."""
 
     spec: WorkloadEntrySpec = WorkloadEntrySpec()
+    status: WorkloadEntryStatus = WorkloadEntryStatus()
 
 
 class PolicySource(KubeRecord, frozen=True):

@@ -41,6 +41,11 @@ class ReachProblem(Area):
         "give the container's port that name, or write its number as targetPort",
     )
     NotReady = Error[str]("none of its Pods is ready", "see `kubectl describe pods {options}`")
+    MachinesNotHealthy = Error[str](
+        "none of its WorkloadEntries is healthy",
+        "see the condition Healthy in `kubectl describe workloadentries --namespace {namespace}`",
+        "NotReady",
+    )
     NetworkPolicyDropsPeers = Error[str, str, int, str](DROPS, ALLOW, "NetworkPolicy")
     PeersLeftOut = Warn[str, str, str](
         "it has no endpoints here, and the ready Pods in {clusters} get none of its calls: {cause}",
@@ -98,7 +103,7 @@ class ReachProblem(Area):
         "the machines behind WorkloadEntry {names} run no ztunnel: other clusters do not reach them",
         "{fix}",
         "OutsideMesh",
-        remedy="give the service a waypoint; where peerd serves the ztunnels, `peerd machine` works too",
+        remedy="give the service a waypoint, or connect the machines with `peerd machine`",
     )
     AddressWithoutZtunnel = Error[str, str](
         "the addresses in {objects} have no ztunnel: other clusters do not reach them",
