@@ -68,6 +68,7 @@ from peerd.derive.objects.istiod_limits import MisreadPolicies, SidecarCallers
 from peerd.derive.policy.policies import Policies
 from peerd.derive.policy.unlisted_domains import UnlistedDomains
 from peerd.derive.problems import fault, keyed
+from peerd.derive.routing.backend_steering import BackendSteering
 from peerd.derive.routing.backends import Backends
 from peerd.derive.routing.flat_endpoints import FlatEndpoints
 from peerd.derive.routing.hop_routes import HopRoutes
@@ -323,6 +324,7 @@ class World:
         self._commit_as("hop_routes", IstiodHopRoutes(engine, given, tables, assignments).table)
         self._commit_routes(engine.derive_many("unusual routes", routes, by_link))
         self._report(past.diagnostics, backends.diagnostics, tables.outbound.diagnostics(engine, routes))
+        self._report(BackendSteering(engine, given, tables.steering.table).diagnostics)
         self._report(RefusedRequests(engine, self.global_services, tables.ingresses, assignments).diagnostics)
         return ServedNames(given, tables, differences, routes, assignments.values)
 

@@ -146,12 +146,23 @@ class FederatedService(Record, frozen=True):
         return f"{self.namespace}/{self.name}"
 
 
+class BackendStatus(Record, frozen=True):
+    """Which clusters answer the requests that a route sends to another service."""
+
+    host: str
+    clusters: str  # as a status lists them
+    without_pods: tuple[str, ...] = ()  # the clusters that have no ready Pod of it; at most STATUS_NAMES
+    faults: str = ""  # words about the peers that its requests avoid, such as "west does not answer probes"
+
+
 class RouteStatus(Record, frozen=True):
-    """What the routes of an ordinary name do to its requests, in mode addon."""
+    """What the routes of a name do to its requests, in mode addon."""
 
     diverted_by: str = ""  # the routes, if our waypoint sends all requests to other services
     idle_backends: bool = False  # none of these services has a ready endpoint
     cut_off: str = ""  # a sentence about a backend that has no endpoint that works
+    backends: tuple[BackendStatus, ...] = ()  # the other services that get requests; at most STATUS_NAMES
+    is_skipped: bool = False  # our waypoint runs no route now, because it is down or the name is closed
 
 
 class FederatedName(Record, frozen=True):

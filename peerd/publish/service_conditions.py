@@ -232,7 +232,8 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
     causes = [f"{each.cluster if each.peer else 'this cluster'} {each.route.text}" for each in name.unusual]
     if name.steered_by:
         causes.append(f"the annotations in cluster {name.steered_by} decide")
-    if reason == NO_WAY:
+    uses_own_endpoints = not name.routes.diverted_by or name.routes.is_skipped
+    if reason == NO_WAY and uses_own_endpoints:
         rest = [f"they still go to {called}, because nothing else is left"] if called else []
         return false(
             ROUTED, reason, "; ".join([f"calls to {name.host} have no path that works", *causes, *rest])
@@ -247,7 +248,7 @@ def _routed(names: Sequence[FederatedName]) -> Condition | None:
         obstacles = {each for other in names for each in other.obstacles}
         left_out = sorted(each for each in obstacles if each.code == ReachProblem.PeersLeftOut.code)
         return false(ROUTED, reason, _text(left_out) or f"no cluster has a ready endpoint for {name.host}")
-    return true(ROUTED, reason, "; ".join([f"calls to {name.host} go to {called}", *causes]))
+    return _with_backends(name, reason, [f"calls to {name.host} go to {called}", *causes])
 
 
 def _with_failures(routed: Condition, diagnostics: Iterable[Diagnostic]) -> Condition:
@@ -266,7 +267,20 @@ def _by_routes(name: FederatedName) -> Condition:
         return false(ROUTED, "NoEndpoints", text)
     if name.routes.cut_off:
         return false(ROUTED, BACKEND_CUT_OFF, name.routes.cut_off)
-    return true(ROUTED, "AsUsual", f"calls to {name.host} go to the backends of {name.routes.diverted_by}")
+    text = f"calls to {name.host} go to the backends of {name.routes.diverted_by}"
+    return _with_backends(name, "AsUsual", [text])
+
+
+def _with_backends(name: FederatedName, reason: str, sentences: list[str]) -> Condition:
+    """Return a true `Routed` with *sentences*, which also says who answers for each backend of a route."""
+    backends = name.routes.backends
+    answers = (
+        f"the backend {to.host} is served by {to.clusters}" + (f" ({to.faults})" if to.faults else "")
+        for to in backends
+    )
+    return true(
+        ROUTED, MOVED if any(to.faults for to in backends) else reason, "; ".join([*sentences, *answers])
+    )
 
 
 def _routed_reason(name: FederatedName) -> str:

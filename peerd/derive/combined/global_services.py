@@ -15,6 +15,7 @@ import msgspec
 from peerd.derive.addresses import GLOBAL_POOL
 from peerd.derive.attachments.closed_names import ClosedNames, closed_service
 from peerd.derive.attachments.protections import Protections
+from peerd.derive.attachments.routed_names import RoutedNames
 from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.attachments.waypoint_pairs import WaypointPairs
 from peerd.derive.combined.alias_owners import AliasOwners
@@ -93,6 +94,7 @@ class GlobalServices:
         self.protections = protections
         self.closed = ClosedNames(engine, protections, scoped.table, self.narrow.table)
         self.traffic = TrafficObjects(engine, given, scoped=scoped.table)
+        self.routed = RoutedNames(engine, given.settings.mode, self.traffic, scoped.table)
         self.pairs = WaypointPairs(
             engine, given, hostnames, protections=protections, traffic=self.traffic, scoped=scoped.table
         )

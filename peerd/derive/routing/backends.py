@@ -3,22 +3,28 @@
 from collections.abc import Iterator
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.routed_names import RoutedName
 from peerd.derive.attachments.routes import Area, Backend, TrafficObject
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.services import SERVICE
 from peerd.derive.problems import keyed, some_of
-from peerd.derive.routing.assignment import LoadAssignment, NameFacts
+from peerd.derive.routing.assignment import LoadAssignment, NameFacts, PeerAssignment
+from peerd.derive.routing.canaries import is_canary
 from peerd.derive.routing.decision import Routing
 from peerd.derive.routing.traffic_distribution import localities_of
+from peerd.limits import STATUS_NAMES
 from peerd.model.diagnostic import Diagnostic
-from peerd.model.federation import RouteStatus
+from peerd.model.federation import BackendStatus, RouteStatus
+from peerd.model.printable import some
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.routing import Effect, Reason, Route
 
+_HERE = "this cluster"
+
 
 class Backends:
-    """Keeps the state of each ordinary name's routes in `table`, and their problems in `diagnostics`.
+    """Keeps the state of each name's routes in `table`, and their problems in `diagnostics`.
 
     The routes of an ingress gateway count if they lead to a subset.
     """
@@ -31,29 +37,85 @@ class Backends:
         assignments: Collection[str, LoadAssignment],
     ) -> None:
         self._by_host, self._routing, self._assignments = given.hostnames.by_host, routing, assignments
-        self._mesh = given.mesh
-        routed = engine.filter("names with routes", (assignments,), lambda to: bool(to.name.traffic_rules))
-        self.table = engine.derive("status of routes", routed, self._status)
-        self.diagnostics = engine.derive_many("backends without peers", routed, self._check)
+        self._given, self._mesh, self._routed = given, given.mesh, given.global_services.routed.table
+        joined = (self._routed,)
+        routed = engine.derive("names with routes", assignments, self._if_routed, joined=joined)
+        self.table = engine.derive("status of routes", routed, self._status, joined=joined)
+        self.diagnostics = engine.derive_many("backends without peers", routed, self._check, joined=joined)
+
+    def _if_routed(self, ctx: Context, _key: str, assignment: LoadAssignment) -> LoadAssignment | None:
+        return assignment if assignment.name.traffic_rules or ctx.same(self._routed) else None
 
     def _status(self, ctx: Context, key: str, assignment: LoadAssignment) -> RouteStatus:
-        """Return what a hostname's routes do: send all requests elsewhere, or to an unusable backend."""
-        name = assignment.name
-        routes = [route for route in name.attached_rules if route.rules and name.has_waypoint]
-        backends = [to for route in routes for to in route.backends if to.weight]
-        is_diverted = bool(backends) and all(to.host != key.partition("/")[2] for to in backends)
-        diverted_by = some_of(map(str, routes)) if is_diverted else ""
+        """Return who answers for each backend of a hostname's routes, and which of them is unusable."""
+        name, host, routed = assignment.name, key.partition("/")[2], ctx.same(self._routed)
+        backends = routed.backends if routed else ()
+        diverted_by = some_of(map(str, routed.routes)) if routed and routed.is_diverted else ""
         if name.override_routes:  # while our waypoint is down, those of peers run their own routes
-            return RouteStatus(diverted_by)
-        is_idle = is_diverted and all(self._unusable_peers(ctx, to) == {} for to in backends)
-        for route, to in _routes_and_backends(key, assignment):
-            if not self._is_from_owner(ctx, route, name):
-                continue
-            lost = self._unusable_peers(ctx, to) if to.weight and (to.subset or route in routes) else None
-            if lost or (lost is not None and to.subset):
-                cause = _describe(lost) or "no cluster has a ready endpoint there"
+            return RouteStatus(diverted_by, is_skipped=True)
+        is_idle = bool(diverted_by) and all(self._unusable_peers(ctx, to) == {} for to in backends)
+        for route, to in _routes_and_backends(key, assignment, routed):
+            is_used = to in backends or (to.weight and to.subset and self._is_from_owner(ctx, route, name))
+            if is_used and (cause := self._why_failing(ctx, name, to, is_other=to.host != host)):
                 return RouteStatus(diverted_by, is_idle, f"{route} leads to {to}, but {cause}")
-        return RouteStatus(diverted_by, is_idle)
+        others = sorted({to.host for to in backends if not to.subset} - {host})[: STATUS_NAMES.value]
+        answers = tuple(filter(None, (self._who_answers(ctx, other) for other in others)))
+        return RouteStatus(diverted_by, is_idle, backends=answers)
+
+    def _why_failing(self, ctx: Context, name: NameFacts, backend: Backend, *, is_other: bool) -> str:
+        """Return why requests to a backend fail, or "". The status already tells of the name's own Pods."""
+        lost = self._unusable_peers(ctx, backend)
+        if lost or (lost is not None and (backend.subset or is_other)):
+            is_shared = backend.subset or self._assignment_of(ctx, backend.host)
+            return (
+                _describe(lost)
+                or f"{'no cluster has a' if is_shared else 'this cluster has no'} ready endpoint there"
+            )
+        if not is_other:
+            return ""
+        if (assignment := self._assignment_of(ctx, backend.host)) is None:
+            return "there is no such Service" if self._is_missing(ctx, backend.host) else ""
+        own = ctx.get(self._given.global_services.scoped, name.service)
+        refusing = [
+            to.origin.cluster
+            for to in (peer.facts.imported for peer in _called_peers(assignment))
+            if to.service.protection.refuses_waypoints
+            and not to.grants_waypoint_of(name.cluster)
+            and own is not None
+            and to.service.waypoint == own.waypoint
+        ]
+        return f"its policies in {some_of(refusing)} refuse our waypoint" if refusing else ""
+
+    def _is_missing(self, ctx: Context, host: str) -> bool:
+        """Return whether *host* has the form of a Service's name, but nothing in this cluster defines it."""
+        short = host.removesuffix(f".svc.{self._given.settings.domain}")
+        name, _, namespace = short.partition(".")
+        is_defined = ctx.find(self._by_host, host) or ctx.get(
+            self._given.inputs.services, f"{namespace}/{name}"
+        )
+        return short != host and not is_defined
+
+    def _assignment_of(self, ctx: Context, host: str) -> LoadAssignment | None:
+        """Return where the calls of *host* go; None if no peer exports it."""
+        namespace = host.partition(".")[2].partition(".")[0]
+        return ctx.get(self._assignments, f"{namespace}/{host}")
+
+    def _who_answers(self, ctx: Context, host: str) -> BackendStatus | None:
+        """Return the clusters that get the requests for a backend; None if it is outside the mesh."""
+        if (assignment := self._assignment_of(ctx, host)) is None:
+            is_service = any(info.source == SERVICE for info in ctx.find(self._by_host, host))
+            return BackendStatus(host, _HERE) if is_service else None
+        name, peers = assignment.name, sorted(peer.cluster for peer in _called_peers(assignment))
+        is_here = name.cluster in assignment.fractions or (name.local_endpoints and not assignment.fractions)
+        idle = [] if name.serves_locally else [name.cluster]
+        idle += sorted(to.cluster for to in assignment.routes if to.route.reason.is_of_pods)
+        moved = (to for to in assignment.routes if to.peer and to.route.effect is not Effect.NONE)
+        return BackendStatus(
+            host,
+            clusters=some([_HERE, *peers] if is_here or not peers else peers, most=STATUS_NAMES.value),
+            without_pods=tuple(idle[: STATUS_NAMES.value]),
+            faults=_describe({to.cluster: to.route for to in moved}),
+        )
 
     def _is_from_owner(self, ctx: Context, route: TrafficObject, name: NameFacts) -> bool:
         """Return whether a route comes from the Service's owner, or from the mesh's operator.
@@ -68,8 +130,7 @@ class Backends:
         The first is None if no peer serves the backend. The second is None for a subset by labels of Pods,
         which peers do not send.
         """
-        namespace = backend.host.partition(".")[2].partition(".")[0]
-        assignment = ctx.get(self._assignments, f"{namespace}/{backend.host}")
+        assignment = self._assignment_of(ctx, backend.host)
         rules = () if assignment is None else reversed(assignment.name.traffic_rules)  # its own rules win
         subsets = dict(subset for rule in rules for subset in rule.subsets) | {"": Area()}
         return assignment if assignment and assignment.peers else None, subsets.get(backend.subset)
@@ -102,12 +163,18 @@ class Backends:
     def _check(self, ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Diagnostic]:
         """Return the problems of all backends that the routes of a hostname lead to."""
         problems: dict[str, Diagnostic] = {}
-        for route, backend in _routes_and_backends(key, assignment) if assignment.peers else ():
+        routed = ctx.same(self._routed) if assignment.name.is_ordinary else None
+        own = routed.routes if routed else assignment.name.attached_rules
+        for route, backend in _routes_and_backends(key, assignment, routed) if assignment.peers else ():
             where = f"Service/{assignment.name.service}"
-            if not self._is_from_owner(ctx, route, assignment.name):
+            if route not in own and not self._is_from_owner(ctx, route, assignment.name):
                 where = f"Namespace/{route.key.partition('/')[0]}"
             about = where, ATTACHED_FIELD, str(route), str(backend)
-            problems |= keyed(self._problems(ctx, backend, about), f"{route} {backend}")
+            found = list(self._problems(ctx, backend, about))
+            if found and not backend.subset and is_canary(ctx, self._given, own, backend.host):
+                is_dead = self._unusable_peers(ctx, backend) is not None
+                found = [AddonProblem.CanaryHasNoEndpoint(*about)] if is_dead else []
+            problems |= keyed(found, f"{route} {backend}")
         return problems
 
     def _problems(
@@ -132,14 +199,28 @@ class Backends:
             yield (AddonProblem.BackendStaysHere if lost is None else AddonProblem.RouteHasNoEndpoint)(*about)
 
 
-def _routes_and_backends(key: str, assignment: LoadAssignment) -> list[tuple[TrafficObject, Backend]]:
+def _called_peers(assignment: LoadAssignment) -> list[PeerAssignment]:
+    """Return the peers to which Envoys send requests for a hostname."""
+    fractions = assignment.fractions
+    return [
+        peer
+        for peer in assignment.peers
+        if peer.envoy_localities
+        and (peer.cluster in fractions or not fractions or not peer.ztunnel.has_all_ports)
+    ]
+
+
+def _routes_and_backends(
+    key: str, assignment: LoadAssignment, routed: RoutedName | None
+) -> list[tuple[TrafficObject, Backend]]:
     """Return each route that concerns a hostname, paired with each of its backends that does.
 
     These are all backends of its own routes, and the hostname itself in the routes of ingress gateways.
     """
     host, name = key.partition("/")[2], assignment.name
-    ends = ((route, to) for route in name.traffic_rules for to in route.backends)
-    return [(route, to) for route, to in ends if route in name.attached_rules or to.host == host]
+    own = routed.routes if routed else ()
+    ends = ((route, to) for route in dict.fromkeys(name.traffic_rules + own) for to in route.backends)
+    return [(route, to) for route, to in ends if route in name.attached_rules + own or to.host == host]
 
 
 def _describe(lost: dict[str, Route]) -> str:

@@ -196,6 +196,15 @@ class AddonProblem(Area):
         "{route} leads to {backend}, which cannot fail over to another cluster",
         "that Service needs istio.io/global=true here and in another cluster; add it where it is missing",
     )
+    CanaryHasNoEndpoint = Error[str, str](
+        "{route} leads to the canary {backend}, which has no ready Pod",
+        "start its Pods, or abort the release",
+    )
+    SteeringMissesBackend = Warn[str, str](
+        "does not apply to the requests that {route} leads to {backends}",
+        "give these Services the same annotations, and share them if they are not global yet",
+        subject="the annotation",
+    )
     RouteHasNoEndpoint = Error[str, str](
         "{route} leads to {backend}, which has no ready Pod here and gets none of other clusters",
         RouteStaysHere.fix,

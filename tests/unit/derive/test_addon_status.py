@@ -151,7 +151,7 @@ def diverted(*objects, **weights):
 
 
 def test_routed_is_false_while_no_backend_of_the_route_has_an_endpoint():
-    mesh = diverted(twin(BY_RULE), service("v2"), *pods("east"), twin=90, v2=10)
+    mesh = diverted(twin(BY_RULE), service("v2"), *pods("east"), twin=100, v2=0)
     assert status(mesh).status == "True"
     scale(mesh, "east", 0)
     assert (status(mesh).status, status(mesh).reason) == ("False", "NoEndpoints")
