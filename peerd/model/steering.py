@@ -1,7 +1,5 @@
 """The annotations by which a service's owner steers its calls: failover, weights and min-ready."""
 
-from collections.abc import Callable
-
 from peerd.model.key import BareMetadata, Metadata
 from peerd.model.keys import FAILOVER, MIN_READY, WEIGHTS
 from peerd.model.record import Record
@@ -44,21 +42,15 @@ def copy_of(uid: str, cluster: str) -> tuple[str, str] | None:
     return f"{namespace}/{host}", original
 
 
-def read_steering(*objects: Metadata | None, is_known: Callable[[str], bool] = bool) -> Steering | None:
-    """Take each annotation from the first of *objects* that has a valid value. Return None if none has.
-
-    Weights that give a share to an unknown cluster are not valid: the other clusters would get that share.
-    """
-    weights = (
-        each for each in WEIGHTS.values(*objects) if all(is_known(name) for name, share in each if share)
-    )
-    steering = Steering(FAILOVER.read(*objects), next(weights, ()), MIN_READY.read(*objects))
+def read_steering(*objects: Metadata | None) -> Steering | None:
+    """Take each annotation from the first of *objects* that has a valid value. Return None if none has."""
+    steering = Steering(FAILOVER.read(*objects), WEIGHTS.read(*objects), MIN_READY.read(*objects))
     return None if steering == Steering() else steering
 
 
-def parse_steering(*texts: str, is_known: Callable[[str], bool] = bool) -> Steering | None:
+def parse_steering(*texts: str) -> Steering | None:
     """The reverse of `Steering.texts`."""
     if not any(texts):
         return None
     annotations = dict(zip((FAILOVER.name, WEIGHTS.name, MIN_READY.name), texts, strict=True))
-    return read_steering(BareMetadata(annotations=annotations), is_known=is_known)
+    return read_steering(BareMetadata(annotations=annotations))

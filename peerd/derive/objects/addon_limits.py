@@ -189,8 +189,9 @@ class AddonLimits:
         balancing = global_load_balancing(distribution)
         if balancing is None or not self._names.imports_of(ctx, info.key):
             return False
-        if (policy := ctx.get(self._steering, info.key)) is not None and policy.binds_us:
-            return not policy.steering.weights and not policy.steering.failover
+        policy = ctx.get(self._steering, info.key)
+        if policy is not None and policy.binds_us and (policy.steering.weights or policy.steering.failover):
+            return False
         rules = self._names.traffic.of(ctx, info, info.service.hostname)
         needs_locality = balancing == PREFER_REGION or any(rule.leaves_ready_pods for rule in rules)
         return needs_locality and not ctx.find(self._preferences.zones, ONLY)

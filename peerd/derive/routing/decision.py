@@ -32,7 +32,7 @@ from peerd.derive.routing.ranks import (
     stand_in_key,
     without_stand_in,
 )
-from peerd.derive.routing.steering_plan import SteeringCandidate, SteeringPlan, plan_steering
+from peerd.derive.routing.steering_plan import SteeringCandidate, SteeringPlan, changes_nothing, plan_steering
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.model.address import Mode, Scope, ServicePorts
 from peerd.model.diagnostic import Diagnostic
@@ -63,6 +63,7 @@ class Routing:
 
     A *key* is a hostname's `<namespace>/<host>`. *istiod_has_ours* is as in `RoutingTables`. `plans` has the
     result of the annotations for each steered hostname, and `steered` the keys of the imports in these plans.
+    In mode addon, *distance* says how much farther than our own Pods a peer is.
     """
 
     def __init__(
@@ -75,7 +76,9 @@ class Routing:
         mixed: MixedNames,
         istiod_has_ours: Callable[[Context, str], bool],
         blocked: Collection[tuple[str, str], bool],
+        distance: Callable[[Context, GlobalName, Import], int] | None,
     ) -> None:
+        self._distance = distance
         self._has_envoys = given.settings.mode.istiod_serves_only_envoys
         self._is_addon = given.settings.mode.has_mirrors
         self._cluster = given.settings.cluster_id
@@ -306,7 +309,9 @@ class Routing:
             ports = frozenset(port.service_port for port in info.service.ports)
             ready = self._exports.count_endpoints(ctx, info.key)
             candidates.insert(0, SteeringCandidate(self._cluster, "", ready, ports))
-        if not candidates:
+            if not steering.failover and self._mixed.stays_here_unless_steered(ctx, key):
+                steering = Steering((self._cluster,), steering.weights, steering.min_ready)
+        if not candidates or (self._is_addon and changes_nothing(steering, candidates)):
             return {}
         return dict.fromkeys(keys, plan_steering(policy.service, policy.author, steering, candidates))
 
@@ -329,6 +334,7 @@ class Routing:
                     ready=ready,
                     ports=ports.intersection(port.number for port in imported.service.ports),
                     near=imported.is_direct or not prefers_network,
+                    distance=self._distance(ctx, name, imported) if self._distance else 0,
                     behind_gateway=not imported.is_direct,
                     undrained=imported.origin.share or WHOLE,  # a last path is used although it is drained
                     usual=usual,

@@ -66,6 +66,11 @@ class MixedNames:
         request = ctx.get(self.table, name.key) if self._is_addon and name.own else None
         return request.distribution if request else self._names.distribution(ctx, name)
 
+    def stays_here_unless_steered(self, ctx: Context, key: str) -> bool:
+        """Return whether *key* is a mixed name that would stay with our ready Pods without steering."""
+        request = ctx.get(self.table, key)
+        return request is not None and request.distribution.lower() != "any"
+
     def _request(self, ctx: Context, _key: str, name: GlobalName) -> MixingRequest | None:
         """Return how the local Service asks to mix a global name, or None if it does not.
 

@@ -7,6 +7,7 @@ group.
 """
 
 from collections.abc import Sequence
+from itertools import groupby
 
 import msgspec
 
@@ -22,7 +23,8 @@ class SteeringCandidate(Record, frozen=True):
     peer: str  # the key of the istio-remote Gateway; empty for this cluster
     ready: int
     ports: frozenset[int]  # those ports of the name that it has
-    near: bool = True  # false if the traffic distribution prefers our network, and this is another one
+    near: bool = True  # false if the proxies themselves prefer our network, and this is another one
+    distance: int = 0  # how much farther than our own Pods it is, by the traffic distribution (mode addon)
     behind_gateway: bool = False
     undrained: int = WHOLE
     usual: Route = Route()  # its route without annotations
@@ -95,11 +97,18 @@ def plan_steering(
     return SteeringPlan(service, author, routes, weighted, standbys)
 
 
+def changes_nothing(steering: Steering, candidates: Sequence[SteeringCandidate]) -> bool:
+    """Return whether the only annotation is a `min-ready` that the nearest clusters meet."""
+    if steering.weights or steering.failover:
+        return False
+    return sum(each.ready for each in _priority_groups(steering, candidates)[0].members) >= steering.min_ready
+
+
 def _priority_groups(steering: Steering, candidates: Sequence[SteeringCandidate]) -> list[_PriorityGroup]:
     """Sort the clusters into groups of falling priority, none of which is empty.
 
-    Weighted clusters come first, then this cluster and the `failover` list, then near clusters, then the
-    rest.
+    Weighted clusters come first, then this cluster and the `failover` list, then the rest by their
+    distance.
     """
     weights = dict(steering.weights)
     first = tuple(each for each in candidates if weights.get(each.cluster))
@@ -110,10 +119,14 @@ def _priority_groups(steering: Steering, candidates: Sequence[SteeringCandidate]
         groups += [
             _PriorityGroup((rest.pop(cluster),)) for cluster in (*own, *steering.failover) if cluster in rest
         ]
-    groups += [
-        _PriorityGroup(tuple(each for each in rest.values() if each.near is near)) for near in (True, False)
-    ]
+    by_distance = groupby(sorted(rest.values(), key=_distance), key=_distance)
+    groups += [_PriorityGroup(tuple(members)) for _, members in by_distance]
     return [group for group in groups if group.members]
+
+
+def _distance(candidate: SteeringCandidate) -> tuple[bool, int]:
+    """Return a key that sorts the nearest clusters first."""
+    return not candidate.near, candidate.distance
 
 
 def _divide_calls(groups: Sequence[_PriorityGroup], min_ready: int) -> tuple[dict[str, float], set[str]]:

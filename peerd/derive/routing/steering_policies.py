@@ -4,8 +4,9 @@ docs/apps/steering.md describes the annotations: `weights`, `failover`, `min-rea
 """
 
 from collections.abc import Iterable, Iterator
-from functools import partial
 from operator import attrgetter
+
+from msgspec.structs import replace
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -21,7 +22,7 @@ from peerd.model.kube.gateway import Gateway
 from peerd.model.kube.meta import oldest_first
 from peerd.model.problems.routing import SteeringProblem
 from peerd.model.record import Record
-from peerd.model.steering import Steering, parse_steering, read_steering
+from peerd.model.steering import Steering, read_steering
 
 _NAMES = frozenset({FAILOVER.name, WEIGHTS.name, MIN_READY.name, ALLOW_STEERING.name})
 
@@ -124,8 +125,10 @@ class SteeringPolicies:
         if is_narrow(service):
             return None  # it leads to one cluster
         ours = ctx.get(self._of_objects, service), ctx.get(self._of_namespaces, namespace)
-        if steering := read_steering(*ours, is_known=partial(self._is_known, ctx)):
-            return SteeringPolicy(key, service, steering, self._cluster)
+        if steering := read_steering(*ours):
+            return SteeringPolicy(
+                key, service, self._with_author(ctx, steering, self._cluster), self._cluster
+            )
         allowed = ALLOW_STEERING.read(*ours)
         offers = [
             ((permission != "true", oldest_first(each.created), each.cluster), each.steering)
@@ -135,14 +138,18 @@ class SteeringPolicies:
         if not offers:
             return None
         (is_limited, _, author), steering = min(offers, key=lambda offer: offer[0])
-        # A peer may have links that we lack. But if its weights also leave out its own id, that is misspelt.
-        if author not in dict(steering.weights):
-            steering = parse_steering(*steering.texts, is_known=partial(self._is_known, ctx))
-        return (
-            None
-            if steering is None
-            else SteeringPolicy(key, service, steering, author, binds_us=not is_limited)
-        )
+        return SteeringPolicy(key, service, self._with_author(ctx, steering, author), author, not is_limited)
+
+    def _with_author(self, ctx: Context, steering: Steering, author: str) -> Steering:
+        """Give the weights of unlinked clusters to the *author* of the annotation, if that does not name it.
+
+        A cluster without a link counts as dead. But here it may be the author under a wrong name, and
+        `East=90,west=10` must not send all calls to west.
+        """
+        if author in dict(steering.weights):
+            return steering
+        unlinked = sum(weight for cluster, weight in steering.weights if not self._is_known(ctx, cluster))
+        return replace(steering, weights=(*steering.weights, (author, unlinked))) if unlinked else steering
 
     def _is_known(self, ctx: Context, cluster: str) -> bool:
         """Return whether a cluster id is that of this cluster, or of a linked one."""
@@ -157,23 +164,30 @@ class SteeringPolicies:
                 problems.append(SteeringProblem.SingleWeight(where, WEIGHTS.field, *steering.weights[0]))
             if annotated.kind != "Namespace":
                 problems += self._check_service(ctx, where, key, steering)
+                problems += self._check_namespace(ctx, where, key.partition("/")[0], annotated)
             problems += self._check_links(ctx, where, steering)
         # A missing link is the cause of the other problems of its annotation, so it replaces them.
         return keyed({each.field: each for each in problems}.values())
 
     def _check_links(self, ctx: Context, where: str, steering: Steering) -> Iterator[Diagnostic]:
         """Yield a problem for each annotation that names a cluster which is not linked."""
+        weights = dict(steering.weights)
+        may_be_us = [] if self._cluster in weights else [name for name in weights if weights[name]]
         for key, clusters, problem in (
             (FAILOVER, steering.failover, SteeringProblem.SteeringNamesUnlinked),
-            (WEIGHTS, dict(steering.weights), SteeringProblem.SteeringNamesUnlinked),
-            (
-                WEIGHTS,
-                [name for name, share in steering.weights if share],
-                SteeringProblem.WeightsNameUnlinked,
-            ),
+            (WEIGHTS, weights, SteeringProblem.SteeringNamesUnlinked),
+            (WEIGHTS, may_be_us, SteeringProblem.WeightsNameUnlinked),
         ):
             if unknown := [repr(each) for each in clusters if not self._is_known(ctx, each)]:
                 yield problem(where, key.field, ", ".join(unknown), self._cluster)
+
+    def _check_namespace(
+        self, ctx: Context, where: str, namespace: str, service: _SteeredObject
+    ) -> Iterator[Diagnostic]:
+        """Yield a problem if a Service's order of fail-over loses to the weights of its Namespace."""
+        has_only_order = FAILOVER.read(service) and not WEIGHTS.read(service)
+        if has_only_order and WEIGHTS.read(service, ctx.get(self._of_namespaces, namespace)):
+            yield SteeringProblem.NamespaceWeightsWin(where, WEIGHTS.field, namespace)
 
     def _check_service(self, ctx: Context, where: str, key: str, steering: Steering) -> Iterator[Diagnostic]:
         """Yield a problem if a steered Service is not global, or gives weight to a cluster that lacks it."""

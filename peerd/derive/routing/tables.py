@@ -44,6 +44,8 @@ class RoutingTables:
         ends, self.ingresses = Ends(engine, given), Ingresses(engine, given)
         self.ends, self.mixed = ends, MixedNames(engine, given, self.steering.table)
         self.outbound = OutboundDrops(engine, given, ends, exports=exports, hop=hop, ingresses=self.ingresses)
+        if given.settings.mode.has_mirrors:
+            self.preferences = Preferences(engine, given, exports, self.mixed)
         self.routing = routing = Routing(
             engine,
             given,
@@ -52,6 +54,7 @@ class RoutingTables:
             mixed=self.mixed,
             istiod_has_ours=istiod_has_ours,
             blocked=self.outbound.blocked,
+            distance=self.preferences.distance if given.settings.mode.has_mirrors else None,
         )
         calling_back = grants = None
         if given.settings.mode.has_mirrors:
@@ -60,7 +63,6 @@ class RoutingTables:
                 engine, given, exports, hop.links.table, mixed=self.mixed.table, walled=walled
             )
             calling_back, grants = self.past.last_callers, self.past.grants
-            self.preferences = Preferences(engine, given, exports, self.mixed)
         self.inbound = InboundDrops(engine, given, ends, exports, grants)
         self.conflicts = PolicyConflicts(engine, given.global_services, grants)
         self.stand_ins = stand_ins = StandIns(engine, given, routing, self.for_machines, calling_back)

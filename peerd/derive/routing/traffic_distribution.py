@@ -14,7 +14,7 @@ from peerd.derive.exports.summaries import Summaries, waypoints_of
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.local.mesh import ONLY
-from peerd.derive.local.services import ServiceInfo
+from peerd.derive.local.services import SERVICE, ServiceInfo
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.names.global_names import GlobalName, global_load_balancing
 from peerd.derive.routing.mixed_names import MixedNames
@@ -51,6 +51,7 @@ class Preferences:
     def __init__(self, engine: Engine, given: GivenNames, exports: Summaries, mixed: MixedNames) -> None:
         self._mixed = mixed
         self._names = given.global_services
+        self._hostnames = given.hostnames.table
         self._namespaces = given.inputs.namespaces
         self._exports = exports
         nodes = engine.aggregate("nodes by zone", (given.inputs.localities,), _zone_of)
@@ -66,6 +67,14 @@ class Preferences:
         """Return PreferNetwork for a takeover by solo.io labels alone, as in the other modes (D26)."""
         scoped = ctx.get(self._names.scoped, str(own.object))
         return "PreferNetwork" if scoped and scoped.reach.takeover and not scoped.is_selected else ""
+
+    def distance(self, ctx: Context, name: GlobalName, to: Import) -> int:
+        """Return by how many steps a hostname's traffic distribution puts a peer behind the local Pods."""
+        info = ctx.get(self._hostnames, name.key)
+        preference = self.of(
+            ctx, name, info if info and info.source == SERVICE else None, None, is_mixed=False
+        )
+        return _local_closeness(preference) - _closeness(to, preference) if preference.scopes else 0
 
     def of(
         self,
@@ -108,14 +117,14 @@ def matching_levels(locality: Locality, caller: Locality) -> int:
 
 def lower_priority_than_local(peers: Sequence[Import], preference: Preference) -> set[str]:
     """Return the links of the peers that are farther from the callers than the local Pods are."""
-    local_closeness = (
-        _SAME_NETWORK
-        if Scope.NETWORK in preference.scopes
-        else _SAME_REGION
-        if preference.zones
-        else _ELSEWHERE
-    )
-    return {to.origin.peer for to in peers if _closeness(to, preference) < local_closeness}
+    return {to.origin.peer for to in peers if _closeness(to, preference) < _local_closeness(preference)}
+
+
+def _local_closeness(preference: Preference) -> int:
+    """Return how near the local Pods are to the callers, on the scale of `_closeness`."""
+    if Scope.NETWORK in preference.scopes:
+        return _SAME_NETWORK
+    return _SAME_REGION if preference.zones else _ELSEWHERE
 
 
 def lower_priority_peers(peers: Sequence[Import], preference: Preference) -> dict[str, int]:

@@ -33,7 +33,12 @@ class SteeringProblem(Area):
         "write cluster ids exactly as the links have them; this cluster is {own!r}",
     )
     WeightsNameUnlinked = Warn[str, str](
-        "no link leads to {clusters}, so all the weights are ignored", SteeringNamesUnlinked.fix
+        "no link leads to {clusters}, and the weights do not name this cluster, so it keeps that share",
+        "write cluster ids exactly as the links have them; this one is {own!r}, and may have the weight 0",
+    )
+    NamespaceWeightsWin = Warn[str](
+        "the weights of Namespace {namespace} come before this Service's order of fail-over",
+        "to keep the order, annotate the Service with peering.peerd.io/weights=none",
     )
     SingleWeight = Warn[str, int](
         "{cluster} gets all calls, not {weight}%, because no other cluster has a weight",

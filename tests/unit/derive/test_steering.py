@@ -359,7 +359,6 @@ def test_a_link_allows_only_its_own_peer():
         ({"weights": "east,west"}, Reported("InvalidKeyValue", "CLUSTER=WEIGHT")),
         ({"weights": "east=90"}, Reported("SingleWeight", "90")),
         ({"weights": "west=10%"}, Reported("InvalidKeyValue", "add up to 10")),
-        ({"weights": "East=90,west=10"}, Reported("WeightsNameUnlinked", "'East'")),
         ({"weights": "east=-1,west=10"}, Reported("InvalidKeyValue", "'-1'")),
         ({"weights": "east=0,west=0"}, Reported("InvalidKeyValue", "are 0")),
         ({"weights": "west=1,west=2"}, Reported("InvalidKeyValue", "'west' twice")),
@@ -393,12 +392,33 @@ def test_weights_are_read_as_people_type_them(weights):
     assert (percent(mesh), mesh.east.problems(SERVICE)) == ({"east": 90, "west": 10}, [])
 
 
-@pytest.mark.parametrize(("weights", "west"), [("West=9,north=1", 50), ("west=9,north=1,far=5", 90)])
-def test_a_peers_weights_may_name_clusters_that_we_lack_unless_they_omit_the_peer(weights, west):
+@pytest.mark.parametrize(("weights", "west"), [("West=9,north=1", 90), ("west=9,north=1,far=5", 90)])
+def test_a_peers_weights_may_misspell_it_or_name_clusters_that_we_lack(weights, west):
     mesh = three()
     scale(mesh, "east", 0)
     change(mesh, "west", steered(weights=weights))
     assert percent(mesh) == {"west": west, "north": 100 - west}
+
+
+@pytest.mark.parametrize(
+    ("weights", "shares", "code"),
+    [
+        ("east=50,gone=50,north=0", {"east": 100}, "SteeringNamesUnlinked"),
+        ("east=0,gone=50,west=40,north=10", {"west": 80, "north": 20}, "SteeringNamesUnlinked"),
+        ("East=90,west=10", {"east": 90, "west": 10}, "WeightsNameUnlinked"),
+    ],
+)
+def test_a_cluster_without_a_link_counts_as_dead_unless_it_may_be_ours(weights, shares, code):
+    mesh = three(weights=weights)
+    assert (percent(mesh), mesh.east.codes(SERVICE)) == (shares, [code])
+
+
+@pytest.mark.provokes("NamespaceWeightsWin")
+def test_an_order_that_loses_to_the_namespaces_weights_is_told_the_edit_that_works():
+    mesh = Mesh([*reviews("east"), shop(weights="east=1,north=1"), steered(failover="west")])
+    assert mesh.east.problems(SERVICE) == [Reported("NamespaceWeightsWin", "shop")]
+    mesh.east.apply([steered(failover="west", weights="none")])
+    assert (percent(mesh), mesh.east.codes(SERVICE)) == ({"east": 100}, [])
 
 
 def test_a_peers_invalid_value_is_ignored_and_its_service_is_still_imported():
