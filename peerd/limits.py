@@ -73,6 +73,12 @@ BRIDGE_COMPARISONS = Limit("bridge_comparisons", 50_000, "comparisons",
 ROUTE_PARENTS = Limit("route_parents", 64, "services",
     "Peers assume that the further ones have other policies, so their routes do not lead to this cluster.",
     "The services behind a waypoint whose routes lead to one global Service.")
+REFUSED_WAYPOINTS = Limit("refused_waypoints", 1_000, "waypoints",
+    "Further ones are refused but not announced, so no Envoy of their clusters calls the Service here.",
+    "The waypoints of peers whose routes from other namespaces would pass a policy of one Service.")
+ADMITTED_CLUSTERS = Limit("admitted_clusters", 64, "CAs",
+    "Further clusters may still call. But peers assume that they may not, and so may report RelayClosed.",
+    "The part of `export-to` or `importers` that peers are told for one Service.")
 ROLLOUT_WAYPOINTS = Limit("rollout_waypoints", 2_000, "pairs",
     "Further ones get no rollout window.",
     "Pairs of a peer and a Service or its route parent.")

@@ -75,9 +75,12 @@ def encode_rules(
         if same := ",".join(cluster.same_policies):
             rules |= {f"same/{cluster.authority}/{identity}": same for identity in cluster.waypoints}
         for caller in cluster.refused:
-            rules.setdefault(f"{cluster.authority}/{caller.identity}", "")
-            cause = "hides" if caller.hides_callers else "circle"
-            rules[f"{cause}/{cluster.authority}/{caller.identity}/{caller.issuer}"] = ""
+            key = f"{cluster.authority}/{caller.identity}"
+            if caller.is_foreign:
+                rules[f"foreign/{key}"] = rules[f"foreign/{key}/{caller.issuer}"] = ""
+            else:
+                rules.setdefault(key, "")
+                rules[f"{'hides' if caller.hides_callers else 'circle'}/{key}/{caller.issuer}"] = ""
     text = "".join(f"{quote(key, '/:')} {quote(value, ',')}\n" for key, value in rules.items())
     source = script("write_rules", RULES_FILE=RULES, RULES=text, VERSION=version_of(text.encode()))
     route = refusal(RULES, 404, pb.RouteMatch(prefix="/"))

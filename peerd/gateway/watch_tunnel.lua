@@ -5,6 +5,12 @@
 -- A script cannot reset a stream. But each tunnel carries TLS, and the Pod closes that at the first bad record.
 local BAD_RECORD = ("\0"):rep(2 ^ 15) -- longer than the rest of any record that has begun
 
+-- A rule against a foreign waypoint has the time of its end, once peerd has removed it (write_rules.lua).
+local function is_foreign(rules, key, now)
+  local ends = rules["foreign/" .. key]
+  return ends == "" or (ends and now < tonumber(ends))
+end
+
 -- What happens to a tunnel of a peer's waypoint, by its identity and its CA (past_waypoints.py).
 -- A local hop shows its own certificate, and names the waypoint. Nobody else may name one.
 local PASSES, ENTERS, HIDES_CALLERS, MAY_CIRCLE = 1, 2, 3, 4
@@ -12,13 +18,14 @@ local function way_of(handle, rules, tunnel, now)
   local identity = handle:streamInfo():downstreamSslConnection():uriSanPeerCertificate()[1] or ""
   local key = PAST_WAYPOINT .. tunnel.authority .. "/" .. (tunnel.named or identity)
   local granted, same = rules[key], rules["same/" .. key]
-  if not granted and not same then return ENTERS end
+  if not granted and not same and not is_foreign(rules, key, now) then return ENTERS end
   local is_known, issuer = pcall(issuer_of, handle)
   if not is_known then return HIDES_CALLERS end
   if tunnel.named and not rules["hop/" .. identity .. "/" .. issuer] then return HIDES_CALLERS end
   local has_our_policies = (same or ""):find(issuer, 1, true)
   if (granted or ""):find(issuer, 1, true) then return PASSES, has_our_policies end
   if rules["hides/" .. key .. "/" .. issuer] then return HIDES_CALLERS end
+  if is_foreign(rules, key .. "/" .. issuer, now) then return HIDES_CALLERS end
   local from, after_grant = (rules["circle/" .. key .. "/" .. issuer] or ""):match("^(%d+)(.*)")
   if from and now >= tonumber(from) then return MAY_CIRCLE, has_our_policies end
   if from and after_grant ~= "" then return has_our_policies and PASSES or MAY_CIRCLE, has_our_policies end

@@ -16,6 +16,20 @@ local function with_times(old_text)
   end))
 end
 
+-- A peer relies on our refusal of a foreign waypoint. It needs time to take its Envoys away when that ends.
+local WITHDRAW_SECONDS = 10
+
+-- Returns the old rules against foreign waypoints that are gone but still hold, each with the time of its end.
+local function withdrawn_refusals(old_text)
+  local current, lines, now = {}, {}, os.time()
+  for key in RULES:gmatch("(%S+) %S*\n") do current[key] = true end
+  for key, value in (old_text or ""):gmatch("(%S+) (%S*)\n") do
+    local ends = key:find("^foreign/") and not current[key] and (tonumber(value) or now + WITHDRAW_SECONDS)
+    if ends and now < ends then lines[#lines + 1] = ("%s %d\n"):format(key, ends) end
+  end
+  return table.concat(lines)
+end
+
 local function write()
   local version, since, old_text
   local old = io.open(RULES_FILE)
@@ -29,7 +43,7 @@ local function write()
   -- Each thread of Envoy runs this, so each needs a name of its own.
   local name = RULES_FILE .. ("%p"):format(_G)
   local new = assert(io.open(name, "w"))
-  local written = new:write(VERSION, " ", since, "\n", with_times(old_text))
+  local written = new:write(VERSION, " ", since, "\n", with_times(old_text), withdrawn_refusals(old_text))
   if not (new:close() and written and os.rename(name, RULES_FILE)) then
     os.remove(name)
     error("cannot write " .. name)

@@ -122,6 +122,7 @@ class RefusedWaypoint(Record, frozen=True, order=True):
     issuer: str
     hides_callers: bool  # from our policies; otherwise its requests could go in a circle
     cluster: str = ""
+    is_foreign: bool = False  # its cluster relies on this refusal, which thus lasts some seconds longer
 
 
 class GatewayCluster(Record, frozen=True):

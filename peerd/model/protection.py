@@ -8,7 +8,7 @@ from operator import or_
 
 from peerd.model.record import Record
 
-CLOSING_RULES = 2
+CLOSING_RULES = 3
 """Raise this when a release closes more Services. Its commands then list them before an upgrade."""
 
 
@@ -89,6 +89,8 @@ class Protection(Record, frozen=True):
     counted_equal: tuple[int, ...] = ()  # a `grant_for` each cluster and service that may differ now, sorted
     follows_rollouts: bool = False  # it uses the `counted_equal` of its peers
     refuses_waypoints: bool = False  # its policies refuse requests from a peer's waypoint that has no grant
+    refused_waypoints: tuple[int, ...] = ()  # a `grant_for` each foreign waypoint that its gateway refuses
+    admitted_clusters: tuple[int, ...] = ()  # if `restricted`: a `grant_for` each chosen cluster and its CA
 
     @property
     def meaning(self) -> int:

@@ -41,6 +41,7 @@ _CLOSING = frozenset(
     problem.code
     for problem in (
         *CLOSED_TO_PEERS,
+        WaypointProblem.ForeignRouteNotRefused,
         WaypointProblem.RouteSkipsPeerPolicy,
         WaypointProblem.WaypointChangesRequests,
         WaypointProblem.WaypointHidesCallers,

@@ -302,8 +302,13 @@ def _conflict(every: Iterable[Diagnostic]) -> Condition:
 
 
 def _closed(diagnostics: Iterable[Diagnostic]) -> Condition | None:
-    errors = [each for each in filter(ClosedProblem.has, diagnostics) if each.severity is Level.ERROR]
-    return false(REACHABLE, CLOSED, _text([min(errors)])) if errors else None
+    """Return a false `Reachable` if the Service is closed. Other warnings leave a name or a port open."""
+    closing = [
+        each
+        for each in filter(ClosedProblem.has, diagnostics)
+        if each.severity is Level.ERROR or each.code == ClosedProblem.RelayClosed.code
+    ]
+    return false(REACHABLE, CLOSED, _text([min(closing)])) if closing else None
 
 
 def _reachable(names: Sequence[FederatedName], routed: Condition | None) -> Condition:

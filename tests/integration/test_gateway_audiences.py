@@ -249,3 +249,17 @@ async def test_a_change_of_routes_alone_gives_a_waypoint_time_to_follow(tmp_path
                 return await tunnel.read() != b"ping"
 
             await until(has_ended, what="the end of a tunnel that the waypoint keeps", pause=0.5)
+
+
+async def test_a_foreign_waypoint_stays_refused_until_its_cluster_can_know_of_the_end(tmp_path):
+    async def is_admitted(signer=EAST):
+        return await statuses(gateway, signer, OPEN, headers={"x-istio-source": "waypoint"}) == [200]
+
+    identity, issuer = "spiffe://east.example/ns/shop/sa/client", public_key_sha256(EAST.certificate)
+    refused = RefusedWaypoint(identity, issuer, hides_callers=True, is_foreign=True)
+    cluster = GatewayCluster(PAST_WAYPOINT + OPEN, "", refused=(refused,))
+    async with running(tmp_path, audience(EAST)) as gateway:
+        for clusters, withdrawn in (([cluster], []), ([], []), ([], [NOBODYS])):
+            await gateway.load_rules(encode_rules((), None, {}, withdrawn, (), past_waypoints=clusters))
+            assert (await is_admitted(), await is_admitted(NORTH)) == (False, True)
+        await until(is_admitted, what="the end of the refusal", pause=0.5)

@@ -7,8 +7,8 @@ configures its gateway.
 
 istiod gives all Envoys the same endpoints, so the caller can keep only all of them away. A *foreign* parent,
 which has another namespace and another waypoint, must not have that power. It is judged alone, and the
-owner's gateway refuses only its waypoint. Where the gateway cannot, the policy comes first, and all Envoys
-stay away.
+owner's gateway refuses only its waypoint. The owner announces that (foreign_waypoints.py). Until it does, the
+policy comes first, and all Envoys stay away.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator
@@ -42,7 +42,8 @@ class Pairing(Record, frozen=True):
     may_differ: bool = False  # the peer's rollout window covers its routes and policies for the service
     skipped: tuple[str, ...] = ()  # our route parents whose policies in the peer would be skipped
     hidden: int = 0  # as in `PairVerdict`
-    foreign: tuple[str, ...] = ()  # our foreign parents whose routes are not safe, as `ServiceInfo.where`
+    foreign: tuple[str, ...] = ()  # our foreign parents whose waypoints it refuses, as `ServiceInfo.where`
+    unrefused: tuple[str, ...] = ()  # those that it does not refuse, although their routes are not safe
 
 
 class PairVerdict(Record, frozen=True):
@@ -172,18 +173,18 @@ class WaypointPairs:
 
         excused = self._excused_by(ctx, link, theirs, parents)
         verdict = judge_pair(own, (each.enforcement for each in parents), told, exported, excused)
-        if verdict.foreign and not self._gateway_can_refuse(ctx, link, theirs, len(parents)):
-            unmarked = (replace(each.enforcement, foreign_waypoints=()) for each in parents)
-            verdict = judge_pair(own, unmarked, told, exported, excused)
+        refused = [each.enforcement for each in parents if self._is_refused(ctx, link, theirs, each)]
+        unrefused = [each for each in verdict.foreign if each not in refused]
         needs_ours = own is not None and own.policies and not own.allows_gaps and theirs.waypoint
         return Pairing(
             in_place_of_ours=own is None or not needs_ours or told.enforced.matches(own),
-            behind_ours=verdict.is_safe,
+            behind_ours=verdict.is_safe and not unrefused,
             is_equal=verdict.is_equal,
             may_differ=told.enforced.service in excused,
             skipped=tuple(str(infos[service].object) for service in verdict.skipped),
             hidden=verdict.hidden,
-            foreign=tuple(infos[each.service].where for each in verdict.foreign),
+            foreign=tuple(infos[each.service].where for each in refused),
+            unrefused=tuple(infos[each.service].where for each in unrefused),
         )
 
     def as_owner(
@@ -222,15 +223,16 @@ class WaypointPairs:
         """Return our services with these digests of their names."""
         return [each for service in services for each in ctx.find(self._by_digest, service)]
 
-    def _gateway_can_refuse(self, ctx: Context, link: str, theirs: FederatedService, parents: int) -> bool:
-        """Return whether a peer's gateway is on the way to its service, and knows our foreign parents.
+    def _is_refused(self, ctx: Context, link: str, theirs: FederatedService, parent: GuardedService) -> bool:
+        """Return whether a peer has announced that it refuses the waypoints of our foreign *parent*.
 
-        It learns of them from our own summary of that service. Older releases and other modes ignore them.
+        That counts only if they have no other way than the HBONE port of its gateway.
         """
-        scoped, view = ctx.get(self._scoped, theirs.resource_name), ctx.get(self._inputs.views, link)
-        if not (scoped and scoped.definition and view and view.info) or parents > ROUTE_PARENTS.value:
+        needed = {grant_for(self._settings.cluster_id, each) for each in parent.enforcement.foreign_waypoints}
+        if not needed or not needed.issubset(theirs.protection.refused_waypoints):
             return False
-        if (theirs.waypoint or theirs.protection.route_parents) and not theirs.protection.follows_rollouts:
+        view = ctx.get(self._inputs.views, link)
+        if view is None or view.info is None or theirs.sidecars or theirs.bridge:
             return False
         return bool(theirs.waypoint) or view.info.network != self._mesh.of(ctx).network
 
@@ -294,10 +296,11 @@ class WaypointPairs:
     ) -> Iterator[Enforcement]:
         """Assume that a peer which tells no route parents has ours, unless its other summaries disprove that.
 
-        Otherwise equal clusters would lose their requests in the middle of an upgrade.
+        Otherwise equal clusters would lose their requests in the middle of an upgrade. Nothing is assumed
+        of a foreign parent, because any namespace can make one.
         """
         guessed = {each.service: each for each in self._of_older_peer(ctx, link, parents)}
-        for parent in parents:
+        for parent in (each for each in parents if not each.enforcement.foreign_waypoints):
             ours, theirs = parent.enforcement, guessed.get(parent.enforcement.service)
             is_shared = ctx.get(self._inputs.imports, (link, str(parent.info.object))) is not None
             if not is_shared or (theirs is not None and ours.replaces(theirs)):

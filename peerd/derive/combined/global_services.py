@@ -418,7 +418,8 @@ class GlobalServices:
 def _is_guarded(imported: Import) -> bool:
     """Return whether the peer's waypoint or policies can keep some of our callers from the import."""
     service, told = imported.service, imported.service.protection
-    return bool(service.waypoint or told.route_parents or told.needs_single_uri or imported.pairing.skipped)
+    is_unsafe = not imported.pairing.behind_ours
+    return bool(service.waypoint or told.route_parents or told.needs_single_uri or is_unsafe)
 
 
 def _conflicts(_ctx: Context, _key: str, name: GlobalName) -> dict[str, Diagnostic]:

@@ -23,6 +23,7 @@ from msgspec.structs import replace
 from peerd.derive.attachments.protections import ATTACHED_FIELD, OwnProtection
 from peerd.derive.attachments.waypoint_pairs import PairVerdict
 from peerd.derive.attachments.waypoint_rules import WaypointRules
+from peerd.derive.exports.foreign_waypoints import ForeignWaypoints
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.owners_rules import OwnersRules
 from peerd.derive.exports.summaries import Summaries
@@ -82,10 +83,9 @@ class PastWaypoints:
         self._imports = engine.index("imports behind a waypoint", names.imports, _if_behind_waypoint)
         self._gateways = engine.derive("identities of peers' gateways", given.inputs.views, _gateway_of_peer)
         self._our_hop = engine.derive("identity of our hop", hop, self._own_gateway)
-        routed = engine.index("imports with foreign parents", names.guarded_imports, _if_foreign_parent)
-        self._foreign = engine.derive("refused foreign waypoints", routed, self._refused_foreign)
+        self._foreign = ForeignWaypoints(engine, names, exports)
         guarded = engine.derive_many(
-            "services with a way past", names.scoped, self._own, joined=(self._imports, self._foreign)
+            "services with a way past", names.scoped, self._own, joined=(self._imports, self._foreign.refused)
         )
         self._pods = engine.index_parts(
             "Pods behind two waypoints", given.workloads, _names_of, by_service, wanted=guarded
@@ -105,17 +105,20 @@ class PastWaypoints:
     def add_to(
         self, engine: Engine, offers: Collection[str, FederatedService]
     ) -> Collection[str, FederatedService]:
-        """Return *offers* with their grants."""
+        """Return *offers* with their grants and refusals."""
         equal = self._names.rollouts.counted_equal
-        joined = self.grants, self._digests, self.last_callers, self._refusing, equal
+        joined = self.grants, self._digests, self.last_callers, self._refusing, equal, self._foreign.announced
         return engine.derive("offers with grants", offers, self._offer, joined=joined)
 
     def _offer(self, ctx: Context, _key: str, offer: FederatedService) -> FederatedService:
         equal = ctx.same(self._names.rollouts.counted_equal) or ()
-        if not (offer.waypoint or offer.protection.route_parents or equal):
+        refused = ctx.same(self._foreign.announced) or ()
+        if not (offer.waypoint or offer.protection.route_parents or equal or refused):
             return offer
         counted = tuple(sorted({grant_for(each.cluster, each.service) for each in equal}))
-        told = replace(offer.protection, counted_equal=counted, follows_rollouts=True)
+        told = replace(
+            offer.protection, counted_equal=counted, follows_rollouts=True, refused_waypoints=refused
+        )
         if not offer.waypoint:
             return replace(offer, protection=told)
         grants = ctx.same(self.grants) or ()
@@ -144,7 +147,7 @@ class PastWaypoints:
     def _own(self, ctx: Context, _service: str, scoped: ScopedService) -> dict[str, ScopedService]:
         imports = ctx.same(self._imports)
         is_needed = scoped.waypoint and (imports or ctx.get(self._our_hop, ONLY))
-        return {scoped.info.key: scoped} if is_needed or ctx.same(self._foreign) else {}
+        return {scoped.info.key: scoped} if is_needed or ctx.same(self._foreign.refused) else {}
 
     def _passage(self, ctx: Context, key: str, scoped: ScopedService) -> _Passage | None:
         export = ctx.get(self._exports.table, str(scoped.info.object))
@@ -158,7 +161,7 @@ class PastWaypoints:
         waypoints = self._exports.announced_waypoints(ctx, scoped)
         own = ctx.get(self._names.protections.table, key)
         verdicts = {each.origin.peer: self._names.rollouts.judge(ctx, scoped, each) for each in imports}
-        foreign = ctx.get(self._foreign, export.resource_name) or ()
+        foreign = ctx.get(self._foreign.refused, export.resource_name) or ()
         alike = {
             each.origin.cluster
             for each in imports
@@ -215,6 +218,7 @@ class PastWaypoints:
             pods = (pod for pod, to in reached if port.number in (p.service_port for p in to.ports))
             members = places([Member.of(pod, export.ip_family) for pod in pods])
             way.endpoints[name] = GatewayEndpoints(name, members, hosts=hosts)
+            way.clusters.update(self._foreign.alias_clusters(ctx, export, port.number, name))
             for host in hosts:
                 authority = f"{PAST_WAYPOINT}{host}:{port.number}"
                 sends_on = host == export.local_host or ctx.get(self._mixed, f"{export.namespace}/{host}")
@@ -258,22 +262,6 @@ class PastWaypoints:
                     for uri in theirs.identities
                 )
 
-    def _refused_foreign(
-        self, ctx: Context, service: str, imports: tuple[Import, ...]
-    ) -> tuple[RefusedWaypoint, ...] | None:
-        """Return the foreign waypoints whose routes to *service* would skip or mislead a policy."""
-        scoped = ctx.get(self._names.scoped, service)
-        if scoped is None:
-            return None
-        verdicts = {to.origin.cluster: self._names.rollouts.judge(ctx, scoped, to) for to in imports}
-        refused = (
-            RefusedWaypoint(identity, peer.issuer, hides_callers=True, cluster=peer.cluster)
-            for peer in self._exports.audiences.among(ctx, set(verdicts)).clusters
-            for parent in verdicts[peer.cluster].foreign
-            for identity in parent.foreign_waypoints
-        )
-        return tuple(refused) or None
-
 
 def _in_series(scoped: ScopedService, own: OwnProtection | None, clusters: set[str]) -> Iterator[Diagnostic]:
     """Yield the problem of the *clusters* whose requests pass their own waypoint and ours."""
@@ -306,12 +294,6 @@ def _gateway_of(info: PeerInfo | None) -> str | None:
 
 def _if_behind_waypoint(key: tuple[str, str], imported: Import) -> Iterable[str]:
     return (key[1],) if imported.service.waypoint and imported.origin.same_names else ()
-
-
-def _if_foreign_parent(key: tuple[str, str], imported: Import) -> Iterable[str]:
-    return (
-        key[1:] if any(each.foreign_waypoints for each in imported.service.protection.route_parents) else ()
-    )
 
 
 def _names_of(_uid: str, workload: Workload) -> Iterable[str]:

@@ -13,7 +13,7 @@ from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.outside_endpoints import OutsideEndpoints
-from peerd.derive.exports.relays import Relays
+from peerd.derive.exports.relays import Relays, admitted_clusters
 from peerd.derive.exports.waypoint_endpoints import WaypointEndpoints
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
 from peerd.derive.incremental.engine import Context, Engine, Total
@@ -112,7 +112,14 @@ class Summaries:
         self._with_sidecar = engine.index(
             "capacity with sidecars of services", with_sidecar, lambda key, _capacity: (key[0],)
         )
-        self.relays = Relays(engine, given, audiences, self.count_endpoints, self.is_waypoint_down)
+        self.relays = Relays(
+            engine,
+            given,
+            audiences,
+            bridges.table,
+            count_endpoints=self.count_endpoints,
+            is_waypoint_down=self.is_waypoint_down,
+        )
         scoped = given.global_services.scoped
         self.table = engine.derive(
             "summaries",
@@ -176,9 +183,9 @@ class Summaries:
         names = self._global_services
         told = names.pairs.add_to(ctx, scoped, names.closed.protection(ctx, scoped, local_host))
         told = self.outside.close_unknown(ctx, scoped, told, local_host)
-        is_restricted = self.audiences.of(ctx, scoped) or ctx.get(self.audiences.importers, ONLY)
-        if is_restricted and (scoped.waypoint or not told.enforced.allows_gaps):
-            told = replace(told, restricted=True)
+        audience = self.audiences.of(ctx, scoped) or ctx.get(self.audiences.importers, ONLY)
+        if audience and (scoped.waypoint or not told.enforced.allows_gaps):
+            told = replace(told, restricted=True, admitted_clusters=admitted_clusters(audience))
         if not scoped.waypoint:
             return told
         hosts = tuple(sorted({definition.host, local_host, *scoped.aliases, *told.closed}))

@@ -106,7 +106,7 @@ class PeerWaypoints:
             parent.info
             for parent in self._names.pairs.parents_of_import(ctx, service)
             if not parent.enforcement.foreign_waypoints
-            and self._would_relay(ctx, parent.info, imported)
+            and self._exports.relays.would_pass_list(ctx, parent.info, imported)
             and self._exports.count_endpoints(ctx, parent.info.key)
         ]
 

@@ -86,6 +86,11 @@ class PolicyConflicts:
 
     def _as_caller(self, service: str, where: str, imports: list[Import]) -> Iterator[Diagnostic]:
         """Yield why the local waypoint may not call peers: it would skip or mislead their policy."""
+        if unrefused := [each for each in imports if each.pairing.unrefused]:
+            places = sorted({place for each in unrefused for place in each.pairing.unrefused})
+            about = service, some_of(each.origin.cluster for each in unrefused), some_of(places)
+            for place in (where, *places):
+                yield WaypointProblem.ForeignRouteNotRefused(place, ATTACHED_FIELD, *about)
         if skipping := [each for each in imports if each.pairing.skipped]:
             parents = some_of({name for each in skipping for name in each.pairing.skipped})
             clusters = some_of(each.origin.cluster for each in skipping)

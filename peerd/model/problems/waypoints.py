@@ -91,8 +91,9 @@ class ClosedProblem(Area):
     )
     RelayClosed = Warn[str, str](
         "it is closed to other clusters, because its waypoint would pass their requests on to {service} in"
-        " {cluster}, which sets export-to or importers",
-        _ONLY_THAT_CLUSTER,
+        " {cluster}, whose export-to or importers may leave some of them out",
+        "set peering.peerd.io/export-to on this Service, and list only that cluster and those that it lists"
+        f"{_RESTORE} there",
     )
     RouteToApiServer = Error[()](
         "it is closed to other clusters, because one of its routes leads to the API server",
@@ -148,6 +149,12 @@ class WaypointProblem(Area):
     ForeignRouteSkipsPolicy = Warn[str, str](
         "its route to {service} would skip a policy in {clusters}, so its requests will be refused there",
         _SAME_ROUTE,
+    )
+    ForeignRouteNotRefused = Warn[str, str, str](
+        "our waypoints and ingress gateways do not call {service} in {clusters}: a route of {parents} would"
+        " pass a policy there, and that cluster has not announced that it refuses this route's waypoint",
+        "remove the route, or add it there with the same policies; or meet the conditions in"
+        " docs/reference/waypoints.md#routes-of-other-namespaces" + _RESTORE + " there",
     )
     AllowMissesName = Warn[str, str, str, str](
         "{hosts} refuses requests that {policy} allows by the ordinary name",

@@ -8,7 +8,9 @@ from google.protobuf.message import DecodeError as ProtobufDecodeError
 
 from peerd.api.peering.v1 import peering_pb2 as pb
 from peerd.limits import (
+    ADMITTED_CLUSTERS,
     PEER_METADATA_CHARACTERS,
+    REFUSED_WAYPOINTS,
     ROUTE_PARENTS,
     TOLD_ROOTS,
     TRUSTED_DOMAINS,
@@ -172,6 +174,8 @@ def _decode_protection(told: pb.Protection) -> Protection:
         counted_equal=tuple(told.counted_equal),
         follows_rollouts=told.follows_rollouts,
         refuses_waypoints=told.refuses_waypoints,
+        refused_waypoints=tuple(told.refused_waypoints[: REFUSED_WAYPOINTS.value]),
+        admitted_clusters=shared(tuple(told.admitted_clusters[: ADMITTED_CLUSTERS.value])),
     )
 
 
