@@ -1,6 +1,6 @@
 """What a waypoint does with a request: the policies and routes that are attached to the called name."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from fractions import Fraction
 
 import msgspec
@@ -18,7 +18,7 @@ from peerd.derive.policy.targets import (
     places_of,
     targets_of,
 )
-from peerd.explain.facts import dig
+from peerd.explain.facts import Call, dig
 from peerd.explain.name import is_ordinary
 from peerd.explain.request import Answer, Request, policy_matches, route_matches
 from peerd.explain.steps import Judgement, Result, failure, listed, percent
@@ -127,6 +127,19 @@ def routes_of(service: Service, view: View) -> list[TrafficObject]:
     targets = {target_of(service, view)}.union(*(host_targets(service.hostname, each) for each in namespaces))
     objects = (read_traffic_object(*each, view.served.domain) for each in _attached(view, namespaces))
     return [each for each in objects if each.rules and not targets.isdisjoint(each.targets)]
+
+
+def backends_of(call: Call, views: Iterable[View]) -> list[str]:
+    """Return the other hosts to which the routes of the called name lead in any cluster, in their order."""
+    hosts = (
+        backend.host
+        for view in views
+        if (service := view.records.service(call)) is not None and service.has_waypoint
+        for route in routes_of(service, view)
+        for backend in route.backends
+        if backend.weight and backend.host != service.hostname
+    )
+    return list(dict.fromkeys(hosts))
 
 
 def choose_rule(routes: list[TrafficObject], request: Request) -> tuple[Judgement, RouteRule | None]:

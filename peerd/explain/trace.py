@@ -191,8 +191,13 @@ class _Trace:
         headers = self._headers | {each.name: each.value for each in rule.sets}
         for backend in (each for each in rule.backends if each.weight):
             part = share * backend.weight / sum(each.weight for each in rule.backends)
-            trace = _Trace(self._home, list(self._others.values()), backend.port or self._port, headers)
-            yield from trace.to_backend(view, proxy, service, backend, part)
+            clusters = self._home, *self._others.values()
+            views = {each: each.of_backend(backend.host) for each in clusters}
+            home, *others = views.values()
+            if backend.host != service.hostname:  # of a peerd that was not asked, nothing is known
+                others = [each for each in others if each.from_objects or backend.host in each.backends]
+            trace = _Trace(home, others, backend.port or self._port, headers)
+            yield from trace.to_backend(views[view], proxy, service, backend, part)
 
     def _request(self, view: View, caller: Caller, service: Service | None) -> Request:
         """On a port without HTTP, the waypoint reads no headers."""
@@ -222,15 +227,15 @@ class _Trace:
     def to_backend(
         self, view: View, proxy: Caller, called: Service, backend: Backend, share: Fraction
     ) -> Iterator[Step]:
-        """Other clusters were asked only about the called name."""
+        """Follow a route's share. From the caller's own waypoint, it goes where the backend's calls go."""
         service = view.records.service(Call(backend.host, namespace=called.namespace))
         ready = () if service is None else view.records.ready(service)
-        is_remote = bool(ready) and not any(map(view.owns, ready))
+        is_remote = view is not self._home and bool(ready) and not any(map(view.owns, ready))
         if service is None or backend.subset or (service != called and is_remote):
             text = f"the request is not followed to {backend}"
             yield view.step(StepKind.PODS, Result.UNKNOWN, text, f"explain {backend.host}", share)
         else:
-            yield from (self._onward if service == called else self._to_own)(view, proxy, service, share)
+            yield from self._onward(view, proxy, service, share)
 
     def _onward(self, view: View, proxy: Caller, service: Service, share: Fraction) -> Iterator[Step]:
         """Istiod gives an ordinary name the endpoints of other clusters only while it has none here."""

@@ -23,7 +23,7 @@ class View:
     """One cluster. Raises DecodeError if *served* has a broken message.
 
     If *from_objects*, peerd could not be asked, and *served* is derived from *objects* (derived.py). It then
-    says nothing about other clusters.
+    says nothing about other clusters. `backends` has what peerd serves for the hosts to which routes lead.
     """
 
     def __init__(
@@ -34,6 +34,7 @@ class View:
         self.objects = objects or Objects()
         self.context = context
         self.from_objects = from_objects
+        self.backends: dict[str, Served] = {}
         self.records = Records(
             map(decode_address, served.addresses), map(decode_policy, served.policies), served
         )
@@ -44,6 +45,14 @@ class View:
             if kind == "Pod"
             for tree in trees
         }
+
+    def of_backend(self, host: str) -> "View":
+        """Return the view of the same cluster for a route's backend, or this one if peerd was not asked."""
+        if host not in self.backends:
+            return self
+        view = View(self.backends[host], self.objects, self.context)
+        view.backends = self.backends
+        return view
 
     @property
     def root_namespace(self) -> str:

@@ -2,10 +2,11 @@
 
 import asyncio
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 
 import msgspec
 
-from peerd.explain.attached import routes_of
+from peerd.explain.attached import backends_of
 from peerd.explain.derived import derived_view
 from peerd.explain.facts import Call, Objects, PodPort, Served, dig
 from peerd.explain.hostnames import service_of
@@ -84,6 +85,7 @@ async def explain_call(
 
     others = [cluster for cluster in others if cluster is not home]
     views = [here, *filter(None, await asyncio.gather(*map(far_view, others)))]
+    await _add_backends([home, *others], views, there)
     explanation = explain(call, here, views[1:])
     to_test = sorted({target for step in explanation.steps for target in step.to_test})[:_TEST_CONNECTIONS]
     if connect and to_test:
@@ -136,7 +138,6 @@ async def _view(cluster: Cluster, call: Call, notes: list[str]) -> View:
     if isinstance(answer, View):
         nodes, dns = await _components(cluster)
         view = View(answer.served, Objects(lists, system, nodes, dns), cluster.context)
-        view = await _with_backends(cluster, call, view)
     else:
         view = derived_view(call, Objects(lists, system), cluster.context)
     return await _with_network(cluster, view, {*namespaces, *([call.namespace] if call.pod else [])}, notes)
@@ -194,20 +195,18 @@ async def _read_attached(cluster: Cluster, lists: _Lists, namespace: str) -> Non
     await asyncio.gather(*map(read, ATTACHED_KINDS.values()))
 
 
-async def _with_backends(cluster: Cluster, call: Call, view: View) -> View:
-    """Add the services to which the routes of the called name lead."""
-    service, served = view.records.service(call), view.served
-    if service is None or not service.has_waypoint:
-        return view
-    hosts = {
-        each.host for route in routes_of(service, view) for rule in route.rules for each in rule.backends
-    }
-    for host in sorted(hosts - {service.hostname})[:_BACKENDS]:
-        if isinstance(more := await _ask_peerd(cluster, Call(host, namespace=service.namespace)), View):
-            addresses = tuple(dict.fromkeys((*served.addresses, *more.served.addresses)))
-            policies = tuple(dict.fromkeys((*served.policies, *more.served.policies)))
-            served = msgspec.structs.replace(served, addresses=addresses, policies=policies)
-    return View(served, view.objects, view.context)
+async def _add_backends(clusters: Sequence[Cluster], views: Sequence[View], call: Call) -> None:
+    """Ask each cluster's peerd about the services to which the routes of the called name lead."""
+    by_context, hosts = {each.context: each for each in clusters}, backends_of(call, views)[:_BACKENDS]
+
+    async def ask(view: View) -> None:
+        with suppress(ApiError, ApiUnreachableError):  # the explanation then says what it has not followed
+            for host in hosts:
+                answer = await _ask_peerd(by_context[view.context], Call(host, namespace=call.namespace))
+                if isinstance(answer, View):
+                    view.backends[host] = answer.served
+
+    await asyncio.gather(*(ask(view) for view in views if not view.from_objects))
 
 
 async def _ask_peerd(cluster: Cluster, call: Call) -> View | str:

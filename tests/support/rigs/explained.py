@@ -11,6 +11,7 @@ from collections import defaultdict
 
 import msgspec
 
+from peerd.explain.attached import backends_of
 from peerd.explain.derived import derived_view
 from peerd.explain.facts import Call, LinkStatus, Objects, Served
 from peerd.explain.served import collect
@@ -111,7 +112,11 @@ class Mesh:
         home = view(self.home, call)
         service = home.records.service(call)
         there = Call(host if service is None else service.hostname, namespace="shop")
-        return explain(call, home, [view(each, there) for each in self.others if contexts])
+        views = [home, *(view(each, there) for each in self.others if contexts)]
+        for backend in () if developer else backends_of(there, views):
+            for each in views:
+                each.backends[backend] = view(each.cluster, Call(backend, namespace="shop")).served
+        return explain(call, home, views[1:])
 
     def _basis(self, name):
         cluster = self.clusters[name]
