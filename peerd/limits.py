@@ -79,6 +79,9 @@ REFUSED_WAYPOINTS = Limit("refused_waypoints", 1_000, "waypoints",
 ADMITTED_CLUSTERS = Limit("admitted_clusters", 64, "CAs",
     "Further clusters may still call. But peers assume that they may not, and so may report RelayClosed.",
     "The part of `export-to` or `importers` that peers are told for one Service.")
+OUTLINE_RULES = Limit("outline_rules", 128, "matches",
+    "Requests spread to another cluster only if its routes differ in nothing but their weights.",
+    "Counts the matches in the routes of one global Service, and the conditions and backends of one match.")
 ROLLOUT_WAYPOINTS = Limit("rollout_waypoints", 2_000, "pairs",
     "Further ones get no rollout window.",
     "Pairs of a peer and a Service or its route parent.")

@@ -7,6 +7,7 @@ from hashlib import sha256
 from operator import or_
 
 from peerd.model.record import Record
+from peerd.model.route_outline import RouteOutline
 
 CLOSING_RULES = 3
 """Raise this when a release closes more Services. Its commands then list them before an upgrade."""
@@ -91,6 +92,7 @@ class Protection(Record, frozen=True):
     refuses_waypoints: bool = False  # its policies refuse requests from a peer's waypoint that has no grant
     refused_waypoints: tuple[int, ...] = ()  # a `grant_for` each foreign waypoint that its gateway refuses
     admitted_clusters: tuple[int, ...] = ()  # if `restricted`: a `grant_for` each chosen cluster and its CA
+    outline: RouteOutline | None = None  # of the objects behind `traffic_digests`; None: not told
 
     @property
     def meaning(self) -> int:

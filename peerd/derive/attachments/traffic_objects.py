@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.route_outlines import OutlineBuilder
 from peerd.derive.attachments.routes import TrafficObject, read_traffic_object
 from peerd.derive.given import Given
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -17,6 +18,7 @@ from peerd.derive.problems import some_of
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.kube.attached import Attached, can_refuse
 from peerd.model.problems.waypoints import WaypointProblem
+from peerd.model.route_outline import RouteOutline
 
 
 class TrafficObjects:
@@ -25,6 +27,7 @@ class TrafficObjects:
     def __init__(self, engine: Engine, given: Given, *, scoped: Collection[str, ScopedService]) -> None:
         self._domain = given.settings.domain
         self._mesh = given.mesh
+        self._given, self._scoped = given, scoped
         self._objects = objects = engine.derive("traffic objects", given.inputs.attached, self._read)
         self._by_target = engine.index("traffic objects by target", objects, lambda _key, each: each.targets)
         self._to_subsets = engine.index("routes by host of their subsets", objects, _hosts_of_subsets)
@@ -43,6 +46,7 @@ class TrafficObjects:
         )
         sticky = engine.index("sticky rules", objects, lambda _key, rule: [ONLY] if rule.is_sticky else [])
         self._has_sticky = engine.view("whether any rule is sticky", sticky, lambda _old, _new: True)
+        self.outlines = engine.memo("outlines of routes", self._outline)  # by `<namespace>/<name>`
         self.diagnostics = engine.derive_many("routes that global names lack", scoped, self._check)
 
     def of(self, ctx: Context, info: ServiceInfo, host: str) -> list[TrafficObject]:
@@ -54,6 +58,17 @@ class TrafficObjects:
         namespaces = self._owners(ctx, info)
         targets = (own, *(target for each in namespaces for target in host_targets(host, each)))
         return list(dict.fromkeys(each for target in targets for each in ctx.find(self._by_target, target)))
+
+    def by_host(self, ctx: Context, scoped: ScopedService) -> dict[str, list[TrafficObject]]:
+        """Return the routes and DestinationRules for each name of a shared service."""
+        info, definition = scoped.info, scoped.definition
+        hosts = info.service.hostname, *((definition.host,) if definition else ()), *scoped.aliases
+        return {host: [each for each in self.of(ctx, info, host) if each.digest] for host in hosts}
+
+    def _outline(self, ctx: Context, service: str) -> RouteOutline:
+        if (scoped := ctx.get(self._scoped, service)) is None:
+            return RouteOutline()
+        return OutlineBuilder(ctx, self._given, self._scoped, scoped, self.by_host(ctx, scoped)).build()
 
     def from_owner(
         self, ctx: Context, info: ServiceInfo, objects: Sequence[TrafficObject]

@@ -1,6 +1,7 @@
-"""The routes and DestinationRules that our waypoint applies to a shared service, and their digests.
+"""Compares the routes and DestinationRules that our waypoint applies to a shared service with a peer's.
 
-A peer's waypoint can apply them in our place if it has the same ones (past_waypoints.py).
+A caller's waypoint can apply its own in place of the owner's (past_waypoints.py) if they are equal, or if
+they differ only in how they share out or deliver requests (peerd/model/route_outline.py).
 """
 
 from peerd.derive.attachments.routes import TrafficObject
@@ -8,6 +9,9 @@ from peerd.derive.attachments.traffic_objects import TrafficObjects
 from peerd.derive.incremental.engine import Context
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.policy.normal_forms import hash_of
+from peerd.model.federation import FederatedPort, FederatedService
+from peerd.model.protection import Protection
+from peerd.model.route_outline import RouteOutline, routes_replace
 
 
 class WaypointRules:
@@ -17,9 +21,8 @@ class WaypointRules:
     """
 
     def __init__(self, ctx: Context, traffic: TrafficObjects, scoped: ScopedService) -> None:
-        info, definition = scoped.info, scoped.definition
-        hosts = info.service.hostname, *((definition.host,) if definition else ()), *scoped.aliases
-        applied = [(host, each) for host in hosts for each in traffic.of(ctx, info, host) if each.digest]
+        applied = [(host, each) for host, found in traffic.by_host(ctx, scoped).items() for each in found]
+        self._ports = () if scoped.definition is None else scoped.definition.ports
         self._groups = (
             [(host, each) for host, each in applied if each.kind != "DestinationRule"],
             [(host, each) for host, each in applied if each.kind == "DestinationRule"],
@@ -28,23 +31,44 @@ class WaypointRules:
             hash_of(sorted({(host, each.digest) for host, each in group})) if group else 0
             for group in self._groups
         )
+        self.outline = ctx.ask(traffic.outlines, str(scoped.info.object)) if applied else RouteOutline()
 
-    def missed_by(self, theirs: tuple[int, ...]) -> list[TrafficObject]:
-        """Return the objects that a waypoint with these digests cannot apply in our place.
+    def missed_by(self, caller: Protection) -> list[TrafficObject]:
+        """Return the objects that a peer's waypoint cannot replace with its own.
 
         None can hash over our Pods, because it sees only our gateway.
         """
+        replaced = _replaced(caller.outline, self.outline, self._ports)
         return [
             each
-            for group, digest in zip(self._groups, self.digests, strict=True)
+            for group, digest, is_replaced in zip(self._groups, self.digests, replaced, strict=True)
             for _, each in group
-            if digest not in theirs or each.is_sticky or each.delegates
+            if not (is_replaced or digest in caller.traffic_digests) or each.is_sticky or each.delegates
         ]
 
-    def include(self, theirs: tuple[int, ...]) -> bool:
-        """Return whether we have all routes and DestinationRules of a waypoint with these digests."""
-        return {0, *self.digests}.issuperset(theirs)
+    def are_all_in(self, caller: Protection) -> bool:
+        """Return whether a peer's waypoint has all our routes and DestinationRules, with the same weights."""
+        return {0, *caller.traffic_digests}.issuperset(self.digests)
 
-    def has_settings_of(self, theirs: tuple[int, ...]) -> bool:
-        """Return whether a waypoint with these digests has DestinationRules, and the same as we."""
-        return bool(self.digests[1]) and self.digests[1] in theirs
+    def replace_those_of(self, owner: FederatedService) -> bool:
+        """Return whether our routes and DestinationRules can apply in place of a peer's."""
+        told = owner.protection
+        replaced = _replaced(self.outline, told.outline, owner.ports)
+        harmless = (digest for digest, is_so in zip(told.traffic_digests, replaced, strict=False) if is_so)
+        return {0, *self.digests, *harmless}.issuperset(told.traffic_digests)
+
+    def has_settings_of(self, peer: Protection) -> bool:
+        """Return whether a peer's waypoint has our DestinationRules, apart from subsets and pools."""
+        if peer.outline is not None and self.outline.settings == peer.outline.settings != 0:
+            return True
+        return bool(self.digests[1]) and self.digests[1] in peer.traffic_digests
+
+
+def _replaced(
+    caller: RouteOutline | None, owner: RouteOutline | None, ports: tuple[FederatedPort, ...]
+) -> tuple[bool, bool]:
+    """Return whether the caller's routes replace the owner's, and whether its DestinationRules do."""
+    if caller is None or owner is None:
+        return False, False
+    numbers = tuple(port.number for port in ports)
+    return routes_replace(caller, owner, numbers), owner.settings in {0, caller.settings}

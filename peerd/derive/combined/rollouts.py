@@ -99,7 +99,7 @@ class Rollouts:
             is_equal = (
                 self._pairs.as_owner(ctx, scoped, peer.origin.peer, peer.service, parents).is_equal
                 and (own.enforcement.allows_gaps or not own.enforcement.local_only)
-                and not WaypointRules(ctx, self._traffic, scoped).missed_by(told.traffic_digests)
+                and not WaypointRules(ctx, self._traffic, scoped).missed_by(told)
             )
             yield WaypointComparison(str(own.info.object), cluster, seconds, is_equal)
         for theirs in told.route_parents:

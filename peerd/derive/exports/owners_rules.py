@@ -1,8 +1,11 @@
 """Decides which waypoints with our policies may pass ours: those for which that changes nothing else.
 
-There are two exceptions for routes and DestinationRules, and both are reported. Our policies may refuse the
-other waypoint as a caller, so that each new route would stop all its requests. And an older peerd does not
-say which routes it has, so an upgrade would make equal ones run twice.
+A waypoint whose routes only share out or deliver requests otherwise passes while its cluster has ready Pods.
+Without Pods, it can enter ours with no risk of a loop. So in a fail-over, our canary gets its share.
+
+There are two exceptions for other differences, and both are reported. Our policies may refuse the other
+waypoint as a caller, so that each new route would stop all its requests. And an older peerd does not say
+which routes it has, so an upgrade would make equal ones run twice.
 """
 
 from collections import defaultdict
@@ -11,6 +14,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.attachments.routes import TrafficObject
+from peerd.derive.attachments.waypoint_pairs import service_digest
 from peerd.derive.attachments.waypoint_rules import WaypointRules
 from peerd.derive.combined.global_services import GlobalServices
 from peerd.derive.imports.imported_services import Import
@@ -18,6 +23,7 @@ from peerd.derive.incremental.engine import Context
 from peerd.derive.names.scoped_services import ScopedService
 from peerd.derive.problems import some_of
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.federation import count_healthy
 from peerd.model.identity import parse_spiffe_id
 from peerd.model.problems.base import Problem
 from peerd.model.problems.waypoints import WaypointProblem
@@ -37,7 +43,7 @@ class OwnersRules:
         peers: Sequence[Import],
         identities: Collection[str],
     ) -> None:
-        self._where = scoped.info.where
+        self._ctx, self._names, self._info = ctx, names, scoped.info
         self._identities = identities
         own = ctx.get(names.protections.table, scoped.info.key)
         self._is_misjudged = own is not None and bool(own.misjudged)
@@ -60,19 +66,22 @@ class OwnersRules:
                 self._note(kind, peer, asking)
                 continue
             self.harmless.add(peer.origin.cluster)
-            if may_differ or self._may_pass(peer, rules):
+            if (may_differ and asking) or self._may_pass(peer, rules, may_differ=may_differ):
                 self.passing.add(peer.origin.cluster)
 
     def problems(self) -> Iterator[Diagnostic]:
         for kind, objects in self._found.items():
             clusters, names = tuple(sorted(objects)), {name for each in objects.values() for name in each}
-            problem = kind(self._where, ATTACHED_FIELD, some_of(clusters), some_of(names))
+            problem = kind(self._info.where, ATTACHED_FIELD, some_of(clusters), some_of(names))
             yield replace(problem, clusters=clusters)
 
-    def _may_pass(self, peer: Import, rules: WaypointRules) -> bool:
+    def _may_pass(self, peer: Import, rules: WaypointRules, *, may_differ: bool) -> bool:
         told = peer.service.protection
-        missed = rules.missed_by(told.traffic_digests)
+        missed = rules.missed_by(told)
         if not missed:
+            has_pods = bool(count_healthy(peer.service.capacity))
+            return has_pods or rules.are_all_in(told) or self._may_refuse_waypoint()
+        if may_differ:
             return True
         if told.spreads and not told.traffic_digests and not any(each.is_sticky for each in missed):
             kind = WaypointProblem.RoutesNotCompared
@@ -80,8 +89,24 @@ class OwnersRules:
             kind = WaypointProblem.RoutesSkipped
         else:
             kind = WaypointProblem.WaypointNotPassed
-        self._note(kind, peer, missed)
+        if bypassed := self._bypassed(peer, missed):
+            self._note(WaypointProblem.RoutesBypassed, peer, bypassed)
+        if not bypassed or (told.outline and any(rule.to_service for rule in told.outline.rules)):
+            self._note(kind, peer, missed)
         return kind is not WaypointProblem.WaypointNotPassed
+
+    def _bypassed(self, peer: Import, missed: list[TrafficObject]) -> list[TrafficObject]:
+        """Return our *missed* routes if the peer's own route leads straight to one of their backends here."""
+        ctx, names, routes = self._ctx, self._names, [each for each in missed if each.rules]
+        own = ctx.get(names.pairs.table, self._info.key)
+        for host in own.backends if own and routes and peer.service.protection.outline else ():
+            backend = "/".join(host.split(".")[1::-1])
+            theirs = ctx.get(names.imports, (peer.origin.peer, backend))
+            parents = theirs.service.protection.route_parents if theirs else ()
+            is_routed = service_digest(str(self._info.object)) in {each.service for each in parents}
+            if is_routed and ctx.get(names.scoped, backend):
+                return routes
+        return []
 
     def _may_refuse_waypoint(self) -> bool:
         callers = [parse_spiffe_id(identity) for identity in self._identities]

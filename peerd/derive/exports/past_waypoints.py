@@ -2,8 +2,8 @@
 
 istiod sends each call to the caller's own waypoint first. Behind that, ours would run routes again and take
 that waypoint for the caller. Istio's gateway therefore lets every waypoint pass. Ours lets a peer's pass only
-if it has the identity, the policies and the routes of our own (owners_rules.py). Our summary announces these
-grants, and peers then spread their requests (peer_waypoints.py).
+if it has our identity and policies, and routes that can replace ours (owners_rules.py). Our summary announces
+these grants, and peers then spread their requests (peer_waypoints.py).
 
 Waypoints and gateways learn of a grant at different times. A waypoint that spreads without one enters ours,
 which may send the request back. Each such circle has a step from a greater cluster id to a smaller one, so
@@ -42,6 +42,7 @@ from peerd.model.gateway_config import PAST_WAYPOINT, GatewayCluster, GatewayEnd
 from peerd.model.problems.addon import AddonProblem
 from peerd.model.protection import grant_for
 from peerd.model.record import Record
+from peerd.model.route_outline import RouteOutline
 
 
 class _Passage(Record, frozen=True):
@@ -122,18 +123,23 @@ class PastWaypoints:
         if not offer.waypoint:
             return replace(offer, protection=told)
         grants = ctx.same(self.grants) or ()
+        digests, outline = ctx.same(self._digests) or ((), None)
         told = replace(
             told,
             spreads=True,
             refuses_waypoints=ctx.same(self._refusing) is not None,
             grants=grants,
             only_by_grant=ctx.same(self.last_callers) is not None,
-            traffic_digests=ctx.same(self._digests) or (),
+            traffic_digests=digests,
+            outline=outline if self._announces else None,
         )
         return replace(offer, protection=told)
 
-    def _traffic_digests(self, ctx: Context, _key: str, scoped: ScopedService) -> tuple[int, ...] | None:
-        return WaypointRules(ctx, self._names.traffic, scoped).digests if scoped.waypoint else None
+    def _traffic_digests(
+        self, ctx: Context, _key: str, scoped: ScopedService
+    ) -> tuple[tuple[int, ...], RouteOutline] | None:
+        rules = WaypointRules(ctx, self._names.traffic, scoped) if scoped.waypoint else None
+        return None if rules is None else (rules.digests, rules.outline)
 
     def _if_refusing(self, ctx: Context, _key: str, scoped: ScopedService) -> bool | None:
         identities = self._exports.announced_waypoints(ctx, scoped) if scoped.waypoint else ()

@@ -128,7 +128,7 @@ class PeerWaypoints:
         if imported.is_direct:
             return False
         told, ours = imported.service.protection, self._rules(ctx, info)
-        has_our_rule = ours is not None and ours.has_settings_of(told.traffic_digests)
+        has_our_rule = ours is not None and ours.has_settings_of(told)
         return not has_our_rule or not self._grants(ctx, info).isdisjoint(told.grants)
 
     def _rules(self, ctx: Context, info: ServiceInfo) -> WaypointRules | None:
@@ -139,7 +139,7 @@ class PeerWaypoints:
     def _may_bypass(self, ctx: Context, info: ServiceInfo, imported: Import) -> bool:
         """Return whether the local waypoint may bypass the peer's, and go straight to the Pods there.
 
-        It needs a grant from the peer, and the same policies and routes.
+        It needs a grant from the peer, the same policies, and routes that can replace the peer's.
         """
         told, needed = imported.service.protection, self._grants(ctx, info)
         return (
@@ -149,7 +149,7 @@ class PeerWaypoints:
             and needed.issubset(told.grants)
             and imported.pairing.is_equal
             and (ours := self._rules(ctx, info)) is not None
-            and (imported.pairing.may_differ or ours.include(told.traffic_digests))
+            and (imported.pairing.may_differ or ours.replace_those_of(imported.service))
         )
 
     def _has_outdated_grant(self, ctx: Context, imported: Import) -> bool:
@@ -235,6 +235,10 @@ class PeerWaypoints:
         waiting = [to for to in imports if self._waits_for_grant(ctx, info, to, info.service.hostname)]
         if not waiting or not self._grants(ctx, info):
             return {}
+        if not self._exports.count_endpoints(ctx, info.key):
+            waiting = [to for to in waiting if not self._only_delivers_otherwise(ctx, scoped, to)]
+        if not waiting:
+            return {}
         if any(self._may_bypass(ctx, info, imported) for imported in waiting):
             return keyed([WaypointProblem.IngressKeepsCallsHere(info.where, ATTACHED_FIELD)])
         policy = ctx.get(self._steering, info.key)
@@ -247,6 +251,15 @@ class PeerWaypoints:
             return {}
         clusters = some_of(imported.origin.cluster for imported in waiting)
         return keyed([WaypointProblem.WaypointDoesNotSpread(info.where, field, clusters)])
+
+    def _only_delivers_otherwise(self, ctx: Context, scoped: ScopedService, imported: Import) -> bool:
+        """Return whether a peer's waypoint has our policies, and routes that differ harmlessly.
+
+        Such a peer gives no grant during a fail-over, but does when we have Pods again (owners_rules.py).
+        """
+        ours, theirs = WaypointRules(ctx, self._names.traffic, scoped), imported.service
+        differs = ours.digests != theirs.protection.traffic_digests
+        return differs and imported.pairing.is_equal and ours.replace_those_of(theirs)
 
     def _check_stand_ins(self, ctx: Context, key: str, _guarded: object) -> dict[str, Diagnostic]:
         """Return a warning if a peer's waypoint cannot replace the local one, as it lacks some services."""

@@ -239,12 +239,17 @@ class WaypointProblem(Area):
         "requests from {clusters} pass a waypoint there and ours, because only ours can apply {objects}."
         " They come only while that cluster has no ready Pod",
         "if they should spread, apply the same routes and DestinationRules there, without consistentHash or"
-        " delegate",
+        " delegate. Weights, timeouts, retries and pools may differ",
     )
     RoutesSkipped = Warn[str, str](
         "requests from {clusters} skip {objects}: they go past our waypoint, because its policies could"
         " refuse what comes from the waypoint there",
         "apply the same routes and DestinationRules there; or, in both clusters, " + _ADMIT,
+    )
+    RoutesBypassed = Warn[str, str](
+        "requests from {clusters} skip {routes}: the route there differs in more than weights, and leads"
+        " straight to the backends here",
+        "apply the same rules there, or refuse requests with an AuthorizationPolicy",
     )
     RoutesNotCompared = Warn[str, str](
         "requests from {clusters} may skip {objects}: an older peerd does not say which routes it has",

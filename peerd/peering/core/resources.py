@@ -40,6 +40,7 @@ from peerd.model.record import shared
 from peerd.model.resource import FEDERATED_SERVICE, MEMBER, PEER_INFO, SEGMENT, VIEW, DecodeError, Resource
 from peerd.model.steering import parse_steering
 from peerd.peering.core.digests import decode_digests, encode_digests
+from peerd.peering.core.outlines import decode_outline
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
 PEER_INFO_NAME = "self"
@@ -174,6 +175,7 @@ def _decode_protection(told: pb.Protection) -> Protection:
         counted_equal=tuple(told.counted_equal),
         follows_rollouts=told.follows_rollouts,
         refuses_waypoints=told.refuses_waypoints,
+        outline=decode_outline(told.outline) if told.HasField("outline") else None,
         refused_waypoints=tuple(told.refused_waypoints[: REFUSED_WAYPOINTS.value]),
         admitted_clusters=shared(tuple(told.admitted_clusters[: ADMITTED_CLUSTERS.value])),
     )

@@ -77,7 +77,6 @@ CUSTOM = attached(
 UNBOUND = service("reviews", GLOBAL, ports=[HTTP])
 ONLY_OURS = {
     "a canary": ([], [canary(0)]),
-    "another step": ([canary(10)], [canary(20)]),
     "another port": ([canary(10, parents=[TO_SERVICE | {"port": 81}])], [canary(10)]),
     "the global name": ([canary(10)], [canary(10, parents=[TO_SERVICE, TO_ENTRY])]),
     "gRPC": ([], [canary(0, kind="GRPCRoute")]),
@@ -158,7 +157,7 @@ def test_an_older_peer_keeps_its_grant_unless_we_hash():
     for older, newer in ((east, west), (west, east)):
         export = older.exports["shop/reviews"]
         older.exports["shop/reviews"] = replace(
-            export, protection=replace(export.protection, traffic_digests=())
+            export, protection=replace(export.protection, traffic_digests=(), outline=None)
         )
         learn(newer, older)
     assert (calls_peer(east), gateway(west)) == (True, "passes")

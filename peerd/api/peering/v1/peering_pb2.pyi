@@ -89,7 +89,7 @@ class Summary(_message.Message):
     def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ..., no_global_names: _Optional[bool] = ..., names_unasked: _Optional[bool] = ..., suspect: _Optional[bool] = ..., no_spreading: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
-    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning", "enforcement", "route_parents", "open_by_grant", "counted_equal", "follows_rollouts", "refuses_waypoints", "refused_waypoints", "admitted_clusters")
+    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning", "enforcement", "route_parents", "open_by_grant", "counted_equal", "follows_rollouts", "refuses_waypoints", "refused_waypoints", "admitted_clusters", "outline")
     CLOSED_FIELD_NUMBER: _ClassVar[int]
     WAYPOINT_DIGEST_FIELD_NUMBER: _ClassVar[int]
     NEEDS_CALLER_FIELD_NUMBER: _ClassVar[int]
@@ -108,6 +108,7 @@ class Protection(_message.Message):
     REFUSES_WAYPOINTS_FIELD_NUMBER: _ClassVar[int]
     REFUSED_WAYPOINTS_FIELD_NUMBER: _ClassVar[int]
     ADMITTED_CLUSTERS_FIELD_NUMBER: _ClassVar[int]
+    OUTLINE_FIELD_NUMBER: _ClassVar[int]
     closed: _containers.RepeatedScalarFieldContainer[str]
     waypoint_digest: int
     needs_caller: bool
@@ -126,7 +127,36 @@ class Protection(_message.Message):
     refuses_waypoints: bool
     refused_waypoints: _containers.RepeatedScalarFieldContainer[int]
     admitted_clusters: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ..., only_by_grant: _Optional[bool] = ..., traffic_digests: _Optional[_Iterable[int]] = ..., waypoint_meaning: _Optional[int] = ..., enforcement: _Optional[_Union[Enforcement, _Mapping]] = ..., route_parents: _Optional[_Iterable[_Union[Enforcement, _Mapping]]] = ..., open_by_grant: _Optional[_Iterable[str]] = ..., counted_equal: _Optional[_Iterable[int]] = ..., follows_rollouts: _Optional[bool] = ..., refuses_waypoints: _Optional[bool] = ..., refused_waypoints: _Optional[_Iterable[int]] = ..., admitted_clusters: _Optional[_Iterable[int]] = ...) -> None: ...
+    outline: RouteOutline
+    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ..., only_by_grant: _Optional[bool] = ..., traffic_digests: _Optional[_Iterable[int]] = ..., waypoint_meaning: _Optional[int] = ..., enforcement: _Optional[_Union[Enforcement, _Mapping]] = ..., route_parents: _Optional[_Iterable[_Union[Enforcement, _Mapping]]] = ..., open_by_grant: _Optional[_Iterable[str]] = ..., counted_equal: _Optional[_Iterable[int]] = ..., follows_rollouts: _Optional[bool] = ..., refuses_waypoints: _Optional[bool] = ..., refused_waypoints: _Optional[_Iterable[int]] = ..., admitted_clusters: _Optional[_Iterable[int]] = ..., outline: _Optional[_Union[RouteOutline, _Mapping]] = ...) -> None: ...
+
+class RouteOutline(_message.Message):
+    __slots__ = ("rules", "settings")
+    RULES_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    rules: _containers.RepeatedCompositeFieldContainer[OutlineRule]
+    settings: int
+    def __init__(self, rules: _Optional[_Iterable[_Union[OutlineRule, _Mapping]]] = ..., settings: _Optional[int] = ...) -> None: ...
+
+class OutlineRule(_message.Message):
+    __slots__ = ("table", "port", "conditions", "scope", "effect", "backends", "to_service", "stays")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    CONDITIONS_FIELD_NUMBER: _ClassVar[int]
+    SCOPE_FIELD_NUMBER: _ClassVar[int]
+    EFFECT_FIELD_NUMBER: _ClassVar[int]
+    BACKENDS_FIELD_NUMBER: _ClassVar[int]
+    TO_SERVICE_FIELD_NUMBER: _ClassVar[int]
+    STAYS_FIELD_NUMBER: _ClassVar[int]
+    table: int
+    port: int
+    conditions: _containers.RepeatedScalarFieldContainer[int]
+    scope: int
+    effect: int
+    backends: _containers.RepeatedScalarFieldContainer[int]
+    to_service: bool
+    stays: bool
+    def __init__(self, table: _Optional[int] = ..., port: _Optional[int] = ..., conditions: _Optional[_Iterable[int]] = ..., scope: _Optional[int] = ..., effect: _Optional[int] = ..., backends: _Optional[_Iterable[int]] = ..., to_service: _Optional[bool] = ..., stays: _Optional[bool] = ...) -> None: ...
 
 class Enforcement(_message.Message):
     __slots__ = ("service", "policies", "settings", "http_ports", "tcp_ports", "closed_ports", "local_only", "allows_gaps", "changes", "reads", "reads_locally", "foreign_waypoints")
