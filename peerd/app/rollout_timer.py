@@ -5,7 +5,8 @@ from the status of the Services. It opens none by itself until it has seen equal
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 import msgspec
@@ -15,7 +16,7 @@ from peerd.model.changes import RolloutChange
 from peerd.model.clock import Clock
 from peerd.model.kube.core import Service
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.rollout import Rollout, RolloutKey, WaypointComparison
+from peerd.model.rollout import Rollout, RolloutKey, WaypointComparison, is_of_parent, joined, lends_to
 from peerd.model.service_details import ServiceDetails
 from peerd.publish.service_conditions import DETAILS
 
@@ -52,8 +53,9 @@ class RolloutTimer:
         """End the windows whose time is over, and notice the links that have become current."""
         self._update([*self._unsettled.items()])
 
-    def _update(self, pairs: Iterable[tuple[RolloutKey, WaypointComparison | None]]) -> None:
+    def _update(self, pairs: Sequence[tuple[RolloutKey, WaypointComparison | None]]) -> None:
         changes, now = [], int(self._clock.time())
+        of_new_backends = self._of_new_backends(pairs)
         for key, compared in pairs:
             last, rollout = self._rollouts.pop(key, None), None
             self._unsettled.pop(key, None)
@@ -61,7 +63,7 @@ class RolloutTimer:
                 rollout = Rollout(compared.service, compared.cluster)
             elif compared:
                 self._unsettled[key] = compared
-                known = last or self._in_status(key[0], compared)
+                known = last or self._in_status(key[0], compared) or of_new_backends.get(key)
                 rollout = known and known.continued(now, compared.seconds)
             if rollout is not None:
                 self._rollouts[key] = rollout
@@ -69,6 +71,22 @@ class RolloutTimer:
                 changes.append(RolloutChange(key, rollout))
         if changes:
             self._emit(changes)
+
+    def _of_new_backends(
+        self, pairs: Sequence[tuple[RolloutKey, WaypointComparison | None]]
+    ) -> dict[RolloutKey, Rollout | None]:
+        """Return the windows that backends join, if a route first leads to them while policies differ."""
+        new = {
+            key: compared
+            for key, compared in pairs
+            if compared and not compared.is_equal and is_of_parent(key)
+            if key not in self._rollouts and key not in self._unsettled
+        }
+        windows = defaultdict[tuple[str, str], list[Rollout]](list)
+        for key, rollout in self._rollouts.items() if new else ():
+            for parent in lends_to(key):
+                windows[parent].append(rollout)
+        return {key: joined(compared, windows[key[1:]]) for key, compared in new.items()}
 
     def _in_status(self, called: str, compared: WaypointComparison) -> Rollout | None:
         """Return the window that an earlier process, or another replica, has written."""

@@ -28,6 +28,7 @@ from peerd.model.federation import FederatedService, Freshness
 from peerd.model.identity import SpiffeId
 from peerd.model.protection import Enforcement, Protection, RequestPart, grant_for, union_of
 from peerd.model.record import Record
+from peerd.model.rollout import ONLY_POLICIES
 
 _SECRET = 1  # in place of a digest that peers are not told
 _ALL_OTHERS = Enforcement(policies=2, local_only=True, changes=int(~RequestPart(0)))
@@ -180,7 +181,7 @@ class WaypointPairs:
             in_place_of_ours=own is None or not needs_ours or told.enforced.matches(own),
             behind_ours=verdict.is_safe and not unrefused,
             is_equal=verdict.is_equal,
-            may_differ=told.enforced.service in excused,
+            may_differ=told.enforced.service in excused and self._is_listed(theirs, theirs.resource_name),
             skipped=tuple(str(infos[service].object) for service in verdict.skipped),
             hidden=verdict.hidden,
             foreign=tuple(infos[each.service].where for each in refused),
@@ -239,18 +240,25 @@ class WaypointPairs:
     def _excused_by(
         self, ctx: Context, link: str, theirs: FederatedService, parents: list[GuardedService]
     ) -> set[int]:
-        """Return the services for which a peer counts our waypoint as equal.
+        """Return the services for which a peer counts our waypoint's policies as equal.
 
         There are none while the peer is stale, because its peerd could not end the window.
         """
-        listed = theirs.protection.counted_equal
-        view = ctx.get(self._inputs.views, link) if listed else None
+        names = []
+        for name in (theirs.resource_name, *(str(each.info.object) for each in parents)):
+            # A parent's own summary also covers a route of ours that the peer has not heard of yet.
+            own = theirs if name == theirs.resource_name else ctx.get(self._inputs.imports, (link, name))
+            if self._is_listed(theirs, name) or (own and self._is_listed(own, name + ONLY_POLICIES)):
+                names.append(name)
+        view = ctx.get(self._inputs.views, link) if names else None
         if view is None or view.freshness is not Freshness.FRESH:
             return set()
-        names = theirs.resource_name, *(str(each.info.object) for each in parents)
-        return {
-            service_digest(each) for each in names if grant_for(self._settings.cluster_id, each) in listed
-        }
+        return {*map(service_digest, names)}
+
+    def _is_listed(self, theirs: FederatedService, compared: str) -> bool:
+        """Return whether a peer's summary counts our waypoint as equal for the service *compared*."""
+        listed = theirs.protection.counted_equal
+        return bool(listed) and grant_for(self._settings.cluster_id, compared) in listed
 
     def _own_parents(self, ctx: Context, scoped: ScopedService) -> list[GuardedService]:
         return self._mark_foreign(ctx, scoped.info.key, self._leading_to(ctx, _hosts_of(scoped)))

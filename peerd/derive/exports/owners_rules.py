@@ -53,7 +53,7 @@ class OwnersRules:
         self.harmless: set[str] = set()
         rules = WaypointRules(ctx, names.traffic, scoped)
         asking = [policy for group in self._groups for policy in group.local_only]
-        excused = names.rollouts.clusters_that_may_differ(ctx, str(scoped.info.object))
+        excused, with_routes = names.rollouts.clusters_that_may_differ(ctx, str(scoped.info.object))
         for peer in peers:
             may_differ = peer.origin.cluster in excused
             if asking and not may_differ and not names.protections.allows_gaps(ctx, scoped.info):
@@ -66,7 +66,8 @@ class OwnersRules:
                 self._note(kind, peer, asking)
                 continue
             self.harmless.add(peer.origin.cluster)
-            if (may_differ and asking) or self._may_pass(peer, rules, may_differ=may_differ):
+            in_window = peer.origin.cluster in with_routes
+            if (in_window and asking) or self._may_pass(peer, rules, in_window=in_window):
                 self.passing.add(peer.origin.cluster)
 
     def problems(self) -> Iterator[Diagnostic]:
@@ -75,13 +76,13 @@ class OwnersRules:
             problem = kind(self._info.where, ATTACHED_FIELD, some_of(clusters), some_of(names))
             yield replace(problem, clusters=clusters)
 
-    def _may_pass(self, peer: Import, rules: WaypointRules, *, may_differ: bool) -> bool:
+    def _may_pass(self, peer: Import, rules: WaypointRules, *, in_window: bool) -> bool:
         told = peer.service.protection
         missed = rules.missed_by(told)
         if not missed:
             has_pods = bool(count_healthy(peer.service.capacity))
             return has_pods or rules.are_all_in(told) or self._may_refuse_waypoint()
-        if may_differ:
+        if in_window:
             return True
         if told.spreads and not told.traffic_digests and not any(each.is_sticky for each in missed):
             kind = WaypointProblem.RoutesNotCompared

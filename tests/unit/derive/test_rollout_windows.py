@@ -1,5 +1,8 @@
 """With a rollout window, an edit that reaches one cluster first moves no request until the window ends."""
 
+import json
+from pathlib import Path
+
 import pytest
 from msgspec.structs import replace
 
@@ -7,12 +10,14 @@ from peerd.app.rollout_timer import RolloutTimer
 from peerd.derive.combined import rollouts
 from peerd.model.changes import RolloutChange
 from peerd.model.federation import Freshness
+from peerd.model.gateway_config import PAST_WAYPOINT
 from peerd.model.mode import RunMode
 from peerd.publish.conditions import conditions_tree
 from tests.support.builders.attached import (
     HTTP,
     ORDINARY,
     TO_WAYPOINT,
+    attached,
     policy,
     route,
     to,
@@ -85,7 +90,12 @@ def timed(east=(), west=(), **of_west):
     return both
 
 
+REFUSING = route(to(reviews=1), {"matches": [{"path": {"value": "/admin"}}]})
+POOL = attached(
+    "DestinationRule", host="reviews", trafficPolicy={"connectionPool": {"tcp": {"maxConnections": 5}}}
+)
 EDITS = {
+    "a route refuses a path": ([route()], REFUSING),
     "an ALLOW gains a principal": ([allow("client")], allow("client", "new")),
     "a timeout": ([route()], route(to(reviews=1) | {"timeouts": {"request": "3s"}})),
     "a first DENY for callers": ([], policy(TO_WAYPOINT, source={"namespaces": ["guests"]})),
@@ -164,6 +174,49 @@ def test_a_new_process_continues_the_window_in_the_status():
     assert gateway(restarted) == gateway(Timed(west, west.clock)) == "enters"
 
 
+def test_a_new_process_continues_the_window_of_release_0_8():
+    stored = json.loads((Path(__file__).parents[2] / "promises/206d294b/window.json").read_text())
+    _, west = timed([], stored.values())
+    west.wait(599)
+    assert gateway(west) == "passes"
+    west.wait(1)
+    assert gateway(west) == "enters"
+
+
+def test_a_harmless_difference_opens_no_window_and_leaves_it_to_the_next_edit():
+    east, west = timed([], [window()])
+    write(west, POOL)
+    assert "RolloutWindowOpen" not in west.codes(SERVICE)
+    west.wait(3600)
+    write(west, REFUSING)
+    settle(east, west)
+    assert (calls_peer(east), gateway(west)) == (True, "passes")
+
+
+@pytest.mark.parametrize("old", [POOL, REFUSING], ids=["a pool", "a route that refuses"])
+@pytest.mark.parametrize("first", [0, 1], ids=["east first", "west first"])
+def test_an_old_difference_of_routes_does_not_use_up_the_window_of_policies(old, first):
+    east, west = both = timed([allow("client"), UNREADY], [allow("client"), window(), old])
+    west.wait(3600)
+    write(both[first], allow("client", "new"))
+    assert calls_peer(east)
+    settle(east, west)
+    write(west, window() | {"status": {"conditions": conditions_tree(conditions(west).values(), 0)}})
+    west.wait(599)
+    restarted = Timed(west, west.clock)
+    assert (calls_peer(east), gateway(west), gateway(restarted)) == (True, "passes", "passes")
+    restarted.wait(1)
+    assert gateway(restarted) == "enters"
+
+
+@pytest.mark.parametrize(("policies", "way"), [([], "enters"), ([allow("client")], "passes")])
+def test_the_window_of_policies_does_not_excuse_an_old_route(policies, way):
+    east, west = timed(policies, [*policies, window(), REFUSING])
+    write(west, policy(TO_WAYPOINT, name="new"))
+    settle(east, west)
+    assert (calls_peer(east), gateway(west)) == (False, way)
+
+
 def test_a_saved_summary_that_seems_equal_opens_no_window():
     east, west = timed([DENY], [DENY, window()], is_current=False)
     write(east, OTHER_DENY)
@@ -207,6 +260,44 @@ def test_the_window_of_a_route_parent_decides_for_its_backends(labels):
     write(west, window("0s"))
     settle(east, west)
     assert not for_envoys(east, V1)
+
+
+def passes(west, host):
+    return "east" in west.gateway_clusters[f"{PAST_WAYPOINT}{host}:80"].audience.names
+
+
+@pytest.mark.parametrize("delay", [0, 300])
+def test_a_new_backend_joins_the_window_of_its_route_parent_and_does_not_extend_it(delay):
+    backend, to_backend = routed()
+    common = [IN_NAMESPACE, backend, route(), allow("client")]
+    east, west = timed([*common, UNREADY], common)
+    west.granted = []
+    write(east, allow("client", "new"))
+    if delay:
+        settle(east, west)
+        west.wait(delay)
+    write(east, to_backend)
+    assert for_envoys(east, V1), "also before west has heard of the route"
+    settle(east, west)
+    west.wait(599 - delay)
+    assert (bool(for_envoys(east, V1)), passes(west, V1), all(west.granted)) == (True, True, True)
+    west.wait(1)
+    for each in (to_backend, route(), to_backend):
+        write(east, each)
+        settle(east, west)
+    assert (bool(for_envoys(east, V1)), passes(west, V1)) == (False, False)
+
+
+def test_the_window_of_a_parent_that_is_not_shared_moves_with_its_route():
+    second = service("v2", GLOBAL | BOUND, ports=[HTTP], selector={"app": "reviews"}, clusterIP="10.96.7.8")
+    common = [IN_NAMESPACE, service("reviews", BOUND, ports=[HTTP]), second, *routed(), allow("client")]
+    east, west = timed(common, [*common, route(to(v1=1, v2=0))])
+    write(east, allow("client", "new"), route(to(v2=1)))
+    settle(east, west)
+    west.wait(599)
+    assert passes(west, "v2.shop.svc.cluster.local")
+    west.wait(1)
+    assert not passes(west, "v2.shop.svc.cluster.local")
 
 
 def test_the_summary_lists_a_limited_number_of_waypoints(monkeypatch):
