@@ -34,7 +34,7 @@ jobs:
           persist-credentials: false
       - uses: helm/kind-action@v1
         with:
-          version: v0.30.0
+          version: v0.33.0 # older ones can drop packets that peerd's NetworkPolicy allows
           install_only: true
       - run: sudo apt-get update && sudo apt-get install --yes python3-venv
       # The defaults are too low for several clusters on one machine.

@@ -16,11 +16,11 @@ def test_each_block_of_commands_belongs_to_a_test_that_reads_it_from_the_page():
         assert page.removeprefix("docs/") in text, f"{test} does not read {page}"
 
 
-def test_make_has_the_two_commands_of_readme():
+def test_make_has_the_commands_of_readme():
     """`--dry-run` is needed because `make test` would run this test again."""
     (text,) = commands("README.md", "Try it")
-    demo, test = (line.partition("#")[0].split() for line in text.splitlines())
-    for command, does in ((demo, "peerd demo"), (test, "pytest")):
+    demo, quick, test = (line.partition("#")[0].split() for line in text.splitlines())
+    for command, does in ((demo, "peerd demo"), (quick, "pytest"), (test, "pytest")):
         planned = subprocess.run(
             [*command, "--dry-run"], cwd=ROOT, capture_output=True, text=True, check=False
         )
