@@ -27,13 +27,13 @@ from peerd.operate.install.install_file import CHARTS
 from peerd.operate.join.card_peers import card_peer
 from peerd.operate.join.checks import findings, istio_faults
 from peerd.operate.join.entrance import public_addresses
+from peerd.operate.join.generated_files import Output, cluster_file
 from peerd.operate.join.generating import plan_files
 from peerd.operate.join.leaving import FORGET, plan_leave
 from peerd.operate.join.plans import plan_join
 from peerd.operate.join.site import Options, Plan, Site, read_site
 from peerd.operate.join.values import CONTEXTS, NAMES
-from peerd.operate.plan import gitops, shell
-from peerd.operate.plan.files import File
+from peerd.operate.plan import gitops
 
 _IMAGE = f"registry.example.com/peerd:{__version__}"
 _JOIN = f"""\b
@@ -179,6 +179,14 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     show_default="those in the package",
     help="With --generate: where peerd's charts are, such as oci://registry.example.com/charts.",
 )
+@click.option(
+    "--destination",
+    "destinations",
+    multiple=True,
+    metavar="CONTEXT=NAME",
+    help="With -o argocd: the name by which a central Argo CD knows a cluster. Repeat it for each context."
+    " Without it, each cluster needs its own Argo CD.",
+)
 @directory_option
 async def join(
     session: Session,
@@ -208,6 +216,7 @@ async def join(
     generate: bool,
     output: str | None,
     charts: str,
+    destinations: tuple[str, ...],
     directory: Path | None,
 ) -> None:
     """Add peerd to clusters that run Istio ambient, and link them with each other.
@@ -218,8 +227,7 @@ async def join(
 
     Later runs and new clusters keep the image, and your choice of load balancer, hop and global names.
     """
-    if wrong := [each for each in names if not all(each.rpartition("="))]:
-        fail(f"--name {wrong[0]}: write CONTEXT=NAME")
+    wanted = Output(output, directory, _by_context("--destination", destinations))
     if (output or charts or directory) and not generate:
         fail("--output, --charts and --dir: can be used only with --generate")
     if output and not charts.startswith(gitops.REGISTRIES):
@@ -240,7 +248,7 @@ async def join(
         force=force,
         image=image,
         values=read_values(values) if values else None,
-        names=dict(each.rsplit("=", 1) for each in names),
+        names=_by_context("--name", names),
         set_flags=set_istiod_flags,
         internal=internal,
         local_hop=local_hop,
@@ -255,6 +263,7 @@ async def join(
         asks=not (yes or generate),
     )
     clusters = await session.open(contexts)
+    _check_destinations(wanted, clusters)
     _check_contexts("--name", options.names, clusters)
     _check_contexts("--node-ports", node_ports, clusters)
     _check_contexts("--no-node-ports", no_node_ports, clusters)
@@ -266,9 +275,7 @@ async def join(
     faults = [f"{site}: {line}" for site in sites for line in await istio_faults(site)]
     dialogue.section("Warnings about Istio:", faults)
     if generate:
-        plan = await plan_files(sites, files, charts)
-        dialogue.remarks(plan)
-        _print(plan, session, sites, output, directory)
+        await _print(await plan_files(sites, files, charts), dialogue, session, sites, wanted)
         return
     plan = await plan_join(sites, files)
     unapproved = plan.new_roots - options.approved
@@ -326,20 +333,39 @@ async def leave(
         dialogue.conclude(plan)
 
 
-def _print(
-    plan: Plan, session: Session, sites: Sequence[Site], tool: str | None, directory: Path | None
+async def _print(
+    plan: Plan, dialogue: Dialogue, session: Session, sites: Sequence[Site], output: Output
 ) -> None:
+    files = [] if plan.problems else [await cluster_file(plan, site, output) for site in sites]
+    dialogue.remarks(plan)
     if plan.problems:
         session.codes.append(FINDINGS)
         return
-    for site in sites:
-        steps = [step for step in plan.steps if step.context == str(site)]
-        header = [f"Cluster {site.name}: peerd {__version__} in mode addon, from `peerd join --generate`"]
-        text = gitops.objects(header, steps, tool) if tool else shell.script(header, steps, site.tools)
-        show_file(File(site.name, f"{site.name}.{'yaml' if tool else 'sh'}", text), directory)
+    for file in files:
+        show_file(file, output.directory)
     if manual := ", ".join(dict.fromkeys(step.context for step in plan.steps if not step.actions)):
         say(f"To do: {manual}: the file lists steps to do BY HAND", error=True)
-    say(f"Next: {f'commit each file for {gitops.TOOLS[tool]}' if tool else 'run each script'}.", error=True)
+    step = f"commit each file for {gitops.TOOLS[output.tool]}" if output.tool else "run each script"
+    say(f"Next: {step}.", error=True)
+
+
+def _by_context(option: str, pairs: Sequence[str]) -> dict[str, str]:
+    if wrong := [each for each in pairs if not all(each.rpartition("="))]:
+        fail(f"{option} {wrong[0]}: write CONTEXT=NAME")
+    return dict(each.rsplit("=", 1) for each in pairs)
+
+
+def _check_destinations(output: Output, clusters: Collection[Cluster]) -> None:
+    """Each cluster needs a destination of its own, or its peerd would be installed into another cluster."""
+    if not output.destinations:
+        return
+    if output.tool != "argocd":
+        fail("--destination: can be used only with --generate -o argocd")
+    _check_contexts("--destination", output.destinations, clusters)
+    if missing := [each.context for each in clusters if each.context not in output.destinations]:
+        fail(f"--destination: is missing for {missing[0]}; give it for each context")
+    if len(set(output.destinations.values())) < len(output.destinations):
+        fail("--destination: two contexts have the same name; `argocd cluster list` shows the names")
 
 
 def _check_contexts(option: str, given: Collection[str], clusters: Collection[Cluster]) -> None:

@@ -40,8 +40,8 @@ def show_file(file: File, directory: Path | None = None) -> None:
             say(f"# Cluster {file.cluster}: {file.command} FILE")
         click.echo(file.text, nl=False)
         return
-    directory.mkdir(parents=True, exist_ok=True)
     path = directory / file.name
+    path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(file.text)
     for line in (*file.before, f"{file.command or 'Wrote'} {path}"):
         say(line)

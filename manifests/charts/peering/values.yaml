@@ -24,14 +24,25 @@ remote:
   create: false
   items: []
   # - name: istio-remote-peer-west # default: istio-remote-peer-<cluster>
+  #   namespace: istio-eastwest    # default: that of the release
   #   cluster: west
   #   network: west-network
   #   addressType: IPAddress       # or Hostname
   #   address: 203.0.113.7
+  #   moreAddresses: [{type: IPAddress, value: 203.0.113.8}]
   #   preferredDataplaneServiceType: loadbalancer
   #   nodeport: 31512              # the peer's node port for 15012; default: 15012 itself
+  #   dataPort: 31508              # the peer's node port for 15008; default: 15008 itself
   #   trustDomain: west.local      # default: ours
   #   region: us-west1
   #   zone: us-west1-a
   #   serviceAccount: istio-eastwest
   #   annotations: {peering.peerd.io/import-namespaces: "shop,sales"} # docs/reference/annotations.md lists them
+
+# Gives waypoints and ingress gateways a network name, if the mesh has none. `peerd join --generate` sets these values.
+proxyConfig:
+  create: false
+  name: peerd-join
+  # Istio's root namespace. By default it is that of the release.
+  namespace: ""
+  environmentVariables: {} # ISTIO_META_NETWORK: east-net

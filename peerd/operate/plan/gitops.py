@@ -3,9 +3,11 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from peerd.model.documents import write_yaml
+from peerd.model.record import Record
 from peerd.operate.plan.shell import comment, left_out
 from peerd.operate.plan.steps import Release, Step, Upgrade, Write
 from peerd.operate.trees import Tree
+from peerd.publish.link_manifests import object_name
 
 TOOLS = {"flux": "Flux", "argocd": "Argo CD"}
 REGISTRIES = ("oci://", "https://", "http://")
@@ -16,7 +18,16 @@ _WEBHOOK = {"group": "admissionregistration.k8s.io", "kind": "ValidatingWebhookC
 _FAILURE_POLICY = "/webhooks/0/failurePolicy"
 
 
-def objects(header: Iterable[str], steps: Sequence[Step], tool: str) -> str:
+class Destination(Record, frozen=True):
+    """A cluster that a central Argo CD manages. Its peers call it `cluster`, and Argo CD calls it `name`."""
+
+    cluster: str
+    name: str
+
+
+def objects(
+    header: Iterable[str], steps: Sequence[Step], tool: str, destination: Destination | None = None
+) -> str:
     """Return the YAML for *tool*. It begins with comments on the steps that it cannot express."""
     text = comment(*header)
     upgrades: list[Upgrade] = []
@@ -29,7 +40,7 @@ def objects(header: Iterable[str], steps: Sequence[Step], tool: str) -> str:
         trees += (write.manifest for write in applied)
     planned = [upgrade.release for upgrade in upgrades]
     takes = any(upgrade.takes_ownership for upgrade in upgrades)
-    releases = _flux(planned, takes_ownership=takes) if tool == "flux" else _argocd(planned)
+    releases = _flux(planned, takes_ownership=takes) if tool == "flux" else _argocd(planned, destination)
     return text + write_yaml([*releases, *trees])
 
 
@@ -79,7 +90,17 @@ def _flux(planned: Sequence[Release], *, takes_ownership: bool) -> Iterator[Tree
         }
 
 
-def _argocd(planned: Sequence[Release]) -> Iterator[Tree]:
+def _without_uninstall_hook(release: Release) -> Tree:
+    """Turn the hook off by default. Argo CD 3.3 can hang in it, and later releases can skip its Job."""
+    uninstall = release.values.get("uninstall") or {}
+    if release.chart != "peerd" or not isinstance(uninstall, dict):
+        return release.values
+    return {**release.values, "uninstall": {"hook": False, **uninstall}}
+
+
+def _argocd(planned: Sequence[Release], destination: Destination | None) -> Iterator[Tree]:
+    cluster = {"name": destination.name} if destination else {"server": "https://kubernetes.default.svc"}
+    suffix = f"-{object_name(destination.cluster)}" if destination else ""
     for wave, release in enumerate(planned):
         spec: Tree = {
             "project": "default",
@@ -87,9 +108,9 @@ def _argocd(planned: Sequence[Release]) -> Iterator[Tree]:
                 "repoURL": release.charts.removeprefix("oci://"),
                 "chart": release.chart,
                 "targetRevision": release.version,
-                "helm": {"releaseName": release.name, "valuesObject": release.values},
+                "helm": {"releaseName": release.name, "valuesObject": _without_uninstall_hook(release)},
             },
-            "destination": {"server": "https://kubernetes.default.svc", "namespace": release.namespace},
+            "destination": {**cluster, "namespace": release.namespace},
             "syncPolicy": {
                 "automated": {"prune": True, "selfHeal": True},
                 "syncOptions": ["ServerSideApply=true", "RespectIgnoreDifferences=true"],
@@ -109,7 +130,7 @@ def _argocd(planned: Sequence[Release]) -> Iterator[Tree]:
             "apiVersion": "argoproj.io/v1alpha1",
             "kind": "Application",
             "metadata": {
-                "name": release.name,
+                "name": release.name + suffix,
                 "namespace": "argocd",
                 "annotations": annotations,
                 "finalizers": ["resources-finalizer.argocd.argoproj.io"],  # deleting uninstalls, as in Flux

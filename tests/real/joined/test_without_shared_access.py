@@ -2,20 +2,22 @@
 
 import json
 import re
+import time
 from base64 import b64decode, b64encode
 from contextlib import ExitStack
 
 import pytest
 import yaml
 
-from tests.real.clusters import SYSTEM, at_once, until
+from tests.real.clusters import GATEWAYS, SYSTEM, at_once, until
 from tests.real.empty import helm
+from tests.real.joined.argo_cd import applications, central_argo_cd, needs_argo_cd
 from tests.real.joined.later import expect_new_service, ten_and_ten
 from tests.real.joined.streams import streaming
 from tests.real.joined.team import LOCAL, ROOT, istiod
 from tests.real.operators import NAMES, NEW_IMAGE
 from tests.real.pods import named
-from tests.support.rigs.documented import commands
+from tests.support.rigs.documented import blocks, commands
 
 pytestmark = pytest.mark.timeout(1500)
 TEAMS, GIT = "docs/start/join-two-teams.md", "docs/start/join-from-git.md"
@@ -41,11 +43,11 @@ def test_two_teams_join_without_each_others_kubeconfig(apart):
         return apart.run_seeing([re.search(r"--context (\w+)", block)[1]], _ours(block))
 
     def again():
-        assert "nothing to do" in run(blocks[-1])
+        assert "nothing to do" in run(steps[-1])
 
-    blocks = commands(TEAMS, "Install and exchange") + commands(TEAMS, "Link")
+    steps = commands(TEAMS, "Install and exchange") + commands(TEAMS, "Link")
     with streaming(_local_calls(apart)) as streams, streams.step("two teams join"):
-        links = ["connected and in sync" in run(block) for block in blocks]
+        links = ["connected and in sync" in run(block) for block in steps]
     assert links == [False, False, True, True]
     assert not any("PRIVATE" in (apart.operator.folder / f"{name}.yaml").read_text() for name in NAMES)
     _expect_linked(apart, again)
@@ -97,8 +99,8 @@ def _sync(cluster, text, folder, undo):
                 given=source["helm"]["valuesObject"],
             )
             apply(objects, namespace)
-        elif tree["kind"] != "HelmRepository":
-            apply(json.dumps(tree), tree["metadata"]["namespace"])
+        else:
+            assert tree["kind"] == "HelmRepository"
 
 
 def _do_by_hand(cluster, text, undo):
@@ -143,7 +145,7 @@ def test_two_clusters_join_from_generated_files_alone(apart, tmp_path):
         files = {}
         for cluster, name, tool in zip(both, NAMES, ("flux", "argocd"), strict=True):
             apart.run(_ours(command).replace("flux", tool))
-            files[cluster] = (apart.operator.folder / "clusters" / f"{name}.yaml").read_text()
+            files[cluster] = (apart.operator.folder / "clusters" / name / "peerd.yaml").read_text()
         return files
 
     def sync(files):
@@ -168,3 +170,87 @@ def test_two_clusters_join_from_generated_files_alone(apart, tmp_path):
         _expect_linked(apart, lambda: sync(second))
         assert generate() == second
         assert not any(cluster.get("secret", "peerd-join", SYSTEM) for cluster in both)
+
+
+class _Repository:
+    """The guide's Git repository, and the Application in north that reads it."""
+
+    def __init__(self, team, charts):
+        self._team, self.folder = team, team.operator.folder / "repository"
+        (command,) = commands(GIT, "With a central Argo CD")
+        self._command = _ours(command).replace("oci://registry.example.com/charts", charts)
+        (self._parent,) = (yaml.safe_load(text) for language, text in blocks(GIT) if language == "yaml")
+        self._parent["spec"]["source"]["repoURL"] = self.folder.as_uri()
+        self._parent["metadata"]["annotations"] = {"argocd.argoproj.io/refresh": "hard"}  # like a webhook
+        team.run("git init --quiet --initial-branch main repository; cp small.yaml repository")
+
+    def run(self, text):
+        return self._team.run(f"cd repository; {text}")
+
+    def generate(self, without=""):
+        self.run(
+            re.sub(rf"--destination {without}=\S+|{without},|,{without}", "", self._command)
+            if without
+            else self._command
+        )
+        return [(self.folder / "clusters" / name / "peerd.yaml").read_text() for name in NAMES]
+
+    def push(self):
+        self.run("git add --all; git -c user.name=test -c user.email=test@example.com commit -qm Change")
+        self._team.north.apply(self._parent)
+
+
+def _links(cluster):
+    return [
+        tree for tree in cluster.items(GATEWAYS, namespace=SYSTEM) if "remote" in tree["metadata"]["name"]
+    ]
+
+
+def _of_peerd(cluster):
+    kinds = f"deployments,services,secrets,configmaps,leases,clusterroles,serviceentries,{GATEWAYS}"
+    names = cluster.kubectl("get", kinds, "--all-namespaces", "--output=name").split()
+    return {name for name in names if re.search("peerd|autogen|eastwest|remote-peer", name)}
+
+
+@needs_argo_cd
+def test_a_central_argo_cd_joins_two_clusters_and_removes_peerd(apart, tmp_path):
+    """North is the management cluster."""
+    *both, north = apart.clusters
+    before = at_once(_of_peerd, apart.clusters)
+
+    def synced():
+        seen = applications(north)
+        return [each[:2] for each in seen.values()] == [["Synced", "Healthy"]] * 5 and seen
+
+    destinations = dict(zip(NAMES, both, strict=True))
+    with ExitStack() as undo, central_argo_cd(north, destinations, tmp_path) as charts:
+        undo.callback(at_once, lambda cluster: cluster.roll_out(istiod(cluster)), both)
+        git = _Repository(apart, charts)
+        with streaming(_local_calls(apart)) as local:
+            with local.step("Argo CD installs and links"):
+                first = dict(zip(both, git.generate(), strict=True))
+                git.push()
+                at_once(lambda cluster: _do_by_hand(cluster, first[cluster], undo), both)
+                until(synced, "Argo CD has installed peerd", 300, pause=3)
+                until(lambda: "BY HAND" not in "".join(git.generate()), "the files have links", pause=5)
+                git.push()
+                at_rest = until(lambda: all(map(_links, both)) and synced(), "the links work", pause=3)
+            with streaming(ten_and_ten(apart)) as streams, streams.step("five minutes with self-healing"):
+                expect_new_service(apart)
+                for _ in range(30):
+                    time.sleep(10)
+                    assert applications(north) == at_rest
+            git.generate()
+            assert not git.run("git status --porcelain")
+            assert _of_peerd(north) == before[-1]
+            with local.step("Argo CD removes peerd"):
+                for name in NAMES:
+                    git.generate(without=name)
+                git.push()
+                until(lambda: not any(map(_links, both)), "the links are gone", pause=3)
+                deletion, cleaning = commands(GIT, "Remove peerd")
+                git.run(deletion)
+                git.push()
+                until(lambda: len(applications(north)) == 1, "the Applications are gone", 300, pause=3)
+                git.run(cleaning.replace("~/.kube/config", "$KUBECONFIG"))
+        assert at_once(_of_peerd, apart.clusters) == before

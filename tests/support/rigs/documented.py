@@ -51,7 +51,10 @@ RUN_BY = {
         "Install and exchange",
     ): "tests/real/joined/test_without_shared_access.py",
     ("docs/start/join-two-teams.md", "Link"): "tests/real/joined/test_without_shared_access.py",
-    ("docs/start/join-from-git.md", "Generate the files"): "tests/real/joined/test_without_shared_access.py",
+    **{
+        ("docs/start/join-from-git.md", heading): "tests/real/joined/test_without_shared_access.py"
+        for heading in ("Generate the files", "With a central Argo CD", "Remove peerd")
+    },
     ("docs/start/replace-remote-secrets.md", "Move the first cluster"): "tests/real/test_join.py",
     ("docs/start/replace-remote-secrets.md", "Move the next cluster"): "tests/real/test_join.py",
     ("docs/start/replace-remote-secrets.md", "Go back"): "tests/real/test_join.py",

@@ -7,6 +7,10 @@ from tests.support.fakes.running_istio import REMOTE, ca_files, recorded, secret
 
 JOIN = "join --contexts east,west --image peerd:1 --set-istiod-flags"
 LEAVE = "leave --contexts east,west"
+GENERATE = "join --contexts east,west --image peerd:1 --generate --dir ."
+FLUX, ARGO = (
+    f"{GENERATE} --charts oci://registry.example.com/charts -o {tool}" for tool in ("flux", "argocd")
+)
 
 
 def apart(meshes, *names):
@@ -46,3 +50,10 @@ def steps(output, context="east"):
 def flags(cluster, name="istiod"):
     env = cluster.get("Deployment", name)["spec"]["template"]["spec"]["containers"][0]["env"]
     return {each["name"]: each.get("value") for each in env}
+
+
+def helm_values(trees):
+    """Return the values of each release in the objects of Flux or Argo CD."""
+    of_flux = (tree["spec"] for tree in trees if tree["kind"] == "HelmRelease")
+    of_argo = (tree["spec"]["source"]["helm"] for tree in trees if tree["kind"] == "Application")
+    return {each["releaseName"]: each.get("values") or each["valuesObject"] for each in (*of_flux, *of_argo)}

@@ -67,7 +67,7 @@ def test_the_right_to_create_a_ca_does_not_depend_on_a_lookup(certificates, may_
     """`helm template` finds no Secret, so the chart alone would always grant the right."""
     fields = {"peerd": OURS | {"certificates": certificates}}
     values = generated("argocd", **fields)["peerd"]["spec"]["source"]["helm"]["valuesObject"]
-    assert values == generated("flux", **fields)["peerd"]["spec"]["values"]
+    assert values == generated("flux", **fields)["peerd"]["spec"]["values"] | {"uninstall": {"hook": False}}
     assert values["rights"]["createCaSecret"] != "auto"
     trees = helm.template("peerd", values, "--include-crds", namespace="istio-system")
     rules = [rule for tree in trees if tree["kind"] == "Role" for rule in tree["rules"]]

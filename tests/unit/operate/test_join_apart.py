@@ -9,13 +9,19 @@ from click.testing import CliRunner
 
 from peerd.cli.main import main
 from tests.support.fakes.running_istio import Meshes, root_pem
-from tests.unit.operate.joining import JOIN, apart, refusal, succeed, with_secrets
+from tests.unit.operate.joining import (
+    ARGO,
+    FLUX,
+    GENERATE,
+    JOIN,
+    apart,
+    helm_values,
+    refusal,
+    succeed,
+    with_secrets,
+)
 
 EAST, WEST = (JOIN.replace("east,west", name) for name in ("east", "west"))
-GENERATE = "join --contexts east,west --image peerd:1 --generate --dir ."
-FLUX, ARGO = (
-    f"{GENERATE} --charts oci://registry.example.com/charts -o {tool}" for tool in ("flux", "argocd")
-)
 
 
 @pytest.fixture
@@ -27,8 +33,8 @@ def meshes(monkeypatch, tmp_path):
 def peer(name, old="", new=""):
     """Write a card, and return the option that passes it."""
     result = CliRunner().invoke(main, ["multicluster", "card", "--context", name], catch_exceptions=False)
-    Path(name).write_text(result.stdout.replace(old, new))
-    return f" --peer {name}"
+    Path(f"{name}.card").write_text(result.stdout.replace(old, new))
+    return f" --peer {name}.card"
 
 
 def test_two_teams_end_as_one_team_does_and_link_only_to_a_peer_that_trusts_them(meshes):
@@ -77,7 +83,7 @@ def generated(meshes, line):
     """Return the text of east's file, its objects, and the first words of its steps by hand."""
     succeed(meshes, line)
     assert not meshes.writes
-    text = Path("east.yaml").read_text()
+    text = Path("east/peerd.yaml").read_text()
     return text, list(yaml.safe_load_all(text)), re.findall(r"BY HAND: (\w+ \w+)", text)
 
 
@@ -89,15 +95,20 @@ def test_files_have_what_join_installs_and_keep_it_when_the_link_appears(meshes,
     assert root_pem("west").decode() in text.replace("# ", "")
     assert "AMBIENT_ENABLE_MULTI_NETWORK: 'true'" in text
     succeed(meshes, JOIN)
-    *_, peerd, peering, config = first
-    for tree in (peerd, peering):
-        values = tree["spec"].get("values") or tree["spec"]["source"]["helm"]["valuesObject"]
-        assert values == east.releases[tree["metadata"]["name"]]
-    assert config["spec"] == east.get("ProxyConfig", "peerd-join")["spec"]
-    spec = east.get("Gateway", "west")["spec"]
+    config, link = east.get("ProxyConfig", "peerd-join"), east.get("Gateway", "west")
+    installed = helm_values(first)
+    assert installed["peering"].pop("proxyConfig").items() >= config["spec"].items()
+    assert installed["peerd"].pop("uninstall", None) == ({"hook": False} if line == ARGO else None)
+    assert installed == east.releases
     east.api.delete("Gateway", "istio-system", "west")
-    _, (*again, link), by_hand = generated(meshes, line)
-    assert (again, link["spec"], by_hand) == (first, spec, [])
+    _, second, by_hand = generated(meshes, line)
+    again = helm_values(second)["peering"]
+    (item,) = again.pop("remote")["items"]
+    assert (again, item["address"], by_hand) == (
+        installed["peering"],
+        link["spec"]["addresses"][0]["value"],
+        [],
+    )
 
 
 def test_no_link_is_generated_before_the_peer_trusts_us(meshes):

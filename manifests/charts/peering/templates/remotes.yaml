@@ -7,7 +7,7 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:
   name: {{ $peer.name | default (printf "istio-remote-peer-%s" $cluster) }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ $peer.namespace | default $.Release.Namespace | quote }}
   labels:
     {{- include "peering.labels" $ | nindent 4 }}
     topology.istio.io/cluster: {{ $cluster | quote }}
@@ -31,9 +31,12 @@ spec:
   addresses:
     - type: {{ $peer.addressType | default "IPAddress" }}
       value: {{ required (printf "%s.address: the peer's east-west gateway is needed" $where) $peer.address | quote }}
+    {{- with $peer.moreAddresses }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
   listeners:
     - name: cross-network
-      port: 15008
+      port: {{ $peer.dataPort | default 15008 }}
       protocol: HBONE
       tls: {mode: Passthrough}
     - name: xds-tls

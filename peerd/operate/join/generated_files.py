@@ -1,0 +1,76 @@
+"""The files of `join --generate`: what each cluster's file holds, and where it goes."""
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from peerd import __version__
+from peerd.model.documents import UnreadableFileError, read_yaml
+from peerd.model.record import Record
+from peerd.operate.join.chart_objects import move_into_chart
+from peerd.operate.join.site import Plan, Site
+from peerd.operate.join.values import value_at
+from peerd.operate.plan import gitops, shell
+from peerd.operate.plan.files import File
+
+_ORIGIN = "from `peerd join --generate`"
+
+
+class Output(Record, frozen=True):
+    """What to generate. Without a `tool`, the files are scripts. Without a `directory`, they are printed.
+
+    `destinations` has, for each context, the name by which a central Argo CD knows that cluster.
+    """
+
+    tool: str | None
+    directory: Path | None
+    destinations: Mapping[str, str]
+
+
+async def cluster_file(plan: Plan, site: Site, output: Output) -> File:
+    """Return the file with one cluster's part of *plan*. Refuses the plan if the file would do harm."""
+    steps = [step for step in plan.steps if step.context == str(site)]
+    header = [f"Cluster {site.name}: peerd {__version__} in mode addon, {_ORIGIN}"]
+    if not output.tool:
+        return File(site.name, f"{site.name}.sh", shell.script(header, steps, site.tools))
+    destination = output.destinations.get(site.cluster.context)
+    target = gitops.Destination(site.name, destination) if destination else None
+    steps = await move_into_chart(site, steps, takes_over=target is not None)
+    text = gitops.objects(header, steps, output.tool, target)
+    name = f"{site.name}/peerd.yaml"  # both tools sync whole folders
+    if output.directory:
+        flat = output.directory / f"{site.name}.yaml"
+        if _is_generated(_read(flat)):  # releases up to 0.8.0 wrote this path, and the tool reads it there
+            name = flat.name
+        elif (folder := output.directory / site.name).is_file():
+            plan.refuse(site, f"--dir: {folder} is a file, but must become this cluster's folder; move it")
+        _check_applications_stay(plan, site, output.directory / name, text)
+    return File(site.name, name, text)
+
+
+def _check_applications_stay(plan: Plan, site: Site, path: Path, text: str) -> None:
+    """Refuse to rename Applications, as a forgotten `--destination` would. That would uninstall peerd."""
+    before, after = _names(_read(path), "Application"), _names(text.encode(), "Application")
+    if before and after and before.isdisjoint(after):
+        plan.refuse(
+            site,
+            f"--destination: {path} has the Applications {' and '.join(sorted(before))}. The new file has"
+            " other names, so Argo CD would uninstall peerd; use this flag as in the last run, or see"
+            " docs/start/join-from-git.md#move-to-a-central-argo-cd",
+        )
+
+
+def _read(path: Path) -> bytes:
+    return path.read_bytes() if path.is_file() else b""
+
+
+def _is_generated(raw: bytes) -> bool:
+    """Tell our file from another with that name, such as a card. A formatter may have removed comments."""
+    return _ORIGIN.encode() in raw or "peering" in _names(raw, "Application") | _names(raw, "HelmRelease")
+
+
+def _names(raw: bytes, kind: str) -> set[str]:
+    try:
+        trees = read_yaml(raw, strict=False)
+    except UnreadableFileError:
+        return set()
+    return {str(value_at(tree, ("metadata", "name"))) for tree in trees if value_at(tree, ("kind",)) == kind}
