@@ -420,6 +420,12 @@ SPREAD_ENDPOINTS_TOTAL = Limit("spread_endpoints_total", 50_000, "endpoints",
 SPREAD_PEERS = Limit("spread_peers", 16, "links",
     "A peer's endpoints grow in larger steps, so a new Pod may get requests only over new connections.",
     "Each size needs a Gateway in each mirror, and istiod sorts them all whenever it reads one.")
+SUBSET_LABELS = Limit("subset_labels", 5, "label keys",
+    "Subsets by further keys get no Pods of this cluster in other clusters. The Service reports that.",
+    "It counts for each Service, and includes `version`. The gateway indexes each combination of the keys.")
+SUBSET_GROUPS = Limit("subset_groups", 16, "groups",
+    "The smallest groups of a Service's Pods are in no subset of other clusters. The Service reports that.",
+    "A group has the Pods with equal values for the shared label keys. Each costs callers an address.")
 TOLD_GATEWAYS = Limit("told_gateways", 8, "addresses",
     "Only some addresses of the gateway are used.",
     "A peer with a NodePort gateway announces its nodes. Each service gets one endpoint for each address.")

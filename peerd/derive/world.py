@@ -243,13 +243,14 @@ class World:
     def _export(self, given: GivenWorkloads) -> Summaries:
         audiences = Audiences(self.engine, given)
         bridges = Bridges(self.engine, given, audiences)
-        flat = FlatExports(self.engine, given, audiences)
+        summaries = Summaries(self.engine, given, audiences, bridges)
+        flat = FlatExports(self.engine, given, audiences, summaries.groups)
         self._commit_as("flat_exports", flat.everybody)
         self._commit_as("segment_flat_exports", flat.segment)
         self._commit_as("chosen_flat_exports", flat.chosen)
         self._commit_as("importers", audiences.importers)
-        self._report(bridges.diagnostics, *audiences.diagnostics)
-        return Summaries(self.engine, given, audiences, bridges)
+        self._report(bridges.diagnostics, *audiences.diagnostics, summaries.groups.diagnostics)
+        return summaries
 
     def _offer_hop(self, given: GivenWorkloads) -> HopUpstreams:
         links = HopLinks(self.engine, given)
@@ -306,7 +307,7 @@ class World:
     ) -> ServedNames:
         engine, past = self.engine, tables.past
         self._commit_as("gateway_clusters", past.clusters)
-        self._commit_as("gateway_endpoints", past.endpoints)
+        self._commit_as("gateway_endpoints", tables.exports.groups.add_to(engine, past.endpoints))
         self._commit_as("compared_waypoints", self.global_services.rollouts.compared)
         if given.settings.sends_digests:
             offers = past.add_to(engine, offers)
@@ -375,7 +376,8 @@ class World:
         self._commit_as("gateway_listeners", own.listeners)
         self._commit_as("gateway_bridges", own.bridges.ways)
         self._commit_as("gateway_clusters", own.clusters, own.sidecars.clusters, own.bridges.clusters)
-        self._commit_as("gateway_endpoints", own.endpoints, own.sidecars.endpoints, own.bridges.endpoints)
+        endpoints = exports.groups.add_to(self.engine, own.endpoints)
+        self._commit_as("gateway_endpoints", endpoints, own.sidecars.endpoints, own.bridges.endpoints)
         self._report(own.diagnostics, bypasses.diagnostics)
 
     def _generation(self, given: GivenWorkloads, tables: RoutingTables) -> Generation:

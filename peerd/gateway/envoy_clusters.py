@@ -14,6 +14,7 @@ from google.protobuf.wrappers_pb2 import UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
+from peerd.gateway.envoy_groups import BY_GROUP, group_metadata
 from peerd.gateway.envoy_packing import number, packed
 from peerd.limits import GATEWAY_POD_BUFFER_BYTES, GATEWAY_SOCKET_BYTES, GATEWAY_TUNNELS, GATEWAY_WINDOW_BYTES
 from peerd.model.address import Locality
@@ -101,6 +102,7 @@ _HTTP2 = pb.UpstreamHttpOptions(
 
 _FEWEST_TUNNELS = pb.Cluster(
     lb_policy=pb.Cluster.LEAST_REQUEST,
+    lb_subset_config=BY_GROUP,
     least_request_lb_config=pb.Cluster.LeastRequestLbConfig(
         choice_count=UInt32Value(value=256),  # so many random choices nearly always include each Pod
         # Endpoints with different weights, as in a canary of waypoints, keep exactly these.
@@ -108,6 +110,7 @@ _FEWEST_TUNNELS = pb.Cluster(
     ),
 )
 
+_FOR_ENVOYS = _FEWEST_TUNNELS.SerializeToString(deterministic=True)
 _CLUSTER_TYPE = any_header(CLUSTER)
 _ENDPOINT_TYPE = any_header(ENDPOINT)
 
@@ -174,7 +177,7 @@ def _unseen(endpoints: GatewayEndpoints) -> bytes:
     fields that determine the order of the endpoints. That order depends on the gateway's place, so it is
     computed only when the endpoints are sent.
     """
-    parts = [FOR_ENVOYS.encode()]  # these clusters are new to a gateway that release 0.7 has configured
+    parts = [_FOR_ENVOYS]  # an upgrade may add or change these clusters
     parts += [f"{scope:d}".encode() for scope in endpoints.prefers]
     parts += [host.encode() for host in endpoints.hosts]
     parts += [b"%d" % port for port in endpoints.ports]
@@ -196,5 +199,7 @@ def _endpoint(endpoint: GatewayEndpoint) -> pb.LbEndpoint:
     address = pb.SocketAddress(address=str(ipaddress.ip_address(endpoint.address)), port_value=endpoint.port)
     weight = UInt32Value(value=endpoint.weight) if endpoint.weight != 1 else None
     return pb.LbEndpoint(
-        endpoint=pb.Endpoint(address=pb.Address(socket_address=address)), load_balancing_weight=weight
+        endpoint=pb.Endpoint(address=pb.Address(socket_address=address)),
+        load_balancing_weight=weight,
+        metadata=group_metadata(endpoint.group) if endpoint.group else None,
     )

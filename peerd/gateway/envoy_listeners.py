@@ -16,6 +16,7 @@ from peerd import limits
 from peerd.api.envoy import gateway_pb2 as pb
 from peerd.gateway import envoy_tls
 from peerd.gateway.envoy_clusters import ADS, CONNECTION_WINDOW
+from peerd.gateway.envoy_groups import GROUP_HEADER, read_group
 from peerd.gateway.envoy_packing import number, packed, resource, seconds
 from peerd.gateway.envoy_routes import LUA_FILTER, METADATA, ROUTE_NAME, SERIALS, SERIALS_HEADER
 from peerd.gateway.open_tunnels import watch_sidecars, watch_tunnels
@@ -47,6 +48,7 @@ TUNNEL_LOG = {
     "src.issuer": f"%DYNAMIC_METADATA({METADATA}:issuer)%",
     "src.baggage": "%REQ(BAGGAGE)%",
     "dst.service": "%REQ(:AUTHORITY)%",
+    "dst.group": f"%REQ({GROUP_HEADER})%",
     "dst.hbone_addr": "%UPSTREAM_HOST%",
     "method": "%REQ(:METHOD)%",
     "bytes_sent": "%BYTES_SENT%",
@@ -110,7 +112,9 @@ def encode_listener(listener: GatewayListener) -> Resource:
     elif listener.kind is ListenerKind.SIDECARS:
         chains = [_sidecar_chain(SIDECAR_CLUSTERS, listener.max_age)]
     else:
-        chains = [hbone_chain(hbone_manager(TUNNEL_LOG), ROUTE_NAME)]
+        manager = hbone_manager(TUNNEL_LOG)
+        manager.http_filters.insert(0, read_group())
+        chains = [hbone_chain(manager, ROUTE_NAME)]
         chains += [_sidecar_chain(BRIDGED_CLUSTERS, listener.max_age)] if listener.bridges else []
     return encode_chains(listener, chains)
 

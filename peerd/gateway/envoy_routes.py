@@ -12,6 +12,7 @@ from google.protobuf.struct_pb2 import Struct
 from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
 from peerd.api.envoy import gateway_pb2 as pb
+from peerd.gateway.envoy_groups import GROUP_HEADER, chosen_group
 from peerd.gateway.envoy_packing import packed, resource
 from peerd.limits import GATEWAY_ISSUERS
 from peerd.model.audience import Audience
@@ -185,7 +186,10 @@ def _forward_envoys(cluster_header: str) -> pb.Route:
     """Return a route for the tunnels of Envoys, whose script may choose the cluster's copy for them."""
     route = _forward(cluster_header)
     route.match.headers.append(FROM_ENVOY)
-    source = script("choose_balancer", NAME_HEADER=cluster_header, FOR_ENVOYS=FOR_ENVOYS)
+    route.response_headers_to_add.append(chosen_group())
+    source = script(
+        "choose_balancer", NAME_HEADER=cluster_header, FOR_ENVOYS=FOR_ENVOYS, GROUP_HEADER=GROUP_HEADER
+    )
     plugin = route.route.inline_cluster_specifier_plugin.extension
     plugin.name = "envoy.router.cluster_specifier_plugin.lua"
     plugin.typed_config.CopyFrom(

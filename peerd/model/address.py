@@ -308,6 +308,7 @@ class Workload(Record, frozen=True):
     # This field is never sent.
     sidecar: bool = False
     withheld: Withheld | None = None  # never sent
+    labels: tuple[tuple[str, str], ...] = ()  # those that subsets need; set only between peers
 
     @property
     def weight(self) -> int:

@@ -11,6 +11,7 @@ from peerd.model.differences import Difference, NotCompared, PolicyDigests
 from peerd.model.identity import SpiffeId
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mode import RunMode
+from peerd.model.pod_groups import NO_GROUPS, PodGroups
 from peerd.model.protection import UNPROTECTED, Protection
 from peerd.model.record import Record
 from peerd.model.rollout import Rollout
@@ -112,6 +113,7 @@ class FederatedService(Record, frozen=True):
     endpoints_digest: int = 0  # when it changes, Envoys replace all connections. Release 0.7 knows only this
     renewed_parts: int = 0  # with each step, they replace one part (connection_renewals.py)
     no_spreading: bool = False  # its owner has set `spread-requests=false`
+    groups: PodGroups = NO_GROUPS  # among which the exporter's gateway can choose
 
     @property
     def may_serve_http(self) -> bool:

@@ -151,6 +151,7 @@ class GatewayEndpoint(Record, frozen=True, order=True):
     address: bytes
     port: int
     weight: int
+    group: str = ""  # the selector of its group, if peers may ask for that (pod_groups.py)
 
 
 class GatewayPlace(Record, frozen=True, order=True):

@@ -563,6 +563,26 @@ class HeaderMutations(_message.Message):
     mutations: _containers.RepeatedCompositeFieldContainer[HeaderMutations.HeaderMutation]
     def __init__(self, mutations: _Optional[_Iterable[_Union[HeaderMutations.HeaderMutation, _Mapping]]] = ...) -> None: ...
 
+class HeaderToMetadata(_message.Message):
+    __slots__ = ("request_rules",)
+    class KeyValuePair(_message.Message):
+        __slots__ = ("metadata_namespace", "key")
+        METADATA_NAMESPACE_FIELD_NUMBER: _ClassVar[int]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        metadata_namespace: str
+        key: str
+        def __init__(self, metadata_namespace: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
+    class Rule(_message.Message):
+        __slots__ = ("header", "on_header_present")
+        HEADER_FIELD_NUMBER: _ClassVar[int]
+        ON_HEADER_PRESENT_FIELD_NUMBER: _ClassVar[int]
+        header: str
+        on_header_present: HeaderToMetadata.KeyValuePair
+        def __init__(self, header: _Optional[str] = ..., on_header_present: _Optional[_Union[HeaderToMetadata.KeyValuePair, _Mapping]] = ...) -> None: ...
+    REQUEST_RULES_FIELD_NUMBER: _ClassVar[int]
+    request_rules: _containers.RepeatedCompositeFieldContainer[HeaderToMetadata.Rule]
+    def __init__(self, request_rules: _Optional[_Iterable[_Union[HeaderToMetadata.Rule, _Mapping]]] = ...) -> None: ...
+
 class Router(_message.Message):
     __slots__ = ("suppress_envoy_headers",)
     SUPPRESS_ENVOY_HEADERS_FIELD_NUMBER: _ClassVar[int]
@@ -746,7 +766,7 @@ class DirectResponseAction(_message.Message):
     def __init__(self, status: _Optional[int] = ...) -> None: ...
 
 class Route(_message.Message):
-    __slots__ = ("match", "route", "metadata", "direct_response", "typed_per_filter_config", "name")
+    __slots__ = ("match", "route", "metadata", "direct_response", "request_headers_to_add", "response_headers_to_add", "typed_per_filter_config", "name")
     class TypedPerFilterConfigEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -758,15 +778,19 @@ class Route(_message.Message):
     ROUTE_FIELD_NUMBER: _ClassVar[int]
     METADATA_FIELD_NUMBER: _ClassVar[int]
     DIRECT_RESPONSE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_HEADERS_TO_ADD_FIELD_NUMBER: _ClassVar[int]
+    RESPONSE_HEADERS_TO_ADD_FIELD_NUMBER: _ClassVar[int]
     TYPED_PER_FILTER_CONFIG_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     match: RouteMatch
     route: RouteAction
     metadata: Metadata
     direct_response: DirectResponseAction
+    request_headers_to_add: _containers.RepeatedCompositeFieldContainer[HeaderValueOption]
+    response_headers_to_add: _containers.RepeatedCompositeFieldContainer[HeaderValueOption]
     typed_per_filter_config: _containers.MessageMap[str, _any_pb2.Any]
     name: str
-    def __init__(self, match: _Optional[_Union[RouteMatch, _Mapping]] = ..., route: _Optional[_Union[RouteAction, _Mapping]] = ..., metadata: _Optional[_Union[Metadata, _Mapping]] = ..., direct_response: _Optional[_Union[DirectResponseAction, _Mapping]] = ..., typed_per_filter_config: _Optional[_Mapping[str, _any_pb2.Any]] = ..., name: _Optional[str] = ...) -> None: ...
+    def __init__(self, match: _Optional[_Union[RouteMatch, _Mapping]] = ..., route: _Optional[_Union[RouteAction, _Mapping]] = ..., metadata: _Optional[_Union[Metadata, _Mapping]] = ..., direct_response: _Optional[_Union[DirectResponseAction, _Mapping]] = ..., request_headers_to_add: _Optional[_Iterable[_Union[HeaderValueOption, _Mapping]]] = ..., response_headers_to_add: _Optional[_Iterable[_Union[HeaderValueOption, _Mapping]]] = ..., typed_per_filter_config: _Optional[_Mapping[str, _any_pb2.Any]] = ..., name: _Optional[str] = ...) -> None: ...
 
 class VirtualHost(_message.Message):
     __slots__ = ("name", "domains", "routes")
@@ -877,7 +901,7 @@ class CompositeCluster(_message.Message):
     def __init__(self, clusters: _Optional[_Iterable[_Union[CompositeCluster.Entry, _Mapping]]] = ...) -> None: ...
 
 class Cluster(_message.Message):
-    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "per_connection_buffer_limit_bytes", "lb_policy", "circuit_breakers", "dns_lookup_family", "outlier_detection", "upstream_bind_config", "transport_socket", "alt_stat_name", "upstream_connection_options", "load_assignment", "original_dst_lb_config", "typed_extension_protocol_options", "least_request_lb_config", "cluster_type")
+    __slots__ = ("name", "type", "eds_cluster_config", "connect_timeout", "per_connection_buffer_limit_bytes", "lb_policy", "circuit_breakers", "dns_lookup_family", "outlier_detection", "upstream_bind_config", "lb_subset_config", "transport_socket", "alt_stat_name", "upstream_connection_options", "load_assignment", "original_dst_lb_config", "typed_extension_protocol_options", "least_request_lb_config", "cluster_type")
     class DiscoveryType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         STATIC: _ClassVar[Cluster.DiscoveryType]
@@ -918,6 +942,34 @@ class Cluster(_message.Message):
         choice_count: _wrappers_pb2.UInt32Value
         active_request_bias: Cluster.RuntimeDouble
         def __init__(self, choice_count: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., active_request_bias: _Optional[_Union[Cluster.RuntimeDouble, _Mapping]] = ...) -> None: ...
+    class LbSubsetConfig(_message.Message):
+        __slots__ = ("fallback_policy", "subset_selectors", "list_as_any")
+        class FallbackPolicy(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+            __slots__ = ()
+            NO_FALLBACK: _ClassVar[Cluster.LbSubsetConfig.FallbackPolicy]
+            ANY_ENDPOINT: _ClassVar[Cluster.LbSubsetConfig.FallbackPolicy]
+        NO_FALLBACK: Cluster.LbSubsetConfig.FallbackPolicy
+        ANY_ENDPOINT: Cluster.LbSubsetConfig.FallbackPolicy
+        class Selector(_message.Message):
+            __slots__ = ("keys", "fallback_policy")
+            class FallbackPolicy(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+                __slots__ = ()
+                NOT_DEFINED: _ClassVar[Cluster.LbSubsetConfig.Selector.FallbackPolicy]
+                NO_FALLBACK: _ClassVar[Cluster.LbSubsetConfig.Selector.FallbackPolicy]
+            NOT_DEFINED: Cluster.LbSubsetConfig.Selector.FallbackPolicy
+            NO_FALLBACK: Cluster.LbSubsetConfig.Selector.FallbackPolicy
+            KEYS_FIELD_NUMBER: _ClassVar[int]
+            FALLBACK_POLICY_FIELD_NUMBER: _ClassVar[int]
+            keys: _containers.RepeatedScalarFieldContainer[str]
+            fallback_policy: Cluster.LbSubsetConfig.Selector.FallbackPolicy
+            def __init__(self, keys: _Optional[_Iterable[str]] = ..., fallback_policy: _Optional[_Union[Cluster.LbSubsetConfig.Selector.FallbackPolicy, str]] = ...) -> None: ...
+        FALLBACK_POLICY_FIELD_NUMBER: _ClassVar[int]
+        SUBSET_SELECTORS_FIELD_NUMBER: _ClassVar[int]
+        LIST_AS_ANY_FIELD_NUMBER: _ClassVar[int]
+        fallback_policy: Cluster.LbSubsetConfig.FallbackPolicy
+        subset_selectors: _containers.RepeatedCompositeFieldContainer[Cluster.LbSubsetConfig.Selector]
+        list_as_any: bool
+        def __init__(self, fallback_policy: _Optional[_Union[Cluster.LbSubsetConfig.FallbackPolicy, str]] = ..., subset_selectors: _Optional[_Iterable[_Union[Cluster.LbSubsetConfig.Selector, _Mapping]]] = ..., list_as_any: _Optional[bool] = ...) -> None: ...
     class OriginalDstLbConfig(_message.Message):
         __slots__ = ("use_http_header", "http_header_name", "upstream_port_override")
         USE_HTTP_HEADER_FIELD_NUMBER: _ClassVar[int]
@@ -951,6 +1003,7 @@ class Cluster(_message.Message):
     DNS_LOOKUP_FAMILY_FIELD_NUMBER: _ClassVar[int]
     OUTLIER_DETECTION_FIELD_NUMBER: _ClassVar[int]
     UPSTREAM_BIND_CONFIG_FIELD_NUMBER: _ClassVar[int]
+    LB_SUBSET_CONFIG_FIELD_NUMBER: _ClassVar[int]
     TRANSPORT_SOCKET_FIELD_NUMBER: _ClassVar[int]
     ALT_STAT_NAME_FIELD_NUMBER: _ClassVar[int]
     UPSTREAM_CONNECTION_OPTIONS_FIELD_NUMBER: _ClassVar[int]
@@ -969,6 +1022,7 @@ class Cluster(_message.Message):
     dns_lookup_family: Cluster.DnsLookupFamily
     outlier_detection: OutlierDetection
     upstream_bind_config: BindConfig
+    lb_subset_config: Cluster.LbSubsetConfig
     transport_socket: Extension
     alt_stat_name: str
     upstream_connection_options: UpstreamConnectionOptions
@@ -977,7 +1031,7 @@ class Cluster(_message.Message):
     typed_extension_protocol_options: _containers.MessageMap[str, _any_pb2.Any]
     least_request_lb_config: Cluster.LeastRequestLbConfig
     cluster_type: TypedExtensionConfig
-    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., per_connection_buffer_limit_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., dns_lookup_family: _Optional[_Union[Cluster.DnsLookupFamily, str]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., upstream_bind_config: _Optional[_Union[BindConfig, _Mapping]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ..., load_assignment: _Optional[_Union[ClusterLoadAssignment, _Mapping]] = ..., original_dst_lb_config: _Optional[_Union[Cluster.OriginalDstLbConfig, _Mapping]] = ..., typed_extension_protocol_options: _Optional[_Mapping[str, _any_pb2.Any]] = ..., least_request_lb_config: _Optional[_Union[Cluster.LeastRequestLbConfig, _Mapping]] = ..., cluster_type: _Optional[_Union[TypedExtensionConfig, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Cluster.DiscoveryType, str]] = ..., eds_cluster_config: _Optional[_Union[Cluster.EdsClusterConfig, _Mapping]] = ..., connect_timeout: _Optional[_Union[datetime.timedelta, _duration_pb2.Duration, _Mapping]] = ..., per_connection_buffer_limit_bytes: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ..., lb_policy: _Optional[_Union[Cluster.LbPolicy, str]] = ..., circuit_breakers: _Optional[_Union[CircuitBreakers, _Mapping]] = ..., dns_lookup_family: _Optional[_Union[Cluster.DnsLookupFamily, str]] = ..., outlier_detection: _Optional[_Union[OutlierDetection, _Mapping]] = ..., upstream_bind_config: _Optional[_Union[BindConfig, _Mapping]] = ..., lb_subset_config: _Optional[_Union[Cluster.LbSubsetConfig, _Mapping]] = ..., transport_socket: _Optional[_Union[Extension, _Mapping]] = ..., alt_stat_name: _Optional[str] = ..., upstream_connection_options: _Optional[_Union[UpstreamConnectionOptions, _Mapping]] = ..., load_assignment: _Optional[_Union[ClusterLoadAssignment, _Mapping]] = ..., original_dst_lb_config: _Optional[_Union[Cluster.OriginalDstLbConfig, _Mapping]] = ..., typed_extension_protocol_options: _Optional[_Mapping[str, _any_pb2.Any]] = ..., least_request_lb_config: _Optional[_Union[Cluster.LeastRequestLbConfig, _Mapping]] = ..., cluster_type: _Optional[_Union[TypedExtensionConfig, _Mapping]] = ...) -> None: ...
 
 class Endpoint(_message.Message):
     __slots__ = ("address",)
@@ -986,12 +1040,14 @@ class Endpoint(_message.Message):
     def __init__(self, address: _Optional[_Union[Address, _Mapping]] = ...) -> None: ...
 
 class LbEndpoint(_message.Message):
-    __slots__ = ("endpoint", "load_balancing_weight")
+    __slots__ = ("endpoint", "metadata", "load_balancing_weight")
     ENDPOINT_FIELD_NUMBER: _ClassVar[int]
+    METADATA_FIELD_NUMBER: _ClassVar[int]
     LOAD_BALANCING_WEIGHT_FIELD_NUMBER: _ClassVar[int]
     endpoint: Endpoint
+    metadata: Metadata
     load_balancing_weight: _wrappers_pb2.UInt32Value
-    def __init__(self, endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., load_balancing_weight: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
+    def __init__(self, endpoint: _Optional[_Union[Endpoint, _Mapping]] = ..., metadata: _Optional[_Union[Metadata, _Mapping]] = ..., load_balancing_weight: _Optional[_Union[_wrappers_pb2.UInt32Value, _Mapping]] = ...) -> None: ...
 
 class LocalityLbEndpoints(_message.Message):
     __slots__ = ("locality", "lb_endpoints", "priority")

@@ -16,6 +16,7 @@ from peerd.model.federation import FederatedService
 from peerd.model.gateway_config import DRAIN_NOTICE_SECONDS
 from peerd.model.keys import GATEWAY_NAME
 from peerd.model.kube.gateway import Gateway
+from peerd.model.pod_groups import contradicts
 from peerd.model.record import Record
 
 
@@ -24,6 +25,7 @@ class _Backends(Record, frozen=True):
 
     services: tuple[str, ...]  # the Service itself, and those of its waypoints
     uids: tuple[str, ...]  # of their ready workloads
+    groups: dict[str, str]  # the selector of each one's group, by uid
 
 
 class Departures:
@@ -58,7 +60,9 @@ class Departures:
             yield from ((name, DRAIN_NOTICE_SECONDS) for name in self._last)
 
     def _leaves_connections(self, before: _Backends, after: _Backends) -> bool:
-        """Return whether the waypoint has changed, or a workload has left that may still run."""
+        """Return whether the waypoint has changed, or a running workload has left its Service or group."""
+        if any(contradicts(group, after.groups.get(uid, group)) for uid, group in before.groups.items()):
+            return True
         return before.services != after.services or any(map(self._lives_on, {*before.uids} - {*after.uids}))
 
     def _lives_on(self, uid: str) -> bool:
@@ -72,8 +76,9 @@ class Departures:
             return None
         return scoped.info.key, *self._summaries.services_of_waypoints(ctx, scoped.info)
 
-    def _backends(self, ctx: Context, _key: str, services: tuple[str, ...]) -> _Backends:
-        return _Backends(services, tuple(uid for key in services for uid in ctx.find(self._ready, key)))
+    def _backends(self, ctx: Context, name: str, services: tuple[str, ...]) -> _Backends:
+        uids = tuple(uid for key in services for uid in ctx.find(self._ready, key))
+        return _Backends(services, uids, self._summaries.groups.by_workload(ctx, name, uids))
 
     def _stopping_pods(self, ctx: Context, _key: str, gateways: tuple[Gateway, ...]) -> dict[str, bool]:
         return {pod.name: True for gateway in gateways for pod in ctx.find(self._stopping, str(gateway.key))}

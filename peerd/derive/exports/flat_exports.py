@@ -4,6 +4,7 @@ import msgspec
 
 from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.exports.pod_groups import LocalPodGroups
 from peerd.derive.incremental.engine import Context, Engine
 from peerd.derive.names.narrow_names import is_narrow
 from peerd.derive.names.scoped_services import ScopedService
@@ -19,6 +20,7 @@ class ExportedName(Record, frozen=True):
     visibility: Visibility
     local: str  # the resource name of the local Service behind it
     publishes_unready: bool
+    label_keys: tuple[str, ...]  # that its subsets need
 
 
 class FlatExports:
@@ -27,12 +29,17 @@ class FlatExports:
     Neither has the names that only chosen clusters get. `chosen` has the workloads that serve such a name.
     """
 
-    def __init__(self, engine: Engine, given: GivenWorkloads, audiences: Audiences) -> None:
+    def __init__(
+        self, engine: Engine, given: GivenWorkloads, audiences: Audiences, groups: LocalPodGroups
+    ) -> None:
         self._mesh = given.mesh
         self._audiences = audiences
+        self._groups = groups
         local = f".svc.{given.settings.domain}"
         # The key is `<namespace>/<global host>`.
-        self._names = engine.derive_many("exported names", given.global_services.scoped, self._exported_name)
+        self._names = engine.derive_many(
+            "exported names", given.global_services.scoped, self._exported_name, joined=(groups.keys,)
+        )
         # Most workloads serve only ordinary names, and are left out here.
         candidates = engine.filter(
             "candidates of flat exports", given.workloads, lambda workload: _is_candidate(workload, local)
@@ -47,7 +54,10 @@ class FlatExports:
         if definition is None or service.has_waypoint or is_narrow(definition.name):
             return {}
         visibility = Visibility(definition.scope is FederationScope.SEGMENT, self._audiences.of(ctx, scoped))
-        return {definition.key: ExportedName(visibility, service.resource_name, service.publishes_unready)}
+        keys = ctx.same(self._groups.keys) or ()
+        return {
+            definition.key: ExportedName(visibility, service.resource_name, service.publishes_unready, keys)
+        }
 
     def _export(self, ctx: Context, _uid: str, workload: Workload) -> ExportedWorkload | None:
         served = [
@@ -64,6 +74,7 @@ class FlatExports:
             status = WorkloadStatus.HEALTHY
         # Prefer the ports of our own Service, because the ports of the global name may come from peers.
         own = {entry.service: entry.ports for entry in workload.services}
+        keys = [key for _, name in served for key in name.label_keys]
         exported = msgspec.structs.replace(
             workload,
             status=status,
@@ -74,6 +85,7 @@ class FlatExports:
             waypoint=None,
             network_gateway=None,
             application_tunnel=None,
+            labels=self._groups.labels_of(ctx, workload.uid, keys) if keys else (),
         )
         return ExportedWorkload(exported, shared(tuple(name.visibility for _, name in served)))
 

@@ -13,6 +13,7 @@ from peerd.derive.exports.audiences import Audiences
 from peerd.derive.exports.bridges import Bridges
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.exports.outside_endpoints import OutsideEndpoints
+from peerd.derive.exports.pod_groups import LocalPodGroups
 from peerd.derive.exports.relays import Relays, admitted_clusters
 from peerd.derive.exports.waypoint_endpoints import WaypointEndpoints
 from peerd.derive.gateways.sidecar_endpoints import has_only_sidecar
@@ -28,6 +29,7 @@ from peerd.model.address import GatewayAddress, Locality, NamespacedHostname, Wo
 from peerd.model.federation import Capacity, FederatedService, NamedPod, count_healthy
 from peerd.model.identity import SpiffeId
 from peerd.model.keys import SPREAD_REQUESTS
+from peerd.model.pod_groups import NO_GROUPS
 from peerd.model.protection import Protection
 from peerd.model.record import Record
 
@@ -86,6 +88,7 @@ class Summaries:
         self.audiences = audiences
         self.ownership = given.ownership
         self.bridges = bridges.table
+        self.groups = LocalPodGroups(engine, given)
         self.outside = OutsideEndpoints(engine, given)
         self.behind_waypoints = WaypointEndpoints(engine, given)
         self._mesh = given.mesh
@@ -125,7 +128,7 @@ class Summaries:
             "summaries",
             scoped,
             self._summary,
-            joined=(given.global_services.narrow.table, bridges.table, self._services),
+            joined=(given.global_services.narrow.table, bridges.table, self._services, self.groups.announced),
         )
 
     def _usable(self, ctx: Context, key: _CapacityKey, total: Total) -> Capacity | None:
@@ -174,6 +177,7 @@ class Summaries:
             no_global_names=not scoped.has_global_names,
             no_spreading=SPREAD_REQUESTS.read(service.metadata if service else None, namespace) == "false",
             names_unasked=scoped.reach.by_rule,
+            groups=ctx.same(self.groups.announced) or NO_GROUPS,
         )
 
     def _protection(

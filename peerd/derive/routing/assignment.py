@@ -8,6 +8,7 @@ from collections import defaultdict
 
 from msgspec.structs import replace
 
+from peerd.derive.attachments.label_subsets import LabelSubset
 from peerd.derive.attachments.routes import Area, TrafficObject
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Context
@@ -82,6 +83,7 @@ class NameFacts(Record, frozen=True):
     local_identities: tuple[str, ...]  # of the local Pods, if its detour could lead to them
     in_local_mirror: bool  # its detour does lead to them, through our own gateway
     istiod_has_local_mirror: bool
+    subsets: tuple[LabelSubset, ...] = ()  # by Pod labels. They divide each peer's weight (derive/subsets)
 
     def is_from_owner(self, rule: TrafficObject, root_namespace: str) -> bool:
         """Return whether a route or rule comes from the Service's owner, or from the mesh's operator."""
@@ -97,7 +99,7 @@ class NameFacts(Record, frozen=True):
         has_peers = (
             self.is_ordinary or self.is_mixed or self.has_entries or self.target or not self.serves_locally
         )
-        return bool(has_peers or self.hop or self.override_routes or self.preference.scopes)
+        return bool(has_peers or self.hop or self.override_routes or self.preference.scopes or self.subsets)
 
 
 class PeerServiceFacts(Record, frozen=True):

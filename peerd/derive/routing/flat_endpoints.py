@@ -58,6 +58,7 @@ class FlatEndpoints:
         self._gateways = given.gateways
         self._local_services = given.inputs.services
         self._routing = routing
+        self._has_mirrors = given.settings.mode.has_mirrors
         self._created = engine.derive(
             "ages of links",
             given.gateways.remote,
@@ -156,6 +157,7 @@ class FlatEndpoints:
             services=shared(tuple(sorted(services, key=lambda joined: joined.service))),
             locality=None if locality == Locality() else shared(locality),
             capacity=capacity,
+            labels=workload.labels if self._has_mirrors else (),  # ztunnels need none
         )
         return ClaimedEndpoint(workload, claimant)
 

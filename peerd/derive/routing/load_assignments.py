@@ -174,6 +174,7 @@ class LoadAssignments:
             is_mixed=request is not None,
             local_identities=identities,
             in_local_mirror=in_local_mirror,
+            subsets=tables.exports.groups.subsets.of_name(ctx, name, info),
             istiod_has_local_mirror=in_local_mirror
             and self._mirror_sync.gap(ctx, LOCAL) is not Reason.NOT_TAKEN,
         )

@@ -229,7 +229,7 @@ def _minimum_weights(
     """Return the smallest weight that each mirrored peer may get, by link.
 
     A peer needs one Pod for each identity. It keeps its real size if Pods with sidecars compete with it, if
-    a rule must find each of its localities, or if a renewal of its connections must split its weight.
+    a rule must find each of its localities, or if subsets or a renewal must split its weight.
     """
     has_sidecars = any(peer.envoy.sidecar_pods for peer in peers)
 
@@ -238,6 +238,7 @@ def _minimum_weights(
         return (
             min(_total_weight(peer.pods), max_mirrored_pods(0))
             if has_sidecars
+            or name.subsets
             or _splitting_rule(name, peer)
             or (name.is_ordinary and peer.facts.imported.service.renewed_parts)
             else 0
@@ -312,6 +313,8 @@ def _shrink_standby_weights(name: NameFacts, peers: list[PeerAssignment]) -> lis
     )
     if not is_preferred or any(rule.chooses_cluster for rule in name.traffic_rules or name.attached_rules):
         return peers  # a DestinationRule can replace the preference in Envoys, or eject our Pods
+    if name.subsets:
+        return peers  # a subset may have no local Pod
     far = {peer.link: peer for peer in peers if not peer.is_direct}
     min_pods = {link: peer.min_pods for link, peer in far.items()}
     weights = counts_for_standbys({link: to.weight for link, to in far.items() if to.weight}, min_pods)

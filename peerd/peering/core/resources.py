@@ -41,6 +41,7 @@ from peerd.model.resource import FEDERATED_SERVICE, MEMBER, PEER_INFO, SEGMENT, 
 from peerd.model.steering import parse_steering
 from peerd.peering.core.digests import decode_digests, encode_digests
 from peerd.peering.core.outlines import decode_outline
+from peerd.peering.core.pod_groups import decode_groups, encode_groups
 from peerd.xds.core.protobuf import any_header, frame, version_of
 
 PEER_INFO_NAME = "self"
@@ -104,6 +105,7 @@ def service_payload(service: FederatedService) -> bytes:
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
         endpoints_digest=service.endpoints_digest,
         renewed_parts=service.renewed_parts,
+        groups=encode_groups(service.groups),
     )
     if service.steering is not None:
         summary = message.summary
@@ -148,6 +150,7 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         no_spreading=summary.no_spreading,
         endpoints_digest=message.endpoints_digest,
         renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
+        groups=decode_groups(message),
         pods=tuple(NamedPod(pod.hostname, pod.ready, tuple(pod.workloads)) for pod in summary.pods),
         steering=parse_steering(summary.failover, summary.weights, summary.min_ready),
         policies=decode_digests(summary.policies),
@@ -235,6 +238,7 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
         sidecars=_decode_capacity(message.sidecars, "sidecars", share),
         endpoints_digest=message.endpoints_digest,
         renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),
+        groups=decode_groups(message),
     )
 
 

@@ -38,12 +38,14 @@ from peerd.model.address import (
     WorkloadStatus,
     WorkloadType,
 )
+from peerd.model.pod_groups import may_share
 from peerd.model.record import shared
 from peerd.model.resource import ADDRESS, DecodeError, EncodeError, Resource
 from peerd.model.ztunnel_features import CANONICAL, PASSTHROUGH, VISIBILITY, Feature
 from peerd.xds.core.protobuf import any_header, enum_number, field, frame, varint, version_of
 
 _HEADER = any_header(ADDRESS)
+_LABEL = "peerd.io/label:"
 
 # Tags of length-delimited fields that are encoded here.
 _ADDRESS_WORKLOAD = b"\x0a"  # Address.workload = 1
@@ -168,6 +170,7 @@ def _workload_bytes(record: Workload) -> bytes:
             _text(_WORKLOAD_UID, record.uid),
             _fields_21_to_23(record.hostname, record.services, record.application_tunnel),
             _fields_24_to_27(record.locality, record.network_mode, record.capacity),
+            _label_fields(record.labels) if record.labels else b"",
         )
     )
 
@@ -251,6 +254,22 @@ def _fields_24_to_27(locality: Locality | None, network_mode: NetworkMode, capac
     if capacity is not None:
         fields.capacity.CopyFrom(UInt32Value(value=capacity))
     return fields.SerializeToString()
+
+
+@_shared_by_workloads
+def _label_fields(labels: tuple[tuple[str, str], ...]) -> bytes:
+    """Encode each label as the name of an extension, because Istio's message has no field for labels."""
+    extensions = [pb.Extension(name=f"{_LABEL}{key}={value}") for key, value in labels]
+    return pb.Workload(extensions=extensions).SerializeToString()
+
+
+def _decode_labels(message: pb.Workload) -> tuple[tuple[str, str], ...]:
+    """Return a workload's labels, except those that no peer may set."""
+    texts = (each.name.removeprefix(_LABEL) for each in message.extensions if each.name.startswith(_LABEL))
+    labels = {
+        key: value for key, _, value in (text.partition("=") for text in texts) if may_share(key, value)
+    }
+    return tuple(map(shared, sorted(labels.items())))
 
 
 def _service_bytes(record: Service) -> bytes:
@@ -399,6 +418,7 @@ def _workload_record(message: pb.Workload) -> Workload:
         ),
         network_mode=NetworkMode(message.network_mode),
         capacity=message.capacity.value if message.HasField("capacity") else None,
+        labels=_decode_labels(message) if message.extensions else (),
     )
 
 

@@ -108,6 +108,7 @@ def test_the_hbone_port_takes_connect_and_routes_by_the_one_route():
     assert chain.filters[0].typed_config.Unpack(manager)
     assert [each.name for each in manager.http_filters if not each.disabled] == [
         "open-tunnels",
+        "envoy.filters.http.header_to_metadata",
         "envoy.filters.http.router",
     ]
     assert [each.upgrade_type for each in manager.upgrade_configs] == ["CONNECT"]

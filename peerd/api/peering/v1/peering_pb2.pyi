@@ -17,18 +17,45 @@ GLOBAL: Scope
 SEGMENT: Scope
 
 class FederatedService(_message.Message):
-    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest", "renewed_parts")
+    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest", "renewed_parts", "groups")
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
     CAPACITY_FIELD_NUMBER: _ClassVar[int]
     SIDECARS_FIELD_NUMBER: _ClassVar[int]
     ENDPOINTS_DIGEST_FIELD_NUMBER: _ClassVar[int]
     RENEWED_PARTS_FIELD_NUMBER: _ClassVar[int]
+    GROUPS_FIELD_NUMBER: _ClassVar[int]
     summary: Summary
     capacity: _containers.RepeatedCompositeFieldContainer[Capacity]
     sidecars: _containers.RepeatedCompositeFieldContainer[Capacity]
     endpoints_digest: int
     renewed_parts: int
-    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ..., renewed_parts: _Optional[int] = ...) -> None: ...
+    groups: PodGroups
+    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ..., renewed_parts: _Optional[int] = ..., groups: _Optional[_Union[PodGroups, _Mapping]] = ...) -> None: ...
+
+class PodGroups(_message.Message):
+    __slots__ = ("keys", "groups")
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    GROUPS_FIELD_NUMBER: _ClassVar[int]
+    keys: _containers.RepeatedScalarFieldContainer[str]
+    groups: _containers.RepeatedCompositeFieldContainer[PodGroup]
+    def __init__(self, keys: _Optional[_Iterable[str]] = ..., groups: _Optional[_Iterable[_Union[PodGroup, _Mapping]]] = ...) -> None: ...
+
+class PodGroup(_message.Message):
+    __slots__ = ("labels", "healthy", "missing_ports")
+    class LabelsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    LABELS_FIELD_NUMBER: _ClassVar[int]
+    HEALTHY_FIELD_NUMBER: _ClassVar[int]
+    MISSING_PORTS_FIELD_NUMBER: _ClassVar[int]
+    labels: _containers.ScalarMap[str, str]
+    healthy: int
+    missing_ports: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, labels: _Optional[_Mapping[str, str]] = ..., healthy: _Optional[int] = ..., missing_ports: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Summary(_message.Message):
     __slots__ = ("name", "namespace", "global_host", "local_host", "scope", "takeover", "aliases", "ports", "identities", "distribution", "waypoint", "created", "headless", "affinity_seconds", "failover", "weights", "min_ready", "ip_family", "cluster_name", "pods", "policies", "bridge", "protection", "no_global_names", "names_unasked", "suspect", "no_spreading")

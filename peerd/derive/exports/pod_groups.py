@@ -1,0 +1,170 @@
+"""Groups the Pods of each shared Service by the labels that subsets need (`--mode=addon`).
+
+Peers get the groups with the Service's summary. Our gateways get each Pod's group, so that a tunnel can ask
+for one. A Service costs nothing here unless it has such subsets, or a Pod with the label `version`.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from peerd.derive.attachments.label_subsets import LabelSubset, LabelSubsets, label_keys
+from peerd.derive.attachments.protections import ATTACHED_FIELD
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.labels import Labels
+from peerd.derive.local.pod_facts import PodShape
+from peerd.derive.names.narrow_names import is_narrow
+from peerd.derive.names.scoped_services import ScopedService
+from peerd.derive.problems import keyed
+from peerd.derive.workloads.endpoints import by_service, takes_names
+from peerd.derive.workloads.workload_entries import merged_labels
+from peerd.limits import SUBSET_GROUPS, SUBSET_LABELS
+from peerd.model.address import Locality, Workload, WorkloadStatus
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.gateway_config import CHOSEN_CLUSTERS, PAST_WAYPOINT, GatewayEndpoints
+from peerd.model.pod_groups import NO_GROUPS, VERSION, PodGroup, PodGroups, may_share, selector_of
+from peerd.model.problems.subsets import SubsetProblem
+from peerd.model.record import Record, shared
+
+
+class _Wanted(Record, frozen=True):
+    """A Service whose Pods are grouped, with its subsets."""
+
+    scoped: ScopedService
+    subsets: tuple[LabelSubset, ...]
+
+    @property
+    def all_keys(self) -> list[str]:
+        """The label keys that peers need, before the limit applies."""
+        return list(dict.fromkeys((VERSION, *label_keys(self.subsets))))
+
+    @property
+    def keys(self) -> tuple[str, ...]:
+        """The label keys that peers get."""
+        return shared(tuple(sorted(self.all_keys[: SUBSET_LABELS.value])))
+
+
+class _Grouped(Record, frozen=True):
+    """The ready Pods of one Service, as its readers need them."""
+
+    announced: PodGroups
+    selectors: dict[bytes, str]  # of the announced Pods, by address
+    kinds: frozenset[tuple[Labels, Locality]]
+    problems: dict[str, Diagnostic]
+
+
+class LocalPodGroups:
+    """Keeps, by a Service's `<namespace>/<name>`, the label `keys` and the groups that are `announced`.
+
+    `kinds` has the labels and localities of all its ready endpoints, also of those that peers cannot reach.
+    """
+
+    def __init__(self, engine: Engine, given: GivenWorkloads) -> None:
+        self._given = given
+        self.subsets = LabelSubsets(engine, given)
+        of_shapes = engine.derive("services of Pods with a version", given.kinds.shapes, self._if_versioned)
+        self._versioned = engine.distinct("services with versions", (of_shapes,), lambda keys: keys)
+        wanted = engine.derive("services with groups", given.global_services.scoped, self._wanted)
+        self.keys = engine.derive("shared label keys", wanted, lambda _c, _k, to: to.keys)
+        hosts = engine.distinct("hosts with groups", (wanted,), lambda to: [to.scoped.info.key])
+        self._members = engine.index_parts(
+            "workloads in groups", given.workloads, _hosts_of, by_service, wanted=hosts
+        )
+        self._table = table = engine.derive("groups of Pods", wanted, self._group)
+        self.announced = engine.derive("announced groups", table, lambda _c, _k, to: to.announced)
+        self.kinds = engine.derive("labels of ready Pods", table, lambda _c, _k, to: to.kinds or None)
+        self.diagnostics = engine.derive_many("too many groups", table, lambda _c, _k, to: to.problems)
+
+    def labels_of(self, ctx: Context, uid: str, keys: Sequence[str]) -> Labels:
+        """Return those labels of a local Pod or WorkloadEntry that have one of *keys*, and may be shared."""
+        return shared(tuple(pair for pair in self._labels(ctx, uid) if pair[0] in keys and may_share(*pair)))
+
+    def by_workload(self, ctx: Context, service: str, uids: Iterable[str]) -> dict[str, str]:
+        """Return the selector of the group of each of these workloads, if the *service* has groups."""
+        keys = ctx.get(self.keys, service)
+        return {uid: selector_of(dict(self.labels_of(ctx, uid, keys)), keys) for uid in uids} if keys else {}
+
+    def add_to(
+        self, engine: Engine, endpoints: Collection[str, GatewayEndpoints]
+    ) -> Collection[str, GatewayEndpoints]:
+        """Return a gateway's *endpoints*, each with its group. A waypoint's Pod is in no group."""
+        if not self._given.settings.mode.has_mirrors:
+            return endpoints
+        return engine.derive(f"{endpoints.name} with groups", endpoints, self._with_groups)
+
+    def _with_groups(self, ctx: Context, name: str, endpoints: GatewayEndpoints) -> GatewayEndpoints:
+        service = name.removeprefix(CHOSEN_CLUSTERS).removeprefix(PAST_WAYPOINT).rpartition(":")[0]
+        if (grouped := ctx.get(self._table, service)) is None:
+            return endpoints
+        places = []
+        for place in endpoints.places:
+            members = (replace(to, group=grouped.selectors.get(to.address, "")) for to in place.endpoints)
+            places.append(replace(place, endpoints=tuple(members)))
+        return replace(endpoints, places=tuple(places))
+
+    def _labels(self, ctx: Context, uid: str) -> Labels:
+        """Return all labels of a local Pod or WorkloadEntry. Other workloads have none."""
+        if pod := ctx.get(self._given.inputs.pods, uid):
+            return pod.shape.labels
+        entry = ctx.get(self._given.inputs.workload_entries, uid.partition("/WorkloadEntry/")[2])
+        return tuple(sorted(merged_labels(entry).items())) if entry else ()
+
+    def _if_versioned(self, ctx: Context, _key: PodShape, shape: PodShape) -> tuple[str, ...] | None:
+        """Return the hostnames that these Pods serve, if they have the label `version`."""
+        if not self._given.settings.mode.has_mirrors or VERSION not in dict(shape.labels):
+            return None
+        return tuple(entry.service for entry in ctx.ask(self._given.endpoints.pod, shape).services)
+
+    def _wanted(self, ctx: Context, key: str, scoped: ScopedService) -> _Wanted | None:
+        """Return a shared Service with the subsets of all its names, unless it needs no groups."""
+        if not self._given.settings.mode.has_mirrors or scoped.definition is None or is_narrow(key):
+            return None
+        info = scoped.info
+        hosts = dict.fromkeys((info.service.hostname, scoped.definition.host, *scoped.aliases))
+        subsets = tuple(
+            to for host in hosts for to in self.subsets.of(ctx, info.object.namespace, host, info)
+        )
+        return _Wanted(scoped, subsets) if subsets or ctx.get(self._versioned, info.key) else None
+
+    def _group(self, ctx: Context, _key: str, wanted: _Wanted) -> _Grouped:
+        """Group a Service's ready Pods. Over the limit, keep the largest groups that a subset selects."""
+        info, keys, network = wanted.scoped.info, wanted.keys, self._given.mesh.of(ctx).network
+        ready = [
+            pod
+            for pod in ctx.find(self._members, info.key)
+            if pod.status is WorkloadStatus.HEALTHY or info.service.publishes_unready
+            if pod.weight and pod.services[0].ports
+        ]
+        pods: dict[Labels, list[Workload]] = defaultdict(list)
+        for pod in ready:
+            is_reached = pod.addresses and pod.network == network and takes_names(pod, pod.services[0])
+            if is_reached and (labels := self.labels_of(ctx, pod.uid, keys)):
+                pods[labels].append(pod)
+
+        def rank(labels: Labels) -> tuple[bool, int, Labels]:
+            return not any(to.selects(dict(labels)) for to in wanted.subsets), -len(pods[labels]), labels
+
+        groups, selectors = [], {}
+        for labels in sorted(sorted(pods, key=rank)[: SUBSET_GROUPS.value]):
+            served = {port.service_port for pod in pods[labels] for port in pod.services[0].ports}
+            missing = tuple(to.service_port for to in info.service.ports if to.service_port not in served)
+            groups.append(PodGroup(labels, sum(pod.weight for pod in pods[labels]), missing))
+            addresses = (address for pod in pods[labels] for address in pod.addresses)
+            selectors |= dict.fromkeys(addresses, selector_of(dict(labels), keys))
+        if not wanted.subsets:
+            return _Grouped(
+                PodGroups(keys, tuple(groups)) if groups else NO_GROUPS, selectors, frozenset(), {}
+            )
+        kinds = frozenset((self._labels(ctx, pod.uid), pod.locality or Locality()) for pod in ready)
+        is_cut = len(groups) < len(pods) or len(keys) < len(wanted.all_keys)
+        limits = SUBSET_LABELS.value, SUBSET_GROUPS.value
+        problems = keyed(
+            [SubsetProblem.TooManyPodGroups(info.where, ATTACHED_FIELD, *limits)] if is_cut else []
+        )
+        return _Grouped(PodGroups(keys, tuple(groups)), selectors, kinds, problems)
+
+
+def _hosts_of(_uid: str, workload: Workload) -> Iterable[str]:
+    return [entry.service for entry in workload.services]
