@@ -170,6 +170,7 @@ _TEXTS = {  # For each text field: its attribute in InstallFile (empty if it has
     ),
 }
 _THEIR_IMAGES = "us-docker.pkg.dev/gloo-mesh/"
+_MIGRATION = "docs/platform/migration.md"
 _SWITCH = "repository.insecureSkipVerify"
 _NAMES = (*_TEXTS, "trustedDomains", "image.secrets", "repository.secrets", _SWITCH, "values")
 _GROUPS = {name.partition(".")[0] for name in _NAMES if "." in name}
@@ -337,11 +338,22 @@ class _Reader:
         yield from list(istio_warnings(wanted.version, wanted.mode)) or support_warnings(
             numbers(wanted.version)
         )
+        if "mode" not in given and self._is_theirs:
+            yield (
+                f"mode: is not set, so this {KIND} gives a mesh without istiod, and so without waypoints,"
+                " ingress gateways or sidecars. To have them, add --mode addon"
+                f" ({_MIGRATION}#from-solo-enterprise-for-istio)"
+            )
         others = set(wanted.trusted_domains or ()) - {wanted.trust_domain}
         if "trustDomain" not in given and self._is_theirs:
+            advice = (
+                "For a trust domain of its own, set trustDomain and trustedDomains"
+                if wanted.mode.serves_ztunnels
+                else f"That changes the principals in policies ({_MIGRATION}#reach-one-trust-domain)"
+            )
             yield (
                 f"trustDomain: is not set, so a {KIND} would use {wanted.cluster}; peerd uses"
-                f" {wanted.trust_domain}. For a trust domain of its own, set trustDomain and trustedDomains"
+                f" {wanted.trust_domain}. {advice}"
             )
         if wanted.trust_domain == wanted.cluster and not others:
             yield (

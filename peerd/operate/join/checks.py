@@ -191,5 +191,6 @@ def _check_trust_domains(plan: Plan, site: Site, other: Other) -> None:
             site,
             f"it has trust domain {site.istio.trust_domain}, and {other} has {theirs.trust_domain}."
             " With istiod's certificates, ztunnels refuse other trust domains; give both the same"
-            " meshConfig.trustDomain, or see docs/optional/trust-domains.md",
+            " meshConfig.trustDomain. That changes the principals in policies, so first read"
+            " docs/platform/migration.md#reach-one-trust-domain",
         )

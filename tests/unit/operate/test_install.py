@@ -71,7 +71,19 @@ def test_a_value_is_read_as_people_type_it(field, typed, meant, monkeypatch):
 def test_a_service_mesh_controller_is_read_as_it_is(text):
     wanted, warnings = read_install_file(text.encode())
     assert wanted == InstallFile("cluster1", "cluster1", "1.27.8")
-    assert [each.partition(":")[0] for each in warnings] == ["version 1.27.8", "trustDomain", "peerd.image"]
+    assert [each.partition(":")[0] for each in warnings] == [
+        "version 1.27.8",
+        "mode",
+        "trustDomain",
+        "peerd.image",
+    ]
+
+
+@pytest.mark.parametrize(("mode", "is_warned"), [("", True), ("addon", False), ("standalone", False)])
+def test_a_service_mesh_controller_without_a_mode_is_said_to_give_no_waypoints(mode, is_warned):
+    warnings = " ".join(read_install_file(THEIRS.encode(), mode)[1])
+    assert ("without istiod, and so without waypoints" in warnings) is is_warned
+    assert ("migration.md#reach-one-trust-domain" in warnings) is (mode == "addon")
 
 
 @pytest.mark.parametrize("field", ["image.repository", "repository.url", "peerd.charts"])
@@ -106,6 +118,7 @@ metadata: {name: gloo-extensions-config}
         "notYetInvented",
         "image.repository us-docker.pkg.dev/gloo-mesh/istio-0123456789ab",
         "version 1.27.8",
+        "mode",
         "trustDomain cluster1",
         "repository.secrets",
         "trafficCaptureMode InitContainer",
