@@ -100,6 +100,7 @@ test-real: $(STAMP)  ## scenarios in real clusters (tests/real/README.md): JOIN=
 		PEERD_TEST_ISTIOD=$(ISTIOD) PEERD_TEST_NEW_IMAGE=$(NEW_IMAGE) PEERD_TEST_OLD_IMAGE=$(OLD_IMAGE) PEERD_TEST_LAST_IMAGE=$(LAST_IMAGE) \
 		PEERD_TEST_JOIN=$(JOIN) PEERD_TEST_FLAT=$(FLAT) PEERD_TEST_NEXT_ISTIOD="$(NEXT_ISTIOD)" PEERD_TEST_ENTRIES_IMAGE=$(ENTRIES_IMAGE) \
 		PEERD_TEST_ARGO_CD=$(ARGO_CD) PEERD_TEST_STRICT=$(STRICT) PEERD_TEST_HOST_NAMES=$(HOST_NAMES) \
+		PEERD_TEST_MACHINES=$(MACHINES) PEERD_TEST_ZTUNNEL=$(abspath $(ZTUNNEL)) PEERD_TEST_SIDECAR=$(abspath $(SIDECAR)) \
 		$(BIN)/pytest $(SCENARIOS) --verbose --capture=no --tb=short --durations=15 --timeout=1800 -o faulthandler_timeout=0 -k "$(ONLY)"
 
 kind-up:  ## make the three kind clusters east, west and north, with load balancers

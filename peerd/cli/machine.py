@@ -62,7 +62,8 @@ control_plane_option = click.option(
     default="",
     type=Address(target=True, optional=True),
     show_default="the load balancer in front of that port",
-    help="The address that the machine uses to reach peerd's port for ztunnels.",
+    help="The address that the machine uses to reach the port for ztunnels: istiod's in mode addon,"
+    " and otherwise peerd's.",
 )
 
 
@@ -79,7 +80,8 @@ def machine() -> None:
     default="",
     type=Text(forms.NETWORK, optional=True),
     show_default="the cluster's network",
-    help="The machine's network. Set this if the machine cannot reach the addresses of Pods.",
+    help="The machine's network. Set this if the machine cannot reach the addresses of Pods."
+    " Mode addon refuses it.",
 )
 @click.option(
     "--service-account",
@@ -156,7 +158,10 @@ async def renew(
 @contexts_option
 @yes_option
 async def remove(session: Session, *, machine: str, contexts: tuple[str, ...], yes: bool) -> None:
-    """Remove a machine from the mesh. Stop its ztunnel first."""
+    """Remove a machine from the mesh. Stop its ztunnel first.
+
+    In mode addon, istiod still renews the machine's certificate. The command prints policies that refuse it.
+    """
     namespace, _, name = machine.partition("/")
     cluster = await _cluster(session, contexts)
     if not yes:

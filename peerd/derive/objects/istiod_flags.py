@@ -130,6 +130,12 @@ def has_external_ca(deployments: Collection[Deployment], revision: str) -> bool:
     )
 
 
+def selects_entries(deployment: Deployment) -> bool:
+    """Return whether an istiod lets Services select WorkloadEntries."""
+    containers = deployment.spec.template.spec.containers
+    return all(_value(each, _SELECT_ENTRIES) not in _BOOLEANS[False] for each in containers)
+
+
 def _describe(deployment: Deployment, mode: RunMode) -> Istiod:
     containers = deployment.spec.template.spec.containers
     images = {container.name: container.image for container in containers}
@@ -137,7 +143,7 @@ def _describe(deployment: Deployment, mode: RunMode) -> Istiod:
         revision=deployment.metadata.labels.get(REVISION) or "default",
         version=version_of_program(images.get(_CONTAINER, ""), deployment.metadata.labels),
         has_flags=_flags_of(deployment, mode).safe,
-        selects_entries=all(_value(each, _SELECT_ENTRIES) not in _BOOLEANS[False] for each in containers),
+        selects_entries=selects_entries(deployment),
         has_shared_mesh=any(_value(each, "SHARED_MESH_CONFIG") != "" for each in containers),
     )
 

@@ -1,10 +1,12 @@
 """The folder that sets up a machine, as its `/etc/ztunnel` (docs/optional/machines.md)."""
 
+import json
 from collections.abc import Mapping
 from pathlib import Path
 
+from peerd.identity.machines import TOKEN_SECONDS
 from peerd.model.record import Record
-from peerd.model.resource import RENEW_TOKEN_METHOD
+from peerd.operate.machines import renewal
 from peerd.operate.machines.objects import Machine
 from peerd.operate.overview import Overview
 
@@ -14,25 +16,46 @@ _MARK = 1337
 """The packet mark of ztunnel's own packets, which must not go through ztunnel again."""
 
 
+class IstiodAccess(Record, frozen=True):
+    """What a machine also needs if istiod serves it. It then renews its token at the API server."""
+
+    cluster: str  # istiod's name for its cluster, which can differ from peerd's
+    audiences: tuple[str, ...]
+    api_roots: str
+
+
 class Access(Record, frozen=True):
     """The data that a machine needs to join the mesh. `control_plane` is `HOST:PORT`; `roots` are PEM."""
 
     control_plane: str
     roots: str
     token: str
+    istiod: IstiodAccess | None = None
 
 
 def files_of(machine: Machine, overview: Overview, access: Access) -> dict[str, str]:
-    return {
-        "ztunnel.env": _environment(machine, overview, access.control_plane),
+    files = {
+        "ztunnel.env": _environment(machine, overview, access),
         "root-cert.pem": access.roots,
         "token": access.token,
         "ztunnel.service": _ZTUNNEL,
         "ztunnel-token.service": _RENEWAL,
-        "ztunnel-token.timer": _TIMER,
         "redirect": _REDIRECT,
-        "renew": _RENEW,
     }
+    if access.istiod is None:
+        return files | {"renew": renewal.AT_PEERD, "ztunnel-token.timer": _timer("hour", "1h")}
+    request = {"spec": {"audiences": access.istiod.audiences, "expirationSeconds": TOKEN_SECONDS}}
+    return files | {
+        "renew": renewal.AT_API_SERVER,
+        # Calls to and from a new cluster fail until the machine has its root, so it asks often.
+        "ztunnel-token.timer": _timer("five minutes", "5min"),
+        "token-request.json": json.dumps(request) + "\n",
+        "api-root-cert.pem": access.istiod.api_roots,
+    }
+
+
+def _timer(period_in_words: str, period: str) -> str:
+    return _TIMER.format(words=period_in_words, period=period)
 
 
 def write_folder(folder: Path, files: Mapping[str, str]) -> None:
@@ -54,14 +77,14 @@ def read_owner(folder: Path) -> str:
     return f"{settings.get('POD_NAMESPACE')}/{settings.get('POD_NAME')}"
 
 
-def _environment(machine: Machine, overview: Overview, control_plane: str) -> str:
+def _environment(machine: Machine, overview: Overview, access: Access) -> str:
     """Return ztunnel's settings (wire-contract §1.1). The folder's scripts read them, too."""
-    host = f"istiod.{overview.system_namespace}.svc"  # the name in peerd's certificate
+    host = f"istiod.{overview.system_namespace}.svc"  # the name in the control plane's certificate
     variables = {
         "PROXY_MODE": "dedicated",
         "PROXY_WORKLOAD_INFO": f"{machine.namespace}/{machine.entry}/{machine.account}",
-        "XDS_ADDRESS": f"https://{control_plane}",
-        "CA_ADDRESS": f"https://{control_plane}",
+        "XDS_ADDRESS": f"https://{access.control_plane}",
+        "CA_ADDRESS": f"https://{access.control_plane}",
         "ALT_XDS_HOSTNAME": host,
         "ALT_CA_HOSTNAME": host,
         "XDS_ROOT_CA": f"{PLACE}/root-cert.pem",
@@ -79,6 +102,9 @@ def _environment(machine: Machine, overview: Overview, control_plane: str) -> st
         "PACKET_MARK": str(_MARK),
         "APPLICATION_PORTS": ",".join(str(port.target) for port in machine.ports),
     }
+    if access.istiod is not None:
+        variables["ISTIO_META_CLUSTER_ID"] = access.istiod.cluster
+        variables["API_SERVER"] = "https://kubernetes.default.svc"
     return "".join(f"{name}={value}\n" for name, value in variables.items())
 
 
@@ -114,11 +140,11 @@ ExecStart=/bin/sh {PLACE}/renew
 
 _TIMER = """\
 [Unit]
-Description=A new token for ztunnel, every hour
+Description=A new token for ztunnel, every {words}
 
 [Timer]
 OnActiveSec=1min
-OnUnitActiveSec=1h
+OnUnitActiveSec={period}
 RandomizedDelaySec=5min
 
 [Install]
@@ -154,25 +180,4 @@ for port in $(echo "$APPLICATION_PORTS" | tr , ' '); do
 done
 nat -A OUTPUT -j ZTUNNEL_OUT
 nat -A PREROUTING -j ZTUNNEL_IN
-"""
-
-_RENEW = f"""\
-#!/bin/sh
-# Send the current token to peerd, and save the new token it returns. ztunnel reads the file at each use.
-set -eu
-umask 077
-cd "$(dirname "$0")"
-trap 'rm -f header answer body new' EXIT
-{{ printf 'authorization: Bearer '; cat token; }} > header
-# An empty gRPC message has five zero bytes, and the answer has five bytes before its text.
-printf '\\0\\0\\0\\0\\0' | curl --silent --show-error --max-time 60 --http2 --cacert root-cert.pem \\
-  --connect-to "::${{XDS_ADDRESS#https://}}" --header @header --header "clusterid: $ISTIO_META_CLUSTER_ID" \\
-  --header 'content-type: application/grpc' --header 'te: trailers' --data-binary @- \\
-  --dump-header answer --output body "https://$ALT_XDS_HOSTNAME{RENEW_TOKEN_METHOD}"
-tail -c +6 body > new
-if [ ! -s new ] || ! grep -q '^grpc-status: 0' answer; then
-  echo "peerd gives no new token: $(sed -n '1p; s/^grpc-message: //p' answer | tr -d '\\r' | tail -n 1)" >&2
-  exit 1
-fi
-mv new token
 """

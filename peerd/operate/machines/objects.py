@@ -7,6 +7,7 @@ from peerd.kube.resources import Resource
 from peerd.model import keys
 from peerd.model.keys import MACHINES
 from peerd.model.record import Record
+from peerd.operate.machines.renewal import API_ROOTS_CONFIG_MAP
 from peerd.operate.trees import NAMESPACE, Tree
 
 _IN_MESH = {"ambient.istio.io/redirection": "enabled"}
@@ -64,10 +65,44 @@ def read_machine(entry: Tree) -> Machine:
 
 
 def objects_of(machine: Machine, domain: str, peerd: tuple[str, str]) -> Iterator[tuple[Resource, Tree]]:
-    """Yield the objects in the order in which they are written.
+    """Yield the objects of a machine that peerd serves, in the order in which they are written.
 
     *peerd* is the namespace and name of peerd's ServiceAccount.
     """
+    yield from _account(machine, peerd)
+    yield resources.WORKLOAD_ENTRY, _workload_entry(machine)
+    if machine.ports:
+        yield resources.SERVICE_ENTRY, _service_entry(machine, domain)
+
+
+def objects_for_istiod(machine: Machine) -> Iterator[tuple[Resource, Tree]]:
+    """Yield the objects of a machine that istiod serves, in the order in which they are written."""
+    reading_roots = {
+        "apiGroups": [""],
+        "resources": ["configmaps"],
+        "resourceNames": [resources.ROOTS_CONFIG_MAP, API_ROOTS_CONFIG_MAP],
+        "verbs": ["get"],
+    }
+    yield from _account(machine, (machine.namespace, machine.account), reading_roots)
+    entry = _workload_entry(machine)
+    entry["metadata"]["labels"][keys.TLS_MODE] = "disabled"  # or istiod tells Envoys that it has a sidecar
+    yield resources.WORKLOAD_ENTRY, entry
+    if machine.ports:
+        yield resources.SERVICE, _service(machine)
+
+
+def self_renewing_account(binding: Tree) -> str:
+    """Return the account of a machine's RoleBinding, or "" if it lets peerd renew the token instead."""
+    own = (
+        each
+        for each in binding.get("subjects") or ()
+        if each.get("namespace") == binding["metadata"]["namespace"]
+    )
+    return next((each["name"] for each in own), "")
+
+
+def _account(machine: Machine, renewer: tuple[str, str], *rules: Tree) -> Iterator[tuple[Resource, Tree]]:
+    """Yield the Namespace, the account, and a Role that lets the account *renewer* make its tokens."""
     yield NAMESPACE, {"metadata": {"name": machine.namespace, "labels": {MACHINES.name: "true"}}}
     yield resources.SERVICE_ACCOUNT, {"metadata": _metadata(machine, machine.account)}
     role = f"peerd-machine-{machine.name}"
@@ -77,18 +112,17 @@ def objects_of(machine: Machine, domain: str, peerd: tuple[str, str]) -> Iterato
         "resourceNames": [machine.account],
         "verbs": ["create"],
     }
-    yield resources.ROLE, {"metadata": _metadata(machine, role), "rules": [renewing]}
+    yield resources.ROLE, {"metadata": _metadata(machine, role), "rules": [renewing, *rules]}
     yield (
         resources.ROLE_BINDING,
         {
             "metadata": _metadata(machine, role),
             "roleRef": {"apiGroup": resources.ROLE.group, "kind": resources.ROLE.kind, "name": role},
-            "subjects": [{"kind": resources.SERVICE_ACCOUNT.kind, "namespace": peerd[0], "name": peerd[1]}],
+            "subjects": [
+                {"kind": resources.SERVICE_ACCOUNT.kind, "namespace": renewer[0], "name": renewer[1]}
+            ],
         },
     )
-    yield resources.WORKLOAD_ENTRY, _workload_entry(machine)
-    if machine.ports:
-        yield resources.SERVICE_ENTRY, _service_entry(machine, domain)
 
 
 def _metadata(machine: Machine, name: str) -> Tree:
@@ -104,6 +138,18 @@ def _workload_entry(machine: Machine) -> Tree:
     metadata = _metadata(machine, machine.entry)
     metadata["labels"]["app"] = machine.name
     return {"metadata": {**metadata, "annotations": _IN_MESH}, "spec": spec}
+
+
+def _service(machine: Machine) -> Tree:
+    """Return a Service, because istiod adds the endpoints of other clusters to no ServiceEntry.
+
+    Its target ports are numbers. istiod can copy the entry for a mirror, and a copy lacks the entry's ports.
+    """
+    metadata = _metadata(machine, machine.name)
+    metadata["labels"]["app"] = machine.name
+    ports = [{"name": port.name, "port": port.number, "targetPort": port.target} for port in machine.ports]
+    spec = {"selector": {keys.MACHINE: machine.name}, "ports": ports, "ipFamilies": ["IPv4"]}
+    return {"metadata": metadata, "spec": spec}
 
 
 def _service_entry(machine: Machine, domain: str) -> Tree:

@@ -15,21 +15,30 @@ from peerd.kube.resources import SERVICE, SERVICE_ACCOUNT, Resource
 from peerd.model import forms, keys
 from peerd.model.generated import is_generated
 from peerd.model.keys import MACHINES
+from peerd.model.record import Record
 from peerd.operate.apply import apply, owner_of
 from peerd.operate.clusters import Cluster
 from peerd.operate.control_plane import find_replicas
 from peerd.operate.errors import NotDoneError, refusals_of
-from peerd.operate.machines.folder import Access, files_of, read_owner, write_folder
-from peerd.operate.machines.objects import Machine, objects_of, read_machine
+from peerd.operate.install.running_istio import Istio, read_istio
+from peerd.operate.machines import entrance, istiod
+from peerd.operate.machines.folder import Access, IstiodAccess, files_of, read_owner, write_folder
+from peerd.operate.machines.objects import (
+    Machine,
+    objects_for_istiod,
+    objects_of,
+    read_machine,
+    self_renewing_account,
+)
+from peerd.operate.machines.renewal import API_ROOTS_CONFIG_MAP, API_ROOTS_KEY
 from peerd.operate.overview import Overview, read_overview
 from peerd.operate.pages import SYNCZ
 from peerd.operate.plan.steps import MANAGER
 from peerd.operate.trees import NAMESPACE, Tree, key_of, label
-from peerd.transport.address import join_address
 
-_XDS_PORTS = ("xds", 15012)
+_SERVICES = (SERVICE, resources.SERVICE_ENTRY)
 _ALL = (
-    resources.SERVICE_ENTRY,
+    *_SERVICES,
     resources.WORKLOAD_ENTRY,
     resources.ROLE_BINDING,
     resources.ROLE,
@@ -38,34 +47,52 @@ _ALL = (
 """The resources that `remove` deletes. Those that send traffic to the machine come first."""
 
 
-async def plan(cluster: Cluster, machine: Machine) -> tuple[Overview, list[tuple[Resource, Tree]]]:
+class ControlPlane(Record, frozen=True):
+    """The control plane of a cluster's machines. `istio` is None if peerd serves them."""
+
+    overview: Overview
+    istio: Istio | None
+
+
+async def _read_control_plane(cluster: Cluster) -> ControlPlane:
+    overview = await read_overview(cluster)
+    return ControlPlane(overview, await read_istio(cluster) if overview.mode.has_mirrors else None)
+
+
+async def plan(cluster: Cluster, machine: Machine) -> tuple[ControlPlane, list[tuple[Resource, Tree]]]:
     """Return the objects of a machine, in the order in which they are written.
 
     Raises:
         NotDoneError: the machine cannot be in this cluster.
         ApiError, ApiUnreachableError, PageError: the cluster could not be reached.
     """
-    overview = await read_overview(cluster)
-    if not overview.mode.serves_ztunnels:
+    plane = await _read_control_plane(cluster)
+    overview, istio = plane.overview, plane.istio
+    if istio is None and not overview.mode.serves_ztunnels:
         raise NotDoneError(
-            f"context {cluster.context}: an istiod serves the ztunnels of this cluster; machines need peerd"
-            " to serve them (`peerd serve --mode standalone` or `split`)"
+            f"context {cluster.context}: mode {overview.mode} has no machines; move the cluster to mode addon"
+            " (docs/platform/migration.md)"
         )
-    if overview.ca_address:
+    if ca_address := (istio or overview).ca_address:
         raise NotDoneError(
-            f"context {cluster.context}: the CA at {overview.ca_address} signs in this cluster, and machines"
-            " get their certificates from peerd; add the machine to a cluster without caAddress"
+            f"context {cluster.context}: the CA at {ca_address} signs in this cluster, and machines get their"
+            f" certificates from {'istiod' if istio else 'peerd'}; add the machine to a cluster without"
+            " caAddress"
         )
     if machine.namespace == overview.system_namespace:
         raise NotDoneError(f"{machine}: is in the namespace of peerd; use a namespace for applications")
     if machine.network == overview.network:
         machine = msgspec.structs.replace(machine, network="")
-    replica = (await find_replicas(cluster))[0]
-    peerd = replica.namespace, replica.tree["spec"].get("serviceAccountName") or "default"
-    objects = list(objects_of(machine, overview.cluster_domain, peerd))
+    if istio is None:
+        replica = (await find_replicas(cluster))[0]
+        peerd = replica.namespace, replica.tree["spec"].get("serviceAccountName") or "default"
+        objects = list(objects_of(machine, overview.cluster_domain, peerd))
+    else:
+        await istiod.check_machine(cluster, istio, machine)
+        objects = list(objects_for_istiod(machine))
     await check_names(cluster, machine, objects)
     await check_address(cluster, machine, overview.network)
-    return overview, objects
+    return plane, objects
 
 
 async def generate(cluster: Cluster, machine: Machine) -> tuple[list[Tree], list[str]]:
@@ -95,17 +122,19 @@ async def add(
 ) -> None:
     """Write the objects and the folder of a machine. Raises the same errors as `plan`.
 
-    *control_plane* is the address at which the machine reaches peerd. If it is empty, it is looked up.
+    *control_plane* is where the machine reaches istiod or peerd. If it is empty, it is looked up.
     """
     check_folder(folder, machine)
-    overview, objects = await plan(cluster, machine)
-    control_plane = control_plane or await find_entrance(cluster, overview)
+    plane, objects = await plan(cluster, machine)
+    control_plane = control_plane or await _find_entrance(cluster, plane, say)
     for resource, tree in objects:
         say(f"{resource.kind} {key_of(tree)} {await _write(cluster, resource, tree)}")
-    if not machine.ports:
-        for tree in await _objects(cluster, resources.SERVICE_ENTRY, machine.namespace, machine.name):
-            await _delete(cluster, resources.SERVICE_ENTRY, tree, say)
-    await _write_folder(cluster, overview, machine, folder, control_plane)
+    # The machine may have lost its ports, or the cluster may have had another mode.
+    for resource in _SERVICES:
+        if resource not in dict(objects):
+            for tree in await _objects(cluster, resource, machine.namespace, machine.name):
+                await _delete(cluster, resource, tree, say)
+    await _write_folder(cluster, plane, machine, folder, say, address=control_plane)
     say(f"{folder} has what the machine needs; copy it to /etc/ztunnel there")
 
 
@@ -125,17 +154,27 @@ async def renew(
     machine = read_machine(entries[0])
     check_fields(machine)
     check_folder(folder, machine)
-    overview = await read_overview(cluster)
-    control_plane = control_plane or await find_entrance(cluster, overview)
-    await _write_folder(cluster, overview, machine, folder, control_plane)
+    plane = await _read_control_plane(cluster)
+    if plane.istio is not None:
+        await istiod.check_machine(cluster, plane.istio, machine)
+        bindings = await _objects(cluster, resources.ROLE_BINDING, namespace, name)
+        if machine.account not in map(self_renewing_account, bindings):
+            raise NotDoneError(
+                f"{machine}: no RoleBinding lets it renew its own token; run `peerd machine add` again"
+            )
+    control_plane = control_plane or await _find_entrance(cluster, plane, say)
+    await _write_folder(cluster, plane, machine, folder, say, address=control_plane)
     say(f"{folder} has a new token, which is valid for {TOKEN_SECONDS // 3600} hours; copy it to the machine")
 
 
 async def table(cluster: Cluster) -> list[list[str]]:
     """Raises ApiError, ApiUnreachableError and PageError."""
     overview = await read_overview(cluster)
-    pages = await asyncio.gather(*(SYNCZ.read(cluster, replica) for replica in await find_replicas(cluster)))
-    connected = {row.proxy for page in pages for row in page}
+    if overview.mode.has_mirrors:
+        connected = await istiod.connected_proxies(cluster, overview.system_namespace)
+    else:
+        pages = await asyncio.gather(*(SYNCZ.read(cluster, each) for each in await find_replicas(cluster)))
+        connected = {row.proxy for page in pages for row in page}
     entries = await cluster.client.list(resources.WORKLOAD_ENTRY, labels=keys.MACHINE)
     machines = await _machines(cluster, entries)
     return [
@@ -188,33 +227,27 @@ async def remove(cluster: Cluster, namespace: str, name: str, say: Callable[[str
             forgotten = {"metadata": {"labels": {MACHINES.name: None}}}
             await cluster.client.merge(NAMESPACE, "", namespace, forgotten, manager=MANAGER)
             say(f"Namespace {namespace} changed: it has no machines any more")
+    for resource, tree in objects:
+        if resource is resources.ROLE_BINDING and (account := self_renewing_account(tree)):
+            await _say_how_to_shut_out(cluster, namespace, account, say)
 
 
-async def find_entrance(cluster: Cluster, overview: Overview) -> str:
-    """Return `HOST:PORT` of the load balancer through which ztunnels reach peerd; raises NotDoneError."""
-    system = overview.system_namespace
-    pods = [replica.tree["metadata"].get("labels") or {} for replica in await find_replicas(cluster)]
-    inside = "istiod"
-    for service in await cluster.client.list(resources.SERVICE, system):
-        spec = service["spec"]
-        selector = (spec.get("selector") or {}).items()
-        ports = [port["port"] for port in spec.get("ports") or () if port.get("targetPort") in _XDS_PORTS]
-        if not (ports and selector and any(selector <= each.items() for each in pods)):
-            continue
-        places = (service.get("status") or {}).get("loadBalancer", {}).get("ingress")
-        if places:
-            return join_address(places[0].get("ip") or places[0]["hostname"], ports[0])
-        inside = service["metadata"]["name"]
-    raise NotDoneError(
-        f"context {cluster.context}: no load balancer leads to peerd's port for ztunnels; make one"
-        f" (kubectl {cluster.option} expose service {inside} --namespace {system} --name machines"
-        " --type LoadBalancer --port 443 --target-port xds), or give --control-plane HOST:PORT"
-    )
+async def _say_how_to_shut_out(
+    cluster: Cluster, namespace: str, account: str, say: Callable[[str], None]
+) -> None:
+    try:
+        istio = await read_istio(cluster)
+    except (NotDoneError, ApiError) as error:
+        say(f"The machine keeps its identity until you shut it out ({istiod.GUIDE}#shut-a-machine-out).")
+        say(f"The policies for that cannot be printed: {error}")
+        return
+    for line in istiod.advice_after_removal(istio, namespace, account):
+        say(line)
 
 
 async def _machines(cluster: Cluster, entries: list[Tree]) -> list[Machine]:
     """Return the machines among WorkloadEntries that have the machine label."""
-    machines = []
+    machines, entries = [], _written(entries)
     for namespace in {tree["metadata"]["namespace"] for tree in entries}:
         # A tenant can label a WorkloadEntry, but not its Namespace.
         owner = await cluster.client.get(NAMESPACE, "", namespace)
@@ -224,7 +257,12 @@ async def _machines(cluster: Cluster, entries: list[Tree]) -> list[Machine]:
 
 
 async def _objects(cluster: Cluster, resource: Resource, namespace: str, name: str) -> list[Tree]:
-    return await cluster.client.list(resource, namespace, labels=f"{keys.MACHINE}={name}")
+    return _written(await cluster.client.list(resource, namespace, labels=f"{keys.MACHINE}={name}"))
+
+
+def _written(trees: list[Tree]) -> list[Tree]:
+    """Leave out the entries for peers' endpoints, which have the labels that a machine's service selects."""
+    return [tree for tree in trees if not is_generated(tree["metadata"])]
 
 
 async def _delete(cluster: Cluster, resource: Resource, tree: Tree, say: Callable[[str], None]) -> None:
@@ -251,23 +289,60 @@ async def _write(cluster: Cluster, resource: Resource, tree: Tree) -> str:
     return str(outcome)
 
 
+async def _find_entrance(cluster: Cluster, plane: ControlPlane, say: Callable[[str], None]) -> str:
+    if plane.istio is None:
+        return await entrance.of_peerd(cluster, plane.overview.system_namespace)
+    return await entrance.of_istiod(cluster, plane.istio, say)
+
+
+async def _read_roots(cluster: Cluster, namespace: str, name: str, key: str) -> str:
+    tree = await cluster.client.get(resources.CONFIG_MAP, namespace, name) or {}
+    if not (pem := (tree.get("data") or {}).get(key)):
+        raise NotDoneError(f"ConfigMap {namespace}/{name} has no {key}; is the control plane ready?")
+    return str(pem)
+
+
+async def _access_to_istiod(
+    cluster: Cluster, istio: Istio, machine: Machine, say: Callable[[str], None]
+) -> IstiodAccess:
+    account = await cluster.client.get(SERVICE_ACCOUNT, machine.namespace, machine.account)
+    if account is not None and not label(account, keys.MACHINE):
+        say(
+            f"Warning: ServiceAccount {key_of(account)} was not made for a machine. The machine gets its"
+            " rights at the API server, and `peerd machine remove` will not revoke its tokens"
+        )
+    if not await istiod.is_discovered(cluster, istio, "default", {}):
+        say(
+            "Warning: istiod's discoverySelectors hide kubernetes.default.svc, where the machine renews its"
+            " token; write the API server's URL as API_SERVER into ztunnel.env"
+        )
+    api_roots = await _read_roots(cluster, istio.namespace, API_ROOTS_CONFIG_MAP, API_ROOTS_KEY)
+    return IstiodAccess(istio.cluster, await istiod.token_audiences(cluster, istio, machine), api_roots)
+
+
 async def _write_folder(
-    cluster: Cluster, overview: Overview, machine: Machine, folder: Path, control_plane: str
+    cluster: Cluster,
+    plane: ControlPlane,
+    machine: Machine,
+    folder: Path,
+    say: Callable[[str], None],
+    *,
+    address: str,
 ) -> None:
-    namespace, name = overview.system_namespace, resources.ROOTS_CONFIG_MAP
-    roots = await cluster.client.get(resources.CONFIG_MAP, namespace, name) or {}
-    pem = (roots.get("data") or {}).get("root-cert.pem", "")
-    if not pem:
-        raise NotDoneError(f"ConfigMap {namespace}/{name} has no root-cert.pem; is peerd ready?")
+    overview = plane.overview
+    roots = await _read_roots(
+        cluster, overview.system_namespace, resources.ROOTS_CONFIG_MAP, resources.ROOTS_KEY
+    )
     with refusals_of(f"context {cluster.context}"):
+        more = await _access_to_istiod(cluster, plane.istio, machine, say) if plane.istio else None
         token = await request_token(
             cluster.client,
             machine.namespace,
             machine.account,
-            audiences=[overview.token_audience],
+            audiences=more.audiences if more else [overview.token_audience],
             seconds=TOKEN_SECONDS,
         )
-    files = files_of(machine, overview, Access(control_plane, pem, token))
+    files = files_of(machine, overview, Access(address, roots, token, more))
     try:
         await asyncio.to_thread(write_folder, folder, files)
     except OSError as error:

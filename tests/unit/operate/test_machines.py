@@ -6,14 +6,16 @@ from unittest.mock import AsyncMock
 import pytest
 import yaml
 
+from peerd.model import balancers
 from peerd.model.address import Workload
 from peerd.model.mesh import Settings
 from peerd.model.mode import RunMode
 from peerd.operate.errors import NotDoneError
-from peerd.operate.machines import work
+from peerd.operate.machines import entrance, work
 from peerd.operate.machines.folder import Access, files_of
 from peerd.operate.machines.objects import Machine, Port, objects_of, read_machine
 from tests.support.builders.cards import overview
+from tests.support.builders.kube_objects import deployment, kube_object
 from tests.support.rigs.derived import derive
 from tests.support.rigs.machine_scripts import Scripts
 
@@ -140,14 +142,13 @@ async def test_a_load_balancer_for_the_ztunnel_port_is_found(
     async def replicas(_):
         return [SimpleNamespace(tree={"metadata": {"labels": PEERD | {"app": "istiod"}}})]
 
-    monkeypatch.setattr(work, "find_replicas", replicas)
+    monkeypatch.setattr(entrance, "find_replicas", replicas)
     cluster = SimpleNamespace(client=SimpleNamespace(list=listed), context="east", option="--context east")
-    overview = SimpleNamespace(system_namespace="istio-system")
     if "expose" not in expected:
-        assert await work.find_entrance(cluster, overview) == expected
+        assert await entrance.of_peerd(cluster, "istio-system") == expected
     else:
         with pytest.raises(NotDoneError, match=f"kubectl --context east {expected}"):
-            await work.find_entrance(cluster, overview)
+            await entrance.of_peerd(cluster, "istio-system")
 
 
 @pytest.mark.parametrize(
@@ -155,12 +156,31 @@ async def test_a_load_balancer_for_the_ztunnel_port_is_found(
     [
         ({"ca_address": "ca:443"}, "the CA at ca:443 signs in this cluster"),
         ({"ca_address": "ca:443", "mode": RunMode.SPLIT}, "the CA at ca:443 signs in this cluster"),
-        ({"mode": RunMode.ADDON}, "--mode standalone"),
-        ({"mode": RunMode.BESIDE}, "--mode standalone"),
+        ({"mode": RunMode.BESIDE}, "move the cluster to mode addon"),
     ],
 )
 async def test_a_cluster_with_an_external_ca_takes_no_machine(monkeypatch, facts, why):
-    """In the modes addon and beside, istiod is that CA."""
+    """In mode beside, istiod is that CA."""
     monkeypatch.setattr(work, "read_overview", AsyncMock(return_value=overview(**facts)))
     with pytest.raises(NotDoneError, match=why):
         await work.plan(SimpleNamespace(context="east"), None)
+
+
+@pytest.mark.parametrize(
+    ("ingress", "annotations", "is_warned"),
+    [
+        ({"ip": "10.0.0.8"}, {}, False),
+        ({"ip": "34.0.0.8"}, balancers.INTERNAL, True),
+        ({"hostname": "lb.example.com"}, balancers.INTERNAL, False),
+        ({"hostname": "lb.example.com"}, {}, True),
+    ],
+)
+async def test_a_load_balancer_that_may_make_istiod_public_gets_a_warning(ingress, annotations, is_warned):
+    spec = {"selector": {"app": "istiod"}, "ports": [{"port": 443, "targetPort": 15012}]}
+    service = kube_object("Service", "machines", "istio-system", annotations=annotations, spec=spec)
+    service["status"] = {"loadBalancer": {"ingress": [ingress]}}
+    cluster = SimpleNamespace(client=SimpleNamespace(list=AsyncMock(return_value=[service])))
+    istio, words = SimpleNamespace(namespace="istio-system", istiods=[deployment("istiod", {})]), []
+    (host,) = ingress.values()
+    assert await entrance.of_istiod(cluster, istio, words.append) == f"{host}:443"
+    assert bool(words) is is_warned

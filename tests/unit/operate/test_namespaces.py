@@ -1,6 +1,7 @@
 """The commands take nothing that a tenant has labelled for a part of the mesh."""
 
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 from click.testing import CliRunner
@@ -18,6 +19,7 @@ from peerd.operate.errors import NotDoneError
 from peerd.operate.machines import work
 from peerd.operate.namespaces import component_namespaces
 from tests.support.builders import checked_facts as facts
+from tests.support.builders.cards import overview
 from tests.support.builders.kube_objects import kube_object
 from tests.support.fakes.fake_apiserver import kinds
 from tests.support.fakes.fake_apiserver.server import Definition
@@ -81,7 +83,7 @@ async def test_only_a_namespace_that_allows_machines_has_any(cluster, monkeypatc
     async def nothing(*_):
         return ()
 
-    monkeypatch.setattr(work, "read_overview", nothing)
+    monkeypatch.setattr(work, "read_overview", AsyncMock(return_value=overview()))
     monkeypatch.setattr(work, "find_replicas", nothing)
     cluster.server.put(kube_object("Namespace", "shop", labels={"peerd.io/machines": "true"}))
     for namespace in ("shop", "a-team"):

@@ -13,7 +13,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from tests.support.rigs.installed import systemctl
 from tests.support.rigs.installed.ambient import APPLICATION
@@ -27,42 +27,45 @@ shift
 exec {enter} sh -c "$*"
 """
 _SCP = """#!/bin/sh
-# scp [-r] FROM USER@HOST:TO
-[ "$1" = -r ] && shift
-exec cp -r "$1" "{root}${{2#*:}}"
+# scp [-r] FROM… USER@HOST:TO
+for word; do
+  shift
+  case $word in *@*:*) word="{root}${{word#*:}}" ;; esac
+  set -- "$@" "$word"
+done
+exec cp "$@"
 """
 _SYSTEMCTL = """#!/bin/sh
 exec {python} {program} "$@"
 """
 
 
-class Machine:
-    """*address* must be in 203.0.113.0/24. *root* is an empty directory for the machine's files."""
+class Lan(NamedTuple):
+    """A bridge, and the routes of its machines. An empty `namespace` is that of the test."""
 
-    def __init__(self, internet: Internet, address: str, ztunnel: Path, root: Path) -> None:
+    namespace: str
+    bridge: str
+    routes: tuple[str, ...]
+
+
+class Machine:
+    """*address* must be in the /24 of *lan*. *root* is an empty directory for the machine's files."""
+
+    def __init__(self, lan: Internet | Lan, address: str, ztunnel: Path, root: Path) -> None:
         self.address = address
         self.root = root
-        self._network = f"{internet.namespace}-m{next(_numbers)}"
+        self._network = f"peerd-{os.getpid()}-m{next(_numbers)}"
         self._processes: list[subprocess.Popen[Any]] = []
+        if isinstance(lan, Internet):
+            # The default gateway does not exist, so only this subnet is reachable.
+            lan = Lan(lan.namespace, "net", ("default via 203.0.113.1",))
+        self._in_lan = ("-n", lan.namespace) if lan.namespace else ()
+        self._cable = f"m{address.rpartition('.')[2]}"
         ip("netns", "add", self._network)
-        joined = f"m{address.rpartition('.')[2]}"
-        ip(
-            "-n",
-            self._network,
-            "link",
-            "add",
-            "eth0",
-            "type",
-            "veth",
-            "peer",
-            joined,
-            "netns",
-            internet.namespace,
-        )
-        ip("-n", internet.namespace, "link", "set", joined, "master", "net", "up")
+        cable = f"link add {self._cable} up master {lan.bridge} type veth peer eth0 netns {self._network}"
+        ip(*self._in_lan, *cable.split())
         lines = ["link set lo up", f"address add {address}/24 dev eth0", "link set eth0 up"]
-        # The default gateway does not exist, so only this subnet is reachable.
-        ip("-n", self._network, "-batch", "-", lines=[*lines, "route add default via 203.0.113.1"])
+        ip("-n", self._network, "-batch", "-", lines=[*lines, *(f"route add {each}" for each in lan.routes)])
         shutil.copytree("/etc", root / "etc", symlinks=True, ignore_dangling_symlinks=True)
         (root / "etc" / "resolv.conf").unlink(missing_ok=True)
         (root / "etc" / "resolv.conf").write_text("nameserver 203.0.113.53\n")
@@ -107,6 +110,10 @@ class Machine:
         command = ["setpriv", "--pdeathsig=KILL", "nsenter", f"--net=/run/netns/{self._network}"]
         self._processes.append(subprocess.Popen([*command, sys.executable, "-c", APPLICATION, text]))
 
+    def unplug(self) -> None:
+        """Drop all packets from now on, as after a loss of power."""
+        ip(*self._in_lan, "link", "set", self._cable, "down")
+
     def words(self) -> str:
         logs = (self.root / "etc/systemd/running").glob("*.log")
         return "\n".join(log.read_text("utf-8", "replace")[-6000:] for log in logs)
@@ -117,4 +124,5 @@ class Machine:
         for process in self._processes:
             process.kill()
             process.wait()
+        ip(*self._in_lan, "link", "del", self._cable)
         ip("netns", "del", self._network)

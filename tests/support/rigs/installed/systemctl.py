@@ -71,8 +71,13 @@ def stop(unit: str) -> None:
     execute(unit, "ExecStopPost")
 
 
+def restart(unit: str) -> None:
+    stop(unit)
+    start(unit)
+
+
 def main(verb: str, *words: str) -> None:
-    """Run `link PATH…`, `enable --now UNIT…`, `disable --now UNIT…`, `start UNIT…` or `stop UNIT…`."""
+    """Run `link PATH…`, or for units `enable --now`, `disable --now`, `start`, `stop`, `try-restart`."""
     names = [word for word in words if not word.startswith("-")]
     if verb == "link":
         _UNITS.mkdir(parents=True, exist_ok=True)
@@ -83,7 +88,9 @@ def main(verb: str, *words: str) -> None:
         if name.endswith(".timer"):
             assert settings(name.replace(".timer", ".service")), "a timer needs a service of the same name"
         else:
-            {"enable": start, "start": start, "disable": stop, "stop": stop}[verb](name)
+            {"enable": start, "start": start, "disable": stop, "stop": stop, "try-restart": restart}[verb](
+                name
+            )
 
 
 if __name__ == "__main__":

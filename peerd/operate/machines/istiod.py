@@ -1,0 +1,121 @@
+"""What `peerd machine` asks of a cluster in mode addon, where istiod serves and certifies the machines."""
+
+import asyncio
+from collections.abc import Iterator
+
+import msgspec
+
+from peerd.derive.objects.istiod_flags import selects_entries
+from peerd.derive.policy.targets import WAYPOINT_CLASS
+from peerd.kube import resources
+from peerd.model.documents import write_yaml
+from peerd.model.keys import MACHINES
+from peerd.model.kube.core import Deployment
+from peerd.model.record import Record
+from peerd.operate.check.facts import variable
+from peerd.operate.clusters import Cluster
+from peerd.operate.control_plane import PageError, read_from_pod
+from peerd.operate.errors import NotDoneError
+from peerd.operate.install.running_istio import Istio
+from peerd.operate.machines.objects import Machine
+from peerd.operate.trees import NAMESPACE, Tree, is_ready
+
+GUIDE = "docs/optional/machines.md"
+_DEBUG_PORT = 15014
+
+
+class _Client(Record, frozen=True):
+    """A row of istiod's `/debug/syncz`."""
+
+    proxy: str = ""
+
+
+async def check_machine(cluster: Cluster, istio: Istio, machine: Machine) -> None:
+    """Raise NotDoneError if istiod could not serve the machine."""
+    if machine.network:
+        raise NotDoneError(
+            f"{machine}: cannot have the network {machine.network} in mode addon: istiod hides the"
+            " WorkloadEntries of other networks from ztunnels, so the machine's ztunnel would not find"
+            " itself. Give the machine a route to the Pods and back, and add it without --network"
+        )
+    if istio.families and "IPv4" not in istio.families:
+        raise NotDoneError(
+            f"context {cluster.context}: has no IPv4 addresses, which machines need; use another cluster"
+        )
+    if not await is_discovered(cluster, istio, machine.namespace, {MACHINES.name: "true"}):
+        raise NotDoneError(
+            f"Namespace {machine.namespace}: istiod's discoverySelectors leave it out; give it a label that"
+            " they select"
+        )
+    if machine.ports and not machine.name[0].isalpha():
+        raise NotDoneError(f"{machine}: cannot be the name of a Service; begin the name with a letter")
+    if machine.ports and not selects_entries(msgspec.convert(istio.istiods[0], Deployment)):
+        raise NotDoneError(
+            f"context {cluster.context}: istiod lets no Service select a machine; remove its variable"
+            " PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES=false"
+        )
+
+
+async def is_discovered(cluster: Cluster, istio: Istio, namespace: str, added: dict[str, str]) -> bool:
+    """Return whether istiod reads a namespace once it has the labels *added*. It need not exist yet."""
+    if not istio.mesh.discovery_selectors:
+        return True
+    tree = await cluster.client.get(NAMESPACE, "", namespace) or {"metadata": {}}
+    labels = {"kubernetes.io/metadata.name": namespace, **(tree["metadata"].get("labels") or {}), **added}
+    return any(selector.matches(labels) for selector in istio.mesh.discovery_selectors)
+
+
+async def token_audiences(cluster: Cluster, istio: Istio, machine: Machine) -> tuple[str, ...]:
+    """Return the audiences of a token that both istiod and the API server accept.
+
+    Each cloud names its API server differently. The answer to a request without audiences has that name.
+    """
+    request = {
+        "apiVersion": "authentication.k8s.io/v1",
+        "kind": "TokenRequest",
+        "metadata": {"namespace": machine.namespace, "name": machine.account},
+        "spec": {"expirationSeconds": 600},
+    }
+    answer = await cluster.client.create(resources.SERVICE_ACCOUNT, request, subresource="token")
+    of_istiod = variable(istio.istiods[0], "TOKEN_AUDIENCES") or "istio-ca"
+    return of_istiod.partition(",")[0], answer["spec"]["audiences"][0]
+
+
+async def connected_proxies(cluster: Cluster, namespace: str) -> set[str]:
+    """Return `NAME.NAMESPACE` of each client of the istiods in *namespace*; raises PageError."""
+
+    async def clients(name: str) -> list[_Client]:
+        body = await read_from_pod(cluster, namespace, name, _DEBUG_PORT, "/debug/syncz")
+        try:
+            return msgspec.json.decode(body, type=list[_Client])
+        except msgspec.DecodeError as error:
+            raise PageError(f"Pod/{namespace}/{name} /debug/syncz: {error}") from error
+
+    pods = await cluster.client.list(resources.POD, namespace, labels="app=istiod")
+    pages = await asyncio.gather(*(clients(pod["metadata"]["name"]) for pod in pods if is_ready(pod)))
+    return {client.proxy for page in pages for client in page}
+
+
+def advice_after_removal(istio: Istio, namespace: str, account: str) -> Iterator[str]:
+    """Yield the lines that say how to shut an account out.
+
+    Deleting the account is not enough: istiod signs a new certificate for whoever shows a valid one.
+    """
+    principal = f"{istio.trust_domain}/ns/{namespace}/sa/{account}"
+
+    def policy(proxies: str, target: Tree) -> Tree:
+        rule = {"from": [{"source": {"principals": [principal]}}]}
+        return {
+            "apiVersion": "security.istio.io/v1",
+            "kind": "AuthorizationPolicy",
+            "metadata": {"name": f"deny-{proxies}.{namespace}.{account}", "namespace": istio.root_namespace},
+            "spec": {**target, "action": "DENY", "rules": [rule]},
+        }
+
+    waypoints = {"group": "gateway.networking.k8s.io", "kind": "GatewayClass", "name": WAYPOINT_CLASS}
+    yield "Whoever has the machine's certificate can still call, and can renew it at istiod."
+    yield "If you do not trust the machine, apply these policies in every cluster."
+    yield f"They shut out each machine and Pod with the account {namespace}/{account}:"
+    yield from write_yaml(
+        [policy("at-pods", {}), policy("at-waypoints", {"targetRefs": [waypoints]})]
+    ).splitlines()
