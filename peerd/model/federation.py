@@ -121,6 +121,11 @@ class FederatedService(Record, frozen=True):
         return any(port.app_protocol not in {AppProtocol.TCP, AppProtocol.TLS} for port in self.ports)
 
     @property
+    def has_own_pods(self) -> bool:
+        """Whether it has ready endpoints, and they are not just those of its routes' backends."""
+        return bool(count_healthy(self.capacity)) and not self.protection.routed_hosts
+
+    @property
     def main_host(self) -> str:
         """The host by which the exporter's own proxies surely know the service."""
         return self.local_host if self.no_global_names else self.global_host

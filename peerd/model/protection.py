@@ -93,6 +93,8 @@ class Protection(Record, frozen=True):
     refused_waypoints: tuple[int, ...] = ()  # a `grant_for` each foreign waypoint that its gateway refuses
     admitted_clusters: tuple[int, ...] = ()  # if `restricted`: a `grant_for` each chosen cluster and its CA
     outline: RouteOutline | None = None  # of the objects behind `traffic_digests`; None: not told
+    routed_hosts: tuple[str, ...] = ()  # it has no ready Pod; its capacity is that of these hosts' backends
+    routed_in_part: bool = False  # some requests for these hosts may find no endpoint
 
     @property
     def meaning(self) -> int:

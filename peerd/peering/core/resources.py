@@ -4,11 +4,13 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import msgspec
+from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
 from google.protobuf.message import DecodeError as ProtobufDecodeError
 
 from peerd.api.peering.v1 import peering_pb2 as pb
 from peerd.limits import (
     ADMITTED_CLUSTERS,
+    PEER_ALIASES,
     PEER_METADATA_CHARACTERS,
     REFUSED_WAYPOINTS,
     ROUTE_PARENTS,
@@ -101,16 +103,24 @@ def service_payload(service: FederatedService) -> bytes:
             policies=None if service.policies is None else encode_digests(service.policies),
             protection=None if service.protection == UNPROTECTED else msgspec.to_builtins(service.protection),
         ),
-        capacity=[_encode_capacity(c, service.offered) for c in service.capacity if c.healthy],
         sidecars=[_encode_capacity(c) for c in service.sidecars if c.healthy],
         endpoints_digest=service.endpoints_digest,
         renewed_parts=service.renewed_parts,
         groups=encode_groups(service.groups),
     )
+    capacity = _capacity_field(message, is_routed=bool(service.protection.routed_hosts))
+    capacity.extend(_encode_capacity(c, service.offered) for c in service.capacity if c.healthy)
     if service.steering is not None:
         summary = message.summary
         summary.failover, summary.weights, summary.min_ready = service.steering.texts
     return message.SerializeToString(deterministic=True)
+
+
+def _capacity_field(
+    message: pb.FederatedService, *, is_routed: bool
+) -> RepeatedCompositeFieldContainer[pb.Capacity]:
+    """Return the field for a service's capacity. Older peers must not take routed Pods for its own."""
+    return message.routed_capacity if is_routed else message.capacity
 
 
 def decode_federated_service(payload: bytes) -> FederatedService:
@@ -135,7 +145,9 @@ def decode_federated_service(payload: bytes) -> FederatedService:
         ports=share(tuple(_port(port) for port in summary.ports)),
         identities=share(tuple(summary.identities)),
         bridge=tuple(summary.bridge),
-        capacity=_decode_capacity(message.capacity, "capacity", share),
+        capacity=_decode_capacity(
+            _capacity_field(message, is_routed=bool(summary.protection.routed_hosts)), "capacity", share
+        ),
         sidecars=_decode_capacity(message.sidecars, "sidecars", share),
         distribution=share(summary.distribution),
         waypoint=summary.waypoint,
@@ -171,6 +183,8 @@ def _decode_protection(told: pb.Protection) -> Protection:
         grants=tuple(told.grants),
         restricted=told.restricted,
         only_by_grant=told.only_by_grant,
+        routed_hosts=tuple(told.routed_hosts[: PEER_ALIASES.value + 2]),  # no service has more hosts
+        routed_in_part=told.routed_in_part,
         traffic_digests=tuple(told.traffic_digests),
         enforcement=_decode_enforcement(told.enforcement) if told.HasField("enforcement") else None,
         route_parents=tuple(map(_decode_enforcement, told.route_parents)),
@@ -234,7 +248,9 @@ def decode_capacity(known: FederatedService, rest: bytes) -> FederatedService | 
     share = shared if len(rest) <= _SHARED_BYTES else _unchanged
     return msgspec.structs.replace(
         known,
-        capacity=_decode_capacity(message.capacity, "capacity", share),
+        capacity=_decode_capacity(
+            _capacity_field(message, is_routed=bool(known.protection.routed_hosts)), "capacity", share
+        ),
         sidecars=_decode_capacity(message.sidecars, "sidecars", share),
         endpoints_digest=message.endpoints_digest,
         renewed_parts=min(message.renewed_parts, RENEWAL_PARTS),

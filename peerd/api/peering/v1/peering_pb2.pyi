@@ -17,20 +17,22 @@ GLOBAL: Scope
 SEGMENT: Scope
 
 class FederatedService(_message.Message):
-    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest", "renewed_parts", "groups")
+    __slots__ = ("summary", "capacity", "sidecars", "endpoints_digest", "renewed_parts", "routed_capacity", "groups")
     SUMMARY_FIELD_NUMBER: _ClassVar[int]
     CAPACITY_FIELD_NUMBER: _ClassVar[int]
     SIDECARS_FIELD_NUMBER: _ClassVar[int]
     ENDPOINTS_DIGEST_FIELD_NUMBER: _ClassVar[int]
     RENEWED_PARTS_FIELD_NUMBER: _ClassVar[int]
+    ROUTED_CAPACITY_FIELD_NUMBER: _ClassVar[int]
     GROUPS_FIELD_NUMBER: _ClassVar[int]
     summary: Summary
     capacity: _containers.RepeatedCompositeFieldContainer[Capacity]
     sidecars: _containers.RepeatedCompositeFieldContainer[Capacity]
     endpoints_digest: int
     renewed_parts: int
+    routed_capacity: _containers.RepeatedCompositeFieldContainer[Capacity]
     groups: PodGroups
-    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ..., renewed_parts: _Optional[int] = ..., groups: _Optional[_Union[PodGroups, _Mapping]] = ...) -> None: ...
+    def __init__(self, summary: _Optional[_Union[Summary, _Mapping]] = ..., capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., sidecars: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., endpoints_digest: _Optional[int] = ..., renewed_parts: _Optional[int] = ..., routed_capacity: _Optional[_Iterable[_Union[Capacity, _Mapping]]] = ..., groups: _Optional[_Union[PodGroups, _Mapping]] = ...) -> None: ...
 
 class PodGroups(_message.Message):
     __slots__ = ("keys", "groups")
@@ -116,7 +118,7 @@ class Summary(_message.Message):
     def __init__(self, name: _Optional[str] = ..., namespace: _Optional[str] = ..., global_host: _Optional[str] = ..., local_host: _Optional[str] = ..., scope: _Optional[_Union[Scope, str]] = ..., takeover: _Optional[bool] = ..., aliases: _Optional[_Iterable[str]] = ..., ports: _Optional[_Iterable[_Union[Port, _Mapping]]] = ..., identities: _Optional[_Iterable[str]] = ..., distribution: _Optional[str] = ..., waypoint: _Optional[str] = ..., created: _Optional[str] = ..., headless: _Optional[bool] = ..., affinity_seconds: _Optional[int] = ..., failover: _Optional[str] = ..., weights: _Optional[str] = ..., min_ready: _Optional[str] = ..., ip_family: _Optional[str] = ..., cluster_name: _Optional[bool] = ..., pods: _Optional[_Iterable[_Union[NamedPod, _Mapping]]] = ..., policies: _Optional[_Union[Policies, _Mapping]] = ..., bridge: _Optional[_Iterable[str]] = ..., protection: _Optional[_Union[Protection, _Mapping]] = ..., no_global_names: _Optional[bool] = ..., names_unasked: _Optional[bool] = ..., suspect: _Optional[bool] = ..., no_spreading: _Optional[bool] = ...) -> None: ...
 
 class Protection(_message.Message):
-    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning", "enforcement", "route_parents", "open_by_grant", "counted_equal", "follows_rollouts", "refuses_waypoints", "refused_waypoints", "admitted_clusters", "outline")
+    __slots__ = ("closed", "waypoint_digest", "needs_caller", "needs_single_uri", "spreads", "grants", "restricted", "only_by_grant", "traffic_digests", "waypoint_meaning", "enforcement", "route_parents", "open_by_grant", "counted_equal", "follows_rollouts", "refuses_waypoints", "refused_waypoints", "admitted_clusters", "outline", "routed_hosts", "routed_in_part")
     CLOSED_FIELD_NUMBER: _ClassVar[int]
     WAYPOINT_DIGEST_FIELD_NUMBER: _ClassVar[int]
     NEEDS_CALLER_FIELD_NUMBER: _ClassVar[int]
@@ -136,6 +138,8 @@ class Protection(_message.Message):
     REFUSED_WAYPOINTS_FIELD_NUMBER: _ClassVar[int]
     ADMITTED_CLUSTERS_FIELD_NUMBER: _ClassVar[int]
     OUTLINE_FIELD_NUMBER: _ClassVar[int]
+    ROUTED_HOSTS_FIELD_NUMBER: _ClassVar[int]
+    ROUTED_IN_PART_FIELD_NUMBER: _ClassVar[int]
     closed: _containers.RepeatedScalarFieldContainer[str]
     waypoint_digest: int
     needs_caller: bool
@@ -155,7 +159,9 @@ class Protection(_message.Message):
     refused_waypoints: _containers.RepeatedScalarFieldContainer[int]
     admitted_clusters: _containers.RepeatedScalarFieldContainer[int]
     outline: RouteOutline
-    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ..., only_by_grant: _Optional[bool] = ..., traffic_digests: _Optional[_Iterable[int]] = ..., waypoint_meaning: _Optional[int] = ..., enforcement: _Optional[_Union[Enforcement, _Mapping]] = ..., route_parents: _Optional[_Iterable[_Union[Enforcement, _Mapping]]] = ..., open_by_grant: _Optional[_Iterable[str]] = ..., counted_equal: _Optional[_Iterable[int]] = ..., follows_rollouts: _Optional[bool] = ..., refuses_waypoints: _Optional[bool] = ..., refused_waypoints: _Optional[_Iterable[int]] = ..., admitted_clusters: _Optional[_Iterable[int]] = ..., outline: _Optional[_Union[RouteOutline, _Mapping]] = ...) -> None: ...
+    routed_hosts: _containers.RepeatedScalarFieldContainer[str]
+    routed_in_part: bool
+    def __init__(self, closed: _Optional[_Iterable[str]] = ..., waypoint_digest: _Optional[int] = ..., needs_caller: _Optional[bool] = ..., needs_single_uri: _Optional[bool] = ..., spreads: _Optional[bool] = ..., grants: _Optional[_Iterable[int]] = ..., restricted: _Optional[bool] = ..., only_by_grant: _Optional[bool] = ..., traffic_digests: _Optional[_Iterable[int]] = ..., waypoint_meaning: _Optional[int] = ..., enforcement: _Optional[_Union[Enforcement, _Mapping]] = ..., route_parents: _Optional[_Iterable[_Union[Enforcement, _Mapping]]] = ..., open_by_grant: _Optional[_Iterable[str]] = ..., counted_equal: _Optional[_Iterable[int]] = ..., follows_rollouts: _Optional[bool] = ..., refuses_waypoints: _Optional[bool] = ..., refused_waypoints: _Optional[_Iterable[int]] = ..., admitted_clusters: _Optional[_Iterable[int]] = ..., outline: _Optional[_Union[RouteOutline, _Mapping]] = ..., routed_hosts: _Optional[_Iterable[str]] = ..., routed_in_part: _Optional[bool] = ...) -> None: ...
 
 class RouteOutline(_message.Message):
     __slots__ = ("rules", "settings")
