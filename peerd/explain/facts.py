@@ -72,6 +72,8 @@ class Served(Record, frozen=True, rename="camel"):
     nearby: tuple[str, ...] = ()  # host names that the caller may have meant
     exported_to: tuple[str, ...] | None = None  # who gets this cluster's service, if not everybody
     refused_waypoints: tuple[tuple[str, str, str], ...] = ()  # at our gateway: host, cluster and identity
+    # Each host behind our waypoint, with the clusters whose waypoints our gateway leads past it.
+    granted_clusters: tuple[tuple[str, tuple[str, ...]], ...] = ()
     closed_ports: tuple[int, ...] = ()  # on these, our gateway leads nobody into the waypoint
     hop_obstacle: str = ""  # in mode addon: why Envoys call this name past the local hop
     gateways: tuple[str, ...] = ()  # the keys of the cluster's own east-west Gateways

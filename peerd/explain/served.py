@@ -82,6 +82,7 @@ def collect(
         problems=tuple(problem for problem in cluster.problems if problem.object in objects),
         exported_to=None if served is None else served.exported_to,
         refused_waypoints=() if service is None else names.refused_waypoints(service),
+        granted_clusters=() if service is None else names.granted_clusters(service),
         closed_ports=names.closed_ports(f"{namespace}/{name}"),
         hop_obstacle="" if service is None else names.hop_obstacle(service.resource_name),
         gateways=names.own_gateways(),

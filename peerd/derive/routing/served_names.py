@@ -82,6 +82,12 @@ class ServedNames:
             caller = assignment.name.preference.callers[0]
         return weights_for_caller(assignment.name, assignment.peers, caller)
 
+    def granted_clusters(self, service: Service) -> tuple[tuple[str, tuple[str, ...]], ...]:
+        """Return the service's host with the clusters whose waypoints go past ours, if peers have any."""
+        host = service.hostname
+        ways = (self._passages.get(f"{PAST_WAYPOINT}{host}:{port.service_port}") for port in service.ports)
+        return tuple(sorted({(host, tuple(way.audience.names)) for way in ways if way and way.audience}))
+
     def refused_waypoints(self, service: Service) -> tuple[tuple[str, str, str], ...]:
         """Return the host, cluster and identity of each peer waypoint that our gateway refuses."""
         host = service.hostname

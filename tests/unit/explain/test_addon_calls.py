@@ -16,6 +16,8 @@ from tests.support.builders.attached import (
     TO_SERVICE,
     labelled,
     policy,
+    route,
+    to,
     waypoint,
 )
 from tests.support.builders.audiences import key_of, link
@@ -98,9 +100,9 @@ def test_a_stand_in_without_pods_leads_back_to_ours():
     both = [*GUARDED, labelled(waypoint()[1], BY_RULE)]
     mesh = Mesh(mode=RunMode.ADDON, east=[CLIENT, OURS, *both, waypoint(ready=False)[2]], west=both)
     mesh.clusters["east"].apply([link("west", network="west")])
-    mesh.clusters["east"].pull("istio-remote-peer-west", mesh.clusters["west"])
+    mesh.clusters["east"].pull("west", mesh.clusters["west"])
     mesh.link_back("west")
-    mesh.clusters["east"].pull("istio-remote-peer-west", mesh.clusters["west"])
+    mesh.clusters["east"].pull("west", mesh.clusters["west"])
     steps = mesh.explain(ORDINARY).steps
     assert [(step.cluster, step.result) for step in steps if step.kind == "pods"] == [("east", "ok")]
 
@@ -163,6 +165,17 @@ def test_the_gateway_refuses_a_waypoint_that_has_not_heard_of_a_new_policy():
     deny = policy(TO_SERVICE, name="more", source={"serviceAccounts": ["other"]})
     mesh.clusters["west"].apply([put("AuthorizationPolicy", deny)])
     assert mesh.explain(ORDINARY).decisive.code == "GatewayRefusesWaypoint"
+
+
+@pytest.mark.parametrize("pods", [[OURS], []], ids=["with a local Pod", "in a fail-over"])
+def test_only_a_fail_over_passes_a_peers_route_that_differs_harmlessly(pods):
+    bound = [each for each in GUARDED if each is not ONLY_CLIENT]
+    mesh = mesh_of([*bound, *pods], [*bound, route(to(reviews=1) | {"timeouts": {"request": "3s"}})])
+    mesh.link_back("west")
+    mesh.clusters["east"].pull("west", mesh.clusters["west"])
+    explanation = mesh.explain(ORDINARY)
+    assert "west" in answering(explanation)
+    assert any("skips the waypoint" in step.text for step in explanation.steps) == bool(pods)
 
 
 def test_it_says_whether_a_waypoint_takes_the_local_hop():
