@@ -1,5 +1,9 @@
 """A peer keeps its requests if routes differ only in how they share out or deliver them."""
 
+from collections import Counter
+from itertools import product
+from random import Random
+
 import pytest
 from msgspec.structs import replace
 
@@ -228,6 +232,44 @@ def test_what_refuses_changes_or_diverts_a_request_holds_for_the_peer(case):
     east, west = linked(*([CANARY, *trees] for trees in BINDING[case]))
     assert (calls_peer(east), gateway(west)) == (False, "enters")
     assert "WaypointNotPassed" in west.codes(SERVICE)
+
+
+def first_match(rules, path, is_tester):
+    """Return the rule that Envoy would choose. Without one, it answers 404."""
+    for each in rules:
+        (match,) = each["match"]
+        if path.startswith(match["uri"]["prefix"]) and (is_tester or "headers" not in match):
+            return each
+    return {}
+
+
+def test_random_routes_spread_only_if_no_request_reaches_pods_that_the_owner_keeps_it_from():
+    chance, paths, seen = Random(1), ("/", "/a", "/a/b", "/c"), Counter()
+    actions = [split(5), split(50, timeout="1s"), split(5, **STRIPS), rule(PROXY), FORBIDDEN]
+
+    def draw():
+        return chance.choice(actions) | {
+            "match": [prefix(chance.choice(paths)) | chance.choice(({}, TESTER))]
+        }
+
+    def reaches_pods(chosen):
+        return any(each["destination"]["host"] == "reviews" for each in chosen.get("route", ()))
+
+    east, west = linked()
+    for _ in range(150):
+        ours = [draw(), draw(), split(0, prefix(chance.choice(paths[:2])))]
+        theirs = list(ours)
+        chance.choice((ours, theirs)).insert(chance.randrange(3), draw())
+        write(east, virtual(*ours))
+        write(west, virtual(*theirs))
+        learn(west, east)
+        seen[way := gateway(west)] += 1
+        for request in product(paths, (False, True)) if way == "passes" else ():
+            here, there = first_match(ours, *request), first_match(theirs, *request)
+            if reaches_pods(here):
+                assert reaches_pods(there), (request, ours, theirs)
+                assert "headers" in here or "headers" not in there, (request, ours, theirs)
+    assert min(seen["passes"], seen["enters"]) > 30
 
 
 def test_a_caller_that_drops_a_403_stays_away_before_it_loses_its_grant():
