@@ -12,7 +12,6 @@ addon-mirrors: says which statements apply
 addon-common: says which statements apply
 addon-machines:
   - tests/integration/test_machines_with_istiod.py::test_a_machine_gets_no_token_of_another_account
-removed-machine:
   - tests/integration/test_machines_with_istiod.py::test_remove_prints_the_guides_policies
   - tests/real/joined/test_machines.py::test_the_guides_policies_shut_the_machine_out
   - tests/real/joined/test_machines.py::test_a_removed_machine_loses_its_token_but_istiod_renews_its_certificate
