@@ -17,6 +17,7 @@ from peerd.model.gateway_config import (
     GatewayCluster,
     GatewayEndpoints,
     GatewayListener,
+    LocalEgress,
     OwnGateway,
 )
 from peerd.model.generated import Generated
@@ -116,6 +117,8 @@ class Commit(Record, frozen=True):
     gateway_bridges: tuple[tuple[str, GatewayBridge | None], ...] = ()
     gateway_clusters: tuple[tuple[str, GatewayCluster | None], ...] = ()
     gateway_endpoints: tuple[tuple[str, GatewayEndpoints | None], ...] = ()
+    # Which of our own Pods may call each mixed name. There is at most one record.
+    gateway_egress: tuple[tuple[str, LocalEgress | None], ...] = ()
 
     # -- for the local hop -------------------------------------------------------------------------------
 

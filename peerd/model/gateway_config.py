@@ -125,6 +125,23 @@ class RefusedWaypoint(Record, frozen=True, order=True):
     is_foreign: bool = False  # its cluster relies on this refusal, which thus lasts some seconds longer
 
 
+class NamespaceEgress(Record, frozen=True):
+    """The mixed names that the Pods of a namespace may call through our gateway, as `<namespace>/<host>`."""
+
+    namespace: str
+    names: frozenset[str]
+    workloads: tuple[tuple[str, frozenset[str] | None], ...] = ()  # those that may call more; None: all
+
+
+class LocalEgress(Record, frozen=True):
+    """The egress NetworkPolicies that our gateway enforces for our own Pods."""
+
+    # Each mixed name, with the only namespace whose policies count for it, or with "" if all do.
+    names: tuple[tuple[str, str], ...]
+    namespaces: tuple[NamespaceEgress, ...]
+    peers: tuple[str, ...]  # the CAs of the callers that are not ours
+
+
 class GatewayCluster(Record, frozen=True):
     """A name that workloads in other clusters can call."""
 
