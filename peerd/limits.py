@@ -404,6 +404,10 @@ SELECTED_ACCOUNTS = Limit("selected_accounts", 256, "service accounts",
 MIRROR_WEIGHT = Limit("mirror_weight", 5_000, "Pods",
     "All peers of the Service count as fewer Pods, in the same proportion. Our own Pods get more calls.",
     "In mode addon, each unit of a peer's weight takes some of istiod's memory.")
+LOCAL_WEIGHT_ENTRIES = Limit("local_weight_entries", 4_000, "entries",
+    "The largest Services of the namespaces that need most are rounded, and report `WeightsAreRounded`.",
+    "In mode addon, exact weights can need two WorkloadEntries for each local Pod. istiod computes each"
+    " for every peer, so above ten peers the limit falls in proportion.")
 MIRROR_PODS = Limit("mirror_pods", 50_000, "Pods",
     "The peer's largest services count as fewer Pods, and get fewer calls. A problem names the link.",
     "A peer only states how many Pods it has. That must not fill istiod's memory.")

@@ -51,6 +51,7 @@ from peerd.model.changes import (
     RolloutChange,
     TakeoverChange,
     TrustChange,
+    WrittenWeightChange,
 )
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import Allocation, FederatedService, GatewayHistory, PeerView, Takeover, Trust
@@ -128,6 +129,7 @@ class Inputs:
         self.istiod: Input[str, IstiodFlags] = engine.input("flags of istiod")
         self.istiod.common = True
         self.taken: Input[str, dict[str, bool]] = engine.input("mirrors that istiod has taken")
+        self.written_weights: Input[str, int] = engine.input("written weights of local Pods")
         self.port_override: Input[str, PortOverride] = engine.input("port that Envoys dial")
         self.port_override.common = True
         self.trust: Input[str, Trust] = engine.input("what this cluster trusts")
@@ -192,12 +194,15 @@ class Inputs:
         | MirrorSyncChange
         | PortOverrideChange
         | RenewalChange
+        | WrittenWeightChange
         | RolloutChange,
     ) -> Iterator[_Put]:
         if isinstance(change, MirrorSyncChange):
             yield self.taken, ONLY, change.taken
         elif isinstance(change, PortOverrideChange):
             yield self.port_override, ONLY, change.override
+        elif isinstance(change, WrittenWeightChange):
+            yield self.written_weights, change.key, change.weight
         elif isinstance(change, RenewalChange):
             yield self.renewed, change.pin, change.issuers
         elif isinstance(change, RolloutChange):

@@ -16,6 +16,7 @@ This file connects the collections, in dependency order. The rules are in these 
     routing/         where calls go
     mirrors/         what istiod sees of each peer in mode addon
     global_entries/  the objects through which an istiod serves global names
+    local_weights/   the WorkloadEntries that give our own Pods a weight
     objects/         all objects that peerd writes into its own cluster
     incremental/     the engine that runs all of them
 """

@@ -15,7 +15,7 @@ from cryptography import x509
 
 from peerd.identity.pem import PemError, new_key, read_key, spki, write_certificates, write_key
 from peerd.identity.x509_builder import hash_for, utc
-from peerd.model.mirror import IDENTITIES, LOCAL
+from peerd.model.mirror import IDENTITIES, LOCAL, WEIGHTED, WEIGHTS_MIRROR
 from peerd.model.record import Record
 
 _DAY = 86_400
@@ -28,7 +28,7 @@ IDENTITY_MIRROR = "peerd-identities"
 """The name of the mirror that has the identities of all peers, and no endpoint."""
 LOCAL_MIRROR = "peerd-local"
 """The name of the mirror that leads to our own gateway."""
-OWN_MIRRORS = frozenset({IDENTITY_MIRROR, LOCAL_MIRROR})
+OWN_MIRRORS = frozenset({IDENTITY_MIRROR, LOCAL_MIRROR, WEIGHTS_MIRROR})
 """The mirrors with objects that stand for no peer."""
 
 
@@ -46,6 +46,8 @@ def mirror_name(cluster: str) -> str:
         return IDENTITY_MIRROR
     if cluster == LOCAL:
         return LOCAL_MIRROR
+    if cluster == WEIGHTED:
+        return WEIGHTS_MIRROR
     is_key = re.fullmatch(r"\w[-.\w]{0,199}", cluster, re.ASCII)
     if is_key and cluster not in OWN_MIRRORS and not re.search(rf"^{WAKE}|-peerd-[0-9a-f]+$", cluster):
         return cluster

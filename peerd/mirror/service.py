@@ -11,7 +11,7 @@ from peerd.kube.lease import Permit
 from peerd.kube.watched_server import WatchedServer
 from peerd.limits import MIRRORS
 from peerd.mirror.api import MirrorApi
-from peerd.mirror.kubeconfigs import LOCAL_MIRROR, OWN_MIRRORS, WAKE, mirror_name
+from peerd.mirror.kubeconfigs import OWN_MIRRORS, WAKE, mirror_name
 from peerd.mirror.overlap import EndpointOverlap
 from peerd.mirror.peer_state import PeerSyncState
 from peerd.mirror.probe_notes import ExchangeNotes, ProbeNotes
@@ -25,7 +25,7 @@ from peerd.model.config import ServeConfig
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.generated import IstiodFlags, istiod_versions
 from peerd.model.kube.meta import ObjectKey
-from peerd.model.mirror import LOCAL, Mirror
+from peerd.model.mirror import LOCAL, WEIGHTED, Mirror
 from peerd.model.mirror_secret import REPLACE_CREDENTIALS, SECOND_IDS, MirrorsView, MirrorView, mirror_secret
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.routing import ProbeNote
@@ -218,8 +218,9 @@ class Mirrors:
         """
         taken, now = {}, self._clock.monotonic()
         clusters = {name: self._clusters[links[0]] for name, links in self._links.items()}
-        if self._reconciler.entries_of(LOCAL_MIRROR):
-            clusters[LOCAL_MIRROR] = LOCAL
+        clusters |= {
+            mirror_name(to): to for to in (LOCAL, WEIGHTED) if self._reconciler.entries_of(mirror_name(to))
+        }
         for name, cluster in clusters.items():
             is_read = any(map(self.readers.count, filter(None, self._reconciler.entries_of(name).values())))
             if now - max(self._untaken_since.get(name, now), self._no_istiod_at) > _UNREAD:
@@ -269,9 +270,11 @@ class Mirrors:
     def _peers(self) -> dict[str, PeerSyncState]:
         """Return the sync state of each mirror that the Secret should list, by name.
 
-        Once one of our own mirrors has had Pods, it stays until the last link goes.
+        Once one of our own mirrors has had a Service, it stays until the last link goes.
         """
-        own = (to for to in OWN_MIRRORS if self._reconciler.entries_of(to) or self._store.count(to, ["pods"]))
+        own = (
+            to for to in OWN_MIRRORS if self._reconciler.entries_of(to) or self._store.count(to, ["services"])
+        )
         names = [*self._links, *sorted(own)] if self._links else []
         return {name: self._peer_state(name) for name in names}
 

@@ -108,6 +108,16 @@ class MirrorSyncChange(Record, frozen=True):
     taken: dict[str, bool]
 
 
+class WrittenWeightChange(Record, frozen=True):
+    """The API server has this weight for a local Pod's WorkloadEntry. None: the object is gone.
+
+    A hidden ServiceEntry, which may select such entries, has the weight 0.
+    """
+
+    key: str  # `<Kind>/<namespace>/<name>`
+    weight: int | None
+
+
 class TrustChange(Record, frozen=True):
     """A change of the roots and trust domains that our cluster trusts."""
 
@@ -143,6 +153,7 @@ Change = (
     | IstiodChange
     | MirrorSyncChange
     | PortOverrideChange
+    | WrittenWeightChange
     | TrustChange
     | RenewalChange
     | RolloutChange

@@ -28,6 +28,9 @@ GENERATED_KINDS = ("ServiceEntry", "WorkloadEntry", "ServiceImport", "Service", 
 SECOND_PREFIX = f"{GENERATED_PREFIX}peers."
 """The name prefix of a SecondServiceEntry."""
 
+LOCAL_WEIGHT_PREFIX = f"{GENERATED_PREFIX}local."
+"""The name prefix of a WorkloadEntry that gives one of our own Pods a weight."""
+
 DETOUR_PREFIX = f"{GENERATED_PREFIX}-"
 DETOUR_CLASS = "peerd-detour"
 """No controller knows this class, so none starts a proxy for such a Gateway."""
@@ -184,6 +187,7 @@ class GeneratedWorkloadEntry(Record, frozen=True):
     sidecar: bool = False  # the endpoint accepts Istio's older mutual TLS, not HBONE
     bridged: bool = False  # the endpoint accepts both: its gateway has a bridge for sidecars
     ports: tuple[tuple[str, int], ...] = ()  # (name, number) of each port that differs from the ServiceEntry
+    pod: tuple[str, str] | None = None  # the name and uid of our own Pod, if the entry only gives it a weight
 
 
 class GeneratedServiceImport(Record, frozen=True):

@@ -19,6 +19,12 @@ IDENTITIES = "(identities)"
 LOCAL = "(local)"
 """Likewise for the mirror whose Pods stand for ours, behind our own gateway."""
 
+WEIGHTED = "(weighted)"
+"""Likewise for the mirror whose Services select the WorkloadEntries that give our own Pods a weight."""
+
+WEIGHTS_MIRROR = "peerd-weights"
+"""The name of that mirror. ztunnels' metrics give it as the cluster of these entries."""
+
 NO_PORT = (("peerd.none", 1),)
 """No Service has a port of this name. So Envoys accept the identities in such a slice, but do not call it."""
 

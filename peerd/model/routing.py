@@ -201,7 +201,7 @@ class Route(Record, frozen=True):
     share: int = WHOLE  # of the usual weight of its endpoints; 0: it gets no new connections
     scale: int = 1  # multiplies all remote weights of the name, so that small shares are whole numbers
     last: bool = False  # it has a fault or is drained, but no cluster is better
-    # Its part of all new connections of the name, from 0 to 1, if the annotations of the service set it.
+    # Its part of all new connections of the name, from 0 to 1, if steering or a partial drain sets it.
     # With 0 and a `share`, its endpoints are in place, but get calls only if no other endpoint can.
     part: float | None = None
     missing_ports: tuple[int, ...] = ()  # it stands by for ztunnels, because it lacks these ports of ours
@@ -227,7 +227,7 @@ class Route(Record, frozen=True):
         """The end of a sentence that begins with the cluster's name."""
         if ports := unusable_ports_text(self.missing_ports, self.closed_ports):
             return f"stands by for ztunnels, because it {ports}"
-        if not self.part:
+        if self.part is None or not (self.part or self.reason is Reason.DRAINED):
             return self.reason.text
         gets = f"gets {self.percent:g} %"
         return gets if self.reason is Reason.SERVING else f"{self.reason.text} and {gets}"

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from peerd.model import forms
+from peerd.model.mirror import WEIGHTS_MIRROR
 from peerd.model.record import Record
 from peerd.model.traffic import UNKNOWN, Pair, Totals
 
@@ -66,6 +67,8 @@ def pairs_of(increases: Iterable[tuple[Series, int | None]], cluster: str) -> tu
     pairs: dict[tuple[str, str], dict[str, _Counts]] = {}
     for series, number in increases:
         ends = _named(series.source), _named(series.destination)
+        if ends[1] == WEIGHTS_MIRROR:
+            continue  # a call to one of our own Pods
         if ends[0] != ends[1] and cluster in ends and series.count_of in METRICS:
             counts = pairs.setdefault(ends, {}).setdefault(
                 series.reporter, defaultdict(lambda: defaultdict(list))

@@ -19,7 +19,7 @@ from peerd.model.printable import some
 from peerd.model.problems.process import ProcessProblem
 from peerd.publish.allocator import Allocator
 from peerd.publish.cluster_allocations import ClusterAllocations
-from peerd.publish.generated_manifests import recorded_takeover
+from peerd.publish.generated_manifests import recorded_takeover, written_weight
 from peerd.publish.generated_objects import GeneratedObjects
 from peerd.publish.host_owners import HostOwners
 
@@ -110,8 +110,9 @@ class GeneratedEntries(Allocator):
         self._objects.observe(changes)
         self._allocations.apply_generated(changes)
         takeovers = [takeover for change in changes for takeover in self._apply_takeover(change)]
-        if takeovers:
-            self._emit(takeovers)
+        weights = (written_weight(f"{change.kind}/{change.key}", change.object) for change in changes)
+        if records := [*takeovers, *filter(None, weights)]:
+            self._emit(records)
 
     def _apply_takeover(self, change: GeneratedChange) -> Iterator[Change]:
         """A takeover ends when no entry records it (D23)."""

@@ -6,13 +6,17 @@ from typing import Any
 import msgspec
 
 from peerd.derive.local.waypoints import HBONE_PORT
+from peerd.derive.names.generated_names import LOCAL
 from peerd.kube.objects import Ref
 from peerd.kube.resources import GATEWAY, SERVICE, SERVICE_ENTRY, SERVICE_IMPORT, WORKLOAD_ENTRY
 from peerd.model.address import AppProtocol
+from peerd.model.changes import WrittenWeightChange
 from peerd.model.federation import FederatedPort, Takeover
 from peerd.model.generated import (
     DETOUR_CLASS,
+    GENERATED_PREFIX,
     GENERATED_VALUE,
+    LOCAL_WEIGHT_PREFIX,
     DetourGateway,
     Generated,
     GeneratedPort,
@@ -99,6 +103,14 @@ def recorded_takeover(tree: Mapping[str, Any]) -> tuple[str, Takeover | None]:
     return annotations.get(ENTRY_SERVICE, ""), Takeover(by_rule=value == _BY_RULE) if value else None
 
 
+def written_weight(key: str, tree: Mapping[str, Any] | None) -> WrittenWeightChange | None:
+    """Return what derivation must know of a generated object, if the weights of local Pods depend on it."""
+    if not key.rpartition("/")[2].startswith((LOCAL_WEIGHT_PREFIX, f"{GENERATED_PREFIX}.{LOCAL}.")):
+        return None
+    weight = None if tree is None else (tree.get("spec") or {}).get("weight", 0)
+    return WrittenWeightChange(key, weight if isinstance(weight, int) and weight >= 0 else None)
+
+
 def _service_entry(entry: GeneratedServiceEntry, takeover: Takeover | None, clusters: str) -> dict[str, Any]:
     annotations = {
         ENTRY_SERVICE: entry.service,
@@ -157,7 +169,11 @@ def _workload_entry(entry: GeneratedWorkloadEntry) -> dict[str, Any]:
     annotations = {REDIRECTION.name: redirection, ENTRY_CLUSTER: entry.cluster, ENTRY_GATEWAY: entry.gateway}
     # Without this label, istiod assumes that every WorkloadEntry with a service account has a sidecar.
     tls_mode = (TLS_MODE, "istio" if entry.sidecar or entry.bridged else "disabled")
-    return {"metadata": _metadata(entry, (*entry.labels, tls_mode), annotations), "spec": _nonempty(spec)}
+    metadata = _metadata(entry, (*entry.labels, tls_mode), annotations)
+    if entry.pod is not None and all(entry.pod):  # Kubernetes deletes it with its Pod, also while we are away
+        name, uid = entry.pod
+        metadata["ownerReferences"] = [{"apiVersion": "v1", "kind": "Pod", "name": name, "uid": uid}]
+    return {"metadata": metadata, "spec": _nonempty(spec)}
 
 
 def _detour_gateway(gateway: DetourGateway) -> dict[str, Any]:

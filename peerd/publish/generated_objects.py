@@ -30,6 +30,7 @@ from peerd.model.changes import GeneratedChange
 from peerd.model.diagnostic import Diagnostic
 from peerd.model.federation import FederatedName, Takeover
 from peerd.model.generated import (
+    LOCAL_WEIGHT_PREFIX,
     SECOND_PREFIX,
     DetourGateway,
     Generated,
@@ -392,6 +393,8 @@ class GeneratedObjects:
         self._writer.ensure(ref, {"metadata": meta, "status": status}, exact=exact, turn=turn)
 
     def _may_be_wanted(self, key: str, gateway: str) -> bool:
+        if f"/{LOCAL_WEIGHT_PREFIX}" in key:
+            return False  # its Pod may no longer be ready
         if gateway in self._avoided or (key not in self._ever_wanted and self._handover.only_selects(key)):
             return False
         unheard = self._silent if key in self._ever_wanted else self._silent | self._unsynced

@@ -10,7 +10,7 @@ from msgspec import structs
 
 from peerd.app.federation import Federation
 from peerd.derive.mirrors.services import MirrorTargets
-from peerd.derive.routing import rules
+from peerd.derive.routing import whole_weights
 from peerd.derive.routing.decision import Routing
 from peerd.kube.base import ApiUnreachableError
 from peerd.mirror.peer_state import PeerSyncState
@@ -62,7 +62,7 @@ def fills_the_twin(patch):
 
 def gives_each_peer_one_pod(patch):
     for rounding in ("counts_with_local_pods", "counts_without_local_pods"):
-        wrap(patch, rules, rounding, lambda real, *args: dict.fromkeys(real(*args), 1))
+        wrap(patch, whole_weights, rounding, lambda real, *args: dict.fromkeys(real(*args), 1))
 
 
 def never_wakes_istiod(patch):

@@ -10,10 +10,10 @@ import msgspec
 
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.global_entries.placement import EntryPlacements
-from peerd.derive.incremental.engine import Context, Engine
+from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.mesh import ONLY
 from peerd.derive.problems import keyed
-from peerd.derive.routing.pod_counts import max_mirrored_pods
+from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.steering_plan import SteeringPlan
 from peerd.derive.routing.steering_policies import SteeringPolicy
 from peerd.derive.routing.tables import RoutingTables
@@ -24,6 +24,28 @@ from peerd.model.mirror import weight_divisor
 from peerd.model.problems.routing import SteeringProblem
 
 _TOLERANCE = 0.03
+
+
+def pods_of_mixed_names(
+    engine: Engine, assignments: Collection[str, LoadAssignment], flat: Collection[str, Workload]
+) -> Collection[str, Workload]:
+    """Return, by uid, the Pods of peers on our network to which a mixed name gives another weight."""
+
+    def reweighted(ctx: Context, key: str, assignment: LoadAssignment) -> dict[str, Workload]:
+        """Return these Pods for one hostname. With the weight 0, a Pod leaves it."""
+        changed = {}
+        for peer in assignment.peers:
+            is_called = peer.is_direct and not peer.has_lower_priority
+            for pod, weight in split_weight(peer.weight, peer.pods, exact=True) if is_called else ():
+                if weight != pod.weight and (whole := ctx.get(flat, pod.uid)):
+                    services = tuple(to for to in whole.services if weight or to.service != key)
+                    changed[pod.uid] = msgspec.structs.replace(
+                        whole, capacity=weight or whole.capacity, services=services
+                    )
+        return changed
+
+    mixed = engine.filter("mixed names that weigh Pods", (assignments,), lambda to: to.name.is_mixed)
+    return engine.derive_many("weighted Pods of mixed names", mixed, reweighted)
 
 
 class IstiodWeights:
@@ -63,9 +85,7 @@ class IstiodWeights:
         """
         local_weight = sum(each.weight for each in endpoints.get(self._cluster, ()))
         total_weight = min(ALL_PEERS, plan.whole_weight(local_weight) or ALL_PEERS)
-        if local_weight and self._mode.has_mirrors:
-            total_weight = min(total_weight, local_weight + max_mirrored_pods(local_weight))
-        elif (override := ctx.get(self._port_override, ONLY)) and not override.obstacle:
+        if (override := ctx.get(self._port_override, ONLY)) and not override.obstacle:
             total_weight //= weight_divisor(ALL_PEERS)  # as for the entries of gateways
         cluster_weights = {
             cluster: round(total_weight * fraction) for cluster, fraction in plan.parts.items()
@@ -83,6 +103,8 @@ class IstiodWeights:
         """
         if not plan.weighted and not (plan.standbys and self._mode.istiod_is_multi_network):
             return {}
+        if self._mode.has_mirrors and ("" in plan.routes or ctx.get(self._global_services.local_ports, key)):
+            return {}  # `assign_load` has these weights
         endpoints = self._weights.endpoints(ctx, key)
         return {
             workload.uid: self._with_weight(workload, weight)
@@ -146,7 +168,7 @@ class IstiodWeights:
             abs(cluster_weights[cluster] / total_weight - fraction)
             for cluster, fraction in plan.parts.items()
         )
-        if total_weight and max(errors) > _TOLERANCE:
+        if total_weight and not self._mode.has_mirrors and max(errors) > _TOLERANCE:
             text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
             yield SteeringProblem.WeightsTooCoarse(where, policy.steering.field, callers, text)
         if self._mode.has_mirrors and ctx.get(self._global_services.local_ports, policy.key) is not None:

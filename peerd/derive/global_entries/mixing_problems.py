@@ -8,9 +8,11 @@ from peerd.derive.routing.assignment import LoadAssignment, PeerAssignment
 from peerd.derive.routing.mixed_names import MixingObstacle, MixingRequest
 from peerd.derive.routing.tables import RoutingTables
 from peerd.model.diagnostic import Diagnostic
+from peerd.model.keys import WEIGHTS
 from peerd.model.problems.addon import AddonProblem
 
 SAME_NETWORK = MixingObstacle("istiod lets ztunnels call either our Pods or those of peers on our network")
+_NEEDS_WEIGHTS = f"annotate the Service with each cluster's share in {WEIGHTS.name}; or "
 
 
 class MixingProblems:
@@ -37,7 +39,8 @@ class MixingProblems:
         if not assignment.peers and all(not to.peer for to in assignment.routes):
             return {}
         clusters = defaultdict(list)
-        if obstacle := request.obstacle or ctx.same(self._at_gateway):
+        needs_gateway = not assignment.peers or not all(peer.is_direct for peer in assignment.peers)
+        if obstacle := request.obstacle or (needs_gateway and ctx.same(self._at_gateway)):
             clusters[obstacle] = ["other clusters"]
         else:
             for peer in assignment.peers:
@@ -64,4 +67,8 @@ class MixingProblems:
         if self._waypoints and (cause := self._waypoints.standby_cause(ctx, info, peer.facts.imported, host)):
             return MixingObstacle(cause, "see docs/reference/waypoints.md#when-requests-spread")
         is_left_out = peer.is_direct and request.moves_ztunnels and not info.service.has_waypoint
-        return SAME_NETWORK if is_left_out else None
+        if not is_left_out or request.field == WEIGHTS.field:
+            return (
+                None  # with weights, our Pods get entries beside the peer's. lost_shares.py reports the rest
+            )
+        return MixingObstacle(SAME_NETWORK.cause, _NEEDS_WEIGHTS + request.instead)

@@ -2,7 +2,8 @@
 
 One selector cannot take both: with the Pods' labels, the peers' WorkloadEntries would become endpoints of
 Services too. But for Envoys, istiod merges the endpoints of all ServiceEntries of one host. So a mixed name
-gets a second one. ztunnels see only the first, and need its detour.
+gets a second one. ztunnels see only the first, and need its detour. While the local Pods have entries for
+their weights, the first selects all entries instead, and there is no second.
 """
 
 from msgspec.structs import replace
@@ -43,7 +44,16 @@ class RoutedEntries:
             needs_detour = ctx.get(self._detours.near, entry.name_key) is None
         else:
             mixed = ctx.get(self._mixed, entry.name_key)
-            needs_detour = mixed is not None and any(to != mixed.name.cluster for to in mixed.fractions)
+            needs_detour = mixed is not None and any(
+                to.cluster in mixed.fractions for to in mixed.peers if not to.is_direct
+            )
+            if mixed is not None and mixed.name.local_weights.replaces_pods:
+                # For a peer's call, ztunnel can no longer look up a named port in the Pod's endpoint.
+                targets = dict(mixed.name.local_weights.target_ports)
+                ports = tuple(
+                    replace(port, target=targets.get(port.number, port.target)) for port in entry.ports
+                )
+                entry = replace(entry, selector=private_selector(entry.hosts[0]), ports=ports)
         if not needs_detour or (detour := ctx.get(self._detours.by_name, entry.name_key)) is None:
             return entry
         bound = {keys.USE_WAYPOINT: detour.name, keys.INGRESS_USE_WAYPOINT: "false"}
@@ -57,7 +67,12 @@ class RoutedEntries:
         It has no address, and is exported to nobody. So without the first, it takes no call past a policy.
         """
         mixed = ctx.get(self._mixed, first.name_key)
-        if mixed is None or not mixed.name.has_entries or not first.ports:
+        if (
+            mixed is None
+            or not mixed.name.has_entries
+            or mixed.name.local_weights.replaces_pods
+            or not first.ports
+        ):
             return {}
         entry = replace(
             first,

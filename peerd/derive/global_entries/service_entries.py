@@ -40,6 +40,7 @@ from peerd.model.keys import CANARY_WEIGHT, DISTRIBUTION, ENTRY_LABEL, LOCAL_ENT
 from peerd.model.problems.istiod import IstiodProblem
 from peerd.model.record import Record
 
+PORT_PREFIX = "global-service-port-"  # too long for the name of a container's port
 # Istiod has no PreferNetwork and no PreferRegion (decision D26). `Any` overrides the Namespace's annotation.
 _DISTRIBUTIONS = {
     "preferclose": "PreferClose",
@@ -478,7 +479,7 @@ def _generated_ports(
         generated.append(
             GeneratedPort(
                 number=port.number,
-                name=chosen or f"global-service-port-{port.number}",
+                name=chosen or f"{PORT_PREFIX}{port.number}",
                 # HTTP_PROXY would replace all that a sidecar has for this port number.
                 protocol="HTTP" if protocol == "HTTP_PROXY" else protocol,
                 target=0 if target == port.number else target,

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from peerd.derive import labels
 from peerd.derive.combined.given_names import GivenNames
-from peerd.derive.global_entries.service_entries import EntrySelector
+from peerd.derive.global_entries.service_entries import PORT_PREFIX, EntrySelector
 from peerd.derive.global_entries.waypoint_loops import WaypointLoops
 from peerd.derive.imports.imported_services import Import
 from peerd.derive.incremental.engine import Collection, Context, Engine
@@ -97,7 +97,9 @@ class RemoteWorkloadEntries:
             port.name: ports[port.number]
             for target, ports in reversed(targets)
             for port in target.ports
+            # routed_entries.py may give a port that is named after a container's the number of our Pods.
             if ports[port.number] != (port.target or port.number)
+            or (self._has_mirrors and workload.addresses and not port.name.startswith(PORT_PREFIX))
         }
         namespace = targets[0][0].namespace
         origin = self._import_of(ctx, workload)

@@ -3,13 +3,13 @@
 from peerd.derive.attachments.envoy_calls import EnvoyCalls
 from peerd.derive.combined.given_names import GivenNames
 from peerd.derive.incremental.engine import Collection, Context, Engine
-from peerd.derive.routing.assignment import LoadAssignment
+from peerd.derive.routing.assignment import NameFacts
 
 
 def names_called_by_envoys(
-    engine: Engine, given: GivenNames, envoys: EnvoyCalls, assignments: Collection[str, LoadAssignment]
+    engine: Engine, given: GivenNames, envoys: EnvoyCalls, facts: Collection[str, NameFacts]
 ) -> Collection[str, bool]:
-    """Return the hostnames with a peer behind a gateway that have a waypoint, route, rule or Ingress."""
+    """Return the hostnames with peers that have a waypoint, route, rule or Ingress."""
     # An Ingress without a class may be Istio's too, if that is the cluster's default.
     behind_ingress = engine.distinct(
         "Services behind Istio's Ingresses",
@@ -17,10 +17,10 @@ def names_called_by_envoys(
         lambda ingress: ingress.services if ingress.is_for_istio or not ingress.class_name else (),
     )
 
-    def is_called(ctx: Context, key: str, assignment: LoadAssignment) -> bool | None:
+    def is_called(ctx: Context, key: str, name: NameFacts) -> bool | None:
         """Return True if a waypoint, a route or another object leads Envoys to this hostname."""
-        name, host = assignment.name, key.partition("/")[2]
-        if all(peer.is_direct for peer in assignment.peers):
+        host = key.partition("/")[2]
+        if not name.needs_peer_assignments:
             return None
         if name.has_waypoint or name.traffic_rules or name.has_entries or envoys.is_named(ctx, host):
             return True
@@ -28,4 +28,4 @@ def names_called_by_envoys(
             return True
         return ctx.get(given.global_services.traffic.backends, host) is not None or None
 
-    return engine.derive("names that Envoys call", assignments, is_called)
+    return engine.derive("names that Envoys call", facts, is_called)

@@ -7,7 +7,7 @@ from peerd.derive.incremental.engine import Collection, Context, Engine
 from peerd.derive.local.waypoints import HBONE_PORT
 from peerd.derive.mirrors.identities import identity_objects
 from peerd.derive.routing.assignment import LoadAssignment
-from peerd.model.federation import NetworkGateway, count_healthy
+from peerd.model.federation import NetworkGateway
 from peerd.model.mirror import LOCAL, ZTUNNELS, Mirrored, MirrorGateway, MirrorKey, MirrorSlice
 from peerd.model.private_networks import PrivateNetwork
 
@@ -37,7 +37,7 @@ def _gateway(_ctx: Context, _key: str, address: NetworkGateway) -> dict[MirrorKe
 
 
 def _placeholder_pods(_ctx: Context, _key: str, assignment: LoadAssignment) -> dict[MirrorKey, Mirrored]:
-    """Return the detour of a mixed name, with the identities of the local Pods and the weight 1 for each.
+    """Return the detour of a mixed name, with the identities and the weight of the local Pods.
 
     They stay while no peer gets calls. So the detour still has an endpoint when its last peer fails.
     """
@@ -45,7 +45,7 @@ def _placeholder_pods(_ctx: Context, _key: str, assignment: LoadAssignment) -> d
     if target is None or not name.in_local_mirror:
         return {}
     objects = identity_objects(LOCAL, target, name.local_identities)
-    if (rest := count_healthy(name.local_endpoints) - len(name.local_identities)) > 0:
+    if (rest := name.local_weight - len(name.local_identities)) > 0:
         key = LOCAL, "endpointslices", target.namespace, f"{target.name}.weight"
         objects[key] = MirrorSlice(target.name, (), (), bare=rest)
     return objects

@@ -1,7 +1,7 @@
 """Assembles the objects of all mirrors, and adds the Namespaces and Nodes that they refer to."""
 
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Sequence
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -12,7 +12,6 @@ from peerd.derive.local.mesh import ONLY
 from peerd.derive.mirrors.addressable_pods import AddressablePods
 from peerd.derive.mirrors.gateway_entries import entry_selector, gateway_entries, missing_entries
 from peerd.derive.mirrors.identities import IdentityMirror
-from peerd.derive.mirrors.local_mirror import LocalMirror
 from peerd.derive.mirrors.networks import MirrorNetworks
 from peerd.derive.mirrors.placeholder_pods import PlaceholderPods
 from peerd.derive.mirrors.same_network_pods import SameNetworkPods, port_name
@@ -37,6 +36,13 @@ from peerd.model.mirror import (
 _Objects = dict[MirrorKey, Mirrored]
 
 
+class OwnMirror(NamedTuple):
+    """A mirror that stands for no peer: its Istio network, and its objects."""
+
+    network: Collection[str, str]
+    objects: Sequence[Collection[MirrorKey, Mirrored]]
+
+
 class MirrorContents:
     """Derives all that the mirrors contain from the load assignments.
 
@@ -54,7 +60,7 @@ class MirrorContents:
         *,
         same_network_pods: Collection[tuple[str, str], Workload],
         missing_families: Collection[str, str],
-        local: LocalMirror,
+        own: Sequence[OwnMirror],
     ) -> None:
         self._settings = given.settings
         self._mesh = given.mesh
@@ -69,7 +75,7 @@ class MirrorContents:
         same_network = SameNetworkPods(engine, given, mirrored_assignments, addressable.table)
         identities = IdentityMirror(engine, assignments, networks.mirrors)
         of_ztunnels = engine.union(
-            "networks of all mirrors", networks.of_ztunnels, identities.network, local.network
+            "networks of all mirrors", networks.of_ztunnels, identities.network, *(to.network for to in own)
         )
         self.weighted_pods = same_network.weighted
         objects = (
@@ -78,7 +84,7 @@ class MirrorContents:
             ),
             *same_network.objects,
             identities.objects,
-            *local.objects,
+            *(table for mirror in own for table in mirror.objects),
             networks.gateways,
         )
         namespaces = engine.aggregate("namespaces in mirrors", objects, self._namespace_of)

@@ -127,7 +127,9 @@ def _pod_counts(peer: PeerAssignment, *, may_spread: bool) -> tuple[int, int, in
     for_envoys = int(peer.envoy.may_pass_peer_routes)
     if may_spread and peer.envoy.is_eligible and not peer.is_direct:
         for_envoys += 2 if peer.facts.imported.service.renewed_parts else 1
-    extra = max(0, peer.envoy.weight - peer.min_pods) + max(0, peer.envoy.sidecar_weight - 1)
+    extra = max(0, max(peer.weight, peer.envoy.weight) - peer.min_pods) + max(
+        0, peer.envoy.sidecar_weight - 1
+    )
     return (
         peer.min_pods - len(peer.hop.retry_identities) + for_sidecars + for_envoys,
         len(peer.hop.retry_identities),

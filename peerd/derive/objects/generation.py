@@ -4,7 +4,7 @@ from typing import Any
 
 from peerd.derive.exports.given_workloads import GivenWorkloads
 from peerd.derive.global_entries.detours import GlobalDetours, served_names
-from peerd.derive.global_entries.istiod_weights import IstiodWeights
+from peerd.derive.global_entries.istiod_weights import IstiodWeights, pods_of_mixed_names
 from peerd.derive.global_entries.lost_fields import lost_ports
 from peerd.derive.global_entries.mixing_problems import MixingProblems
 from peerd.derive.global_entries.peer_entries import PeerGatewayEndpoints
@@ -15,11 +15,13 @@ from peerd.derive.global_entries.service_entries import EntrySelector, GlobalSer
 from peerd.derive.global_entries.waypoint_loops import WaypointLoops
 from peerd.derive.global_entries.workload_entries import RemoteWorkloadEntries
 from peerd.derive.incremental.engine import Collection, Engine
+from peerd.derive.local_weights.demands import Demands
+from peerd.derive.local_weights.weighted_pods import WeightedPods
 from peerd.derive.mirrors.bridge_ports import check_bridge_ports
 from peerd.derive.mirrors.envoy_names import names_called_by_envoys
 from peerd.derive.mirrors.ip_families import check_gateway_families
 from peerd.derive.mirrors.local_mirror import LocalMirror
-from peerd.derive.mirrors.mirrors import MirrorContents
+from peerd.derive.mirrors.mirrors import MirrorContents, OwnMirror
 from peerd.derive.mirrors.services import MirrorTargets
 from peerd.derive.mirrors.sizes import MirrorSizes
 from peerd.derive.mirrors.spreading import Spreading
@@ -33,6 +35,7 @@ from peerd.derive.objects.service_imports import ServiceImports
 from peerd.derive.routing.assignment import LoadAssignment
 from peerd.derive.routing.load_assignments import LoadAssignments
 from peerd.derive.routing.local_gateway import LocalGateway
+from peerd.derive.routing.lost_shares import LostShares
 from peerd.derive.routing.standby_load import StandbyLoad
 from peerd.derive.routing.tables import RoutingTables
 from peerd.derive.routing.weights import Weights
@@ -71,7 +74,6 @@ class Generation:
     def for_addon(
         self, same_network_pods: Collection[tuple[str, str], Workload]
     ) -> tuple[Collection[str, LoadAssignment], MirrorContents, LocalGateway]:
-        called = self._for_any_istiod()
         engine, given, tables, routing = self._engine, self._given, self._tables, self._tables.routing
         detours = GlobalDetours(engine, given, entries=self._services.table, flat=self._flat, tables=tables)
         gateway = LocalGateway(engine, given, tables, detours.by_name)
@@ -79,10 +81,20 @@ class Generation:
         of_peers = (tables.remote.wire, self._flat, sidecars.table)
         targets = MirrorTargets(engine, given, detours.by_name).table
         wanted = LoadAssignments(engine, given, tables, targets, of_peers, local_gateway=gateway)
-        called_by_envoys = names_called_by_envoys(engine, given, wanted.envoys, wanted.table)
-        sizes = MirrorSizes(engine, wanted.table, called_by_envoys)
+        called_by_envoys = names_called_by_envoys(engine, given, wanted.envoys, wanted.facts)
+        demands = Demands(
+            engine,
+            given,
+            tables,
+            wanted.facts,
+            called_by_envoys=called_by_envoys,
+            service_entries=self._services.targets,
+        )
+        weighted = WeightedPods(engine, given, demands.table)
+        sizes = MirrorSizes(engine, wanted.assignments(engine, weighted.table), called_by_envoys)
         assignments = sizes.assignments
         spreading = Spreading(engine, given, called_by_envoys, assignments)
+        by_gateway = LocalMirror(engine, assignments, gateway.address)
         mirrors = MirrorContents(
             engine,
             given,
@@ -91,18 +103,24 @@ class Generation:
             spreading,
             same_network_pods=same_network_pods,
             missing_families=wanted.families.missing,
-            local=LocalMirror(engine, assignments, gateway.address),
+            own=(
+                OwnMirror(by_gateway.network, by_gateway.objects),
+                OwnMirror(weighted.network, [weighted.objects]),
+            ),
         )
         peers = PeerGatewayEndpoints(
             engine, given, assignments, mirrors.networks.switched_off, spreading.table
         )
+        called = self._for_any_istiod(assignments)
         near = engine.filter("called Pods on our network", (called,), lambda pod: bool(pod.addresses))
         endpoints = engine.union("endpoints of global names", peers.table, near, sidecars.table)
         heavy = engine.aggregate("names with heavy Pods", (mirrors.weighted_pods,), served_names)
-        local = OrdinaryNameEntries(engine, given, self._placement, heavy)
+        with_weights: tuple[Collection[str, Any], ...] = heavy, weighted.hidden_entries
+        needed = engine.union("ordinary names with weighted entries", *with_weights)
+        local = OrdinaryNameEntries(engine, given, self._placement, needed)
         routed = RoutedEntries(engine, self._services.table, detours, assignments)
         entries = engine.union("all generated service entries", routed.table, local.table)
-        self.tables += [entries, routed.second, detours.table, mirrors.entries]
+        self.tables += [entries, routed.second, detours.table, mirrors.entries, weighted.entries]
         self._add_workload_entries(self._services.targets, endpoints)
         self._add_workload_entries(local.targets, mirrors.weighted_pods)
         limits = AddonLimits(engine, given, tables, assignments)
@@ -113,6 +131,7 @@ class Generation:
             check_gateway_families(engine, given, assignments, called_by_envoys),
             OtherIngresses(engine, given, tables.exports).diagnostics,
             MixingProblems(engine, tables, assignments, gateway.obstacles).diagnostics,
+            LostShares(engine, given, tables.steering.table, assignments).diagnostics,
             StandbyLoad(engine, given, tables, assignments).diagnostics,
         ]
         if given.settings.global_names:
@@ -157,7 +176,9 @@ class Generation:
             engine.derive_many("takeovers that istiod cannot serve", names.scoped, check_takeover)
         )
 
-    def _for_any_istiod(self) -> Collection[str, Workload]:
+    def _for_any_istiod(
+        self, assignments: Collection[str, LoadAssignment] | None = None
+    ) -> Collection[str, Workload]:
         """Add the problems of any mode with an istiod. Return the remote Workloads, with istiod's weights."""
         engine, given, tables, mode = self._engine, self._given, self._tables, self._given.settings.mode
         weighted = IstiodWeights(engine, given, tables, self._placement, self._weights)
@@ -169,7 +190,10 @@ class Generation:
             self.diagnostics += IngressLimits(
                 engine, given, tables.ingresses, tables.routing.waypoints
             ).diagnostics
-        return engine.union("workloads that get calls", weighted.workloads, tables.remote.wire, self._flat)
+        mixed = () if assignments is None else (pods_of_mixed_names(engine, assignments, self._flat),)
+        return engine.union(
+            "workloads that get calls", *mixed, weighted.workloads, tables.remote.wire, self._flat
+        )
 
     def _add_workload_entries(
         self,

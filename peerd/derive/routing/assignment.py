@@ -54,6 +54,17 @@ class HopFacts(Record, frozen=True):
     identities: tuple[str, ...]  # of the local Pods
 
 
+class LocalWeights(Record, frozen=True):
+    """The weight that our Pods together have beyond 1 for each (peerd/derive/local_weights)."""
+
+    in_ztunnels: int = 0
+    in_envoys: int = 0
+    replaces_pods: bool = False  # a global name's ServiceEntry selects their entries, and those of peers
+    target_ports: tuple[tuple[int, int], ...] = ()  # of these Pods, by the Service's port
+    is_granted: bool = False  # they have the weight that they need, or will once their entries are written
+    obstacle: str = ""  # why they cannot have it
+
+
 class NameFacts(Record, frozen=True):
     """What this cluster knows about one hostname."""
 
@@ -84,6 +95,13 @@ class NameFacts(Record, frozen=True):
     in_local_mirror: bool  # its detour does lead to them, through our own gateway
     istiod_has_local_mirror: bool
     subsets: tuple[LabelSubset, ...] = ()  # by Pod labels. They divide each peer's weight (derive/subsets)
+    local_weights: LocalWeights = LocalWeights()
+
+    @property
+    def local_weight(self) -> int:
+        """The weight of all local Pods in the proxy that chooses: our waypoint, or else a ztunnel."""
+        added = self.local_weights.in_envoys if self.has_waypoint else self.local_weights.in_ztunnels
+        return count_healthy(self.local_endpoints) + added
 
     def is_from_owner(self, rule: TrafficObject, root_namespace: str) -> bool:
         """Return whether a route or rule comes from the Service's owner, or from the mesh's operator."""
@@ -185,7 +203,7 @@ class PeerAssignment(Record, frozen=True):
     envoy: EnvoyAssignment
     status: AssignmentStatus
     hop: HopAssignment = HopAssignment()
-    weight: int = 0  # each local Pod has the weight 1
+    weight: int = 0  # relative to `NameFacts.local_weight`
     has_lower_priority: bool = False  # the traffic distribution prefers nearer endpoints
     has_room: bool = True  # its Pods fit into its mirror
 

@@ -29,7 +29,7 @@ from peerd.model.kube.meta import oldest_first
 from peerd.model.mesh import API_SERVER
 from peerd.model.problems.links import LinkProblem
 from peerd.model.record import Record, shared
-from peerd.model.routing import WHOLE, Route
+from peerd.model.routing import USUAL, WHOLE, Route
 
 
 class _FlatService(Record, frozen=True):
@@ -58,6 +58,7 @@ class FlatEndpoints:
         self._gateways = given.gateways
         self._local_services = given.inputs.services
         self._routing = routing
+        self._is_addon = given.settings.mode.has_mirrors
         self._has_mirrors = given.settings.mode.has_mirrors
         self._created = engine.derive(
             "ages of links",
@@ -105,6 +106,10 @@ class FlatEndpoints:
         if not names:
             return None  # none of the import's names has an address yet
         route, names = self._routing.choose(ctx, imported, names)
+        if self._is_addon and route.scale == 1:
+            route = (
+                USUAL  # beside local Pods, `assign_load` chooses the endpoints that a partial drain leaves
+            )
         return _FlatService(
             key=imported.key,
             namespace=imported.service.namespace,

@@ -23,6 +23,7 @@ from peerd.derive.routing.assignment import (
     MESH_LOCALITY_RULE,
     HopFacts,
     LoadAssignment,
+    LocalWeights,
     MirrorTarget,
     NameFacts,
     PeerServiceFacts,
@@ -43,7 +44,7 @@ from peerd.model.routing import USUAL, WHOLE, Health, Reason
 
 
 class LoadAssignments:
-    """Keeps a LoadAssignment in `table` for each hostname that a peer serves, by `<namespace>/<host>`.
+    """Keeps the `facts` and makes the LoadAssignment of each hostname with peers, by `<namespace>/<host>`.
 
     *workloads* are the endpoints of peers, and *targets* the Services under which the mirrors list them.
     """
@@ -79,8 +80,19 @@ class LoadAssignments:
             tables.mixed.table,
             local_gateway.obstacles,
         )
-        facts = engine.derive("facts of names", names.names, self._name_facts, joined=joined)
-        self.table = engine.derive("deliveries", facts, self._assign, joined=(self._routes,))
+        self.facts = engine.derive("facts of names", names.names, self._name_facts, joined=joined)
+
+    def assignments(
+        self, engine: Engine, local_weights: Collection[str, LocalWeights]
+    ) -> Collection[str, LoadAssignment]:
+        """Return the collection of all assignments. The *local_weights* are derived from the `facts`."""
+
+        def assign(ctx: Context, key: str, name: NameFacts) -> LoadAssignment:
+            """Return a hostname's assignment for the weight that its local Pods have now."""
+            weights = ctx.same(local_weights)
+            return self._assign(ctx, key, replace(name, local_weights=weights) if weights else name)
+
+        return engine.derive("deliveries", self.facts, assign, joined=(self._routes, local_weights))
 
     def _assign(self, ctx: Context, key: str, name: NameFacts) -> LoadAssignment:
         """Collect what each peer offers for a hostname, and return the endpoints and weights that result."""

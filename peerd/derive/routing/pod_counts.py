@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
+from math import ceil
 
 from peerd.limits import MIRROR_WEIGHT
 
@@ -16,13 +17,32 @@ def max_mirrored_pods(local_pods: int) -> int:
     return min(MIRROR_WEIGHT.value, _PER_LOCAL_POD * local_pods) or _FINEST
 
 
-def counts_with_local_pods(weights: Mapping[str, float], most: int) -> dict[str, int]:
-    """Round each peer's weight to a number of Pods, for a hostname that has local Pods too.
+def counts_with_local_pods(
+    weights: Mapping[str, float], local: int, most: int, least: Mapping[str, int] | None = None
+) -> dict[str, int]:
+    """Round each peer's weight to the number of Pods that comes nearest to its share, which may be none.
 
-    The weights are scaled down only if their sum is above *most*. A weight below one half gets no Pod.
+    Our own Pods together weigh *local*. The weights are scaled down only if their sum is above *most*.
+    A peer that has any Pod counts as at least its number in *least*.
     """
-    factor = min(1, most / (sum(weights.values()) or 1))
-    return {peer: max(round(min(1, weight)), round(weight * factor)) for peer, weight in weights.items()}
+    total = sum(weights.values())
+    if total > most:
+        return {
+            peer: max(round(min(1, weight)), round(weight * most / total)) for peer, weight in weights.items()
+        }
+    return {
+        peer: _nearest_count(weight, local + total - weight, (least or {}).get(peer, 1))
+        for peer, weight in weights.items()
+    }
+
+
+def _nearest_count(weight: float, others: float, least: int) -> int:
+    """Return the whole number whose share is nearest to that of *weight*, beside that of the *others*."""
+    if not others:
+        return round(weight)
+    lower, upper = (0, least) if weight < least else (int(weight), int(weight) + 1)
+    low, wanted, high = (count / (count + others) for count in (lower, weight, upper))
+    return lower if wanted - low <= high - wanted else min(upper, ceil(weight))
 
 
 def counts_without_local_pods(weights: Mapping[str, float], least: Mapping[str, int]) -> dict[str, int]:

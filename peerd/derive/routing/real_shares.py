@@ -18,6 +18,7 @@ from peerd.derive.routing.traffic_distribution import (
     matching_levels,
 )
 from peerd.model.address import Locality
+from peerd.model.federation import count_healthy
 from peerd.model.record import shared
 from peerd.model.routing import USUAL, WHOLE, ClusterRoute, Reason, Route
 
@@ -52,8 +53,14 @@ def _effective_weight(name: NameFacts, peer: PeerAssignment) -> int:
         return 0
     if name.has_waypoint:
         return peer.envoy.entry.weight if peer.envoy.entry and not peer.hop.balances else peer.weight
-    # For ztunnels, istiod takes a mixed name's endpoints only from the ServiceEntry with the local Pods.
-    return peer.ztunnel_weight if peer.is_mirrored or (peer.is_direct and not name.is_mixed) else 0
+    if name.is_mixed and not (name.local_weights.replaces_pods if peer.is_direct else _has_detour(name)):
+        return 0
+    return peer.ztunnel_weight if peer.is_mirrored or peer.is_direct else 0
+
+
+def _has_detour(name: NameFacts) -> bool:
+    """Return whether ztunnels can call both the local Pods of a mixed name and peers behind gateways."""
+    return name.in_local_mirror and name.istiod_has_local_mirror
 
 
 def weights_for_caller(name: NameFacts, peers: Sequence[PeerAssignment], caller: Locality) -> dict[str, int]:
@@ -75,11 +82,16 @@ def weights_for_caller(name: NameFacts, peers: Sequence[PeerAssignment], caller:
             ]
         elif weight:
             endpoints.append((0, peer.cluster, weight))
+    if name.is_mixed and not name.has_waypoint and any(not level for level, _, _ in endpoints):
+        direct = {peer.cluster for peer in peers if peer.is_direct}  # a detour leads only to gateways
+        endpoints = [endpoint for endpoint in endpoints if endpoint[1] not in direct]
     weights: dict[str, int] = defaultdict(int)
     nearest = min(name.preference.levels, max(endpoints)[0]) if endpoints else 0
     for level, cluster, weight in endpoints:
         if level >= nearest:
             weights[cluster] += weight
+    if name.cluster in weights:
+        weights[name.cluster] += name.local_weight - count_healthy(name.local_endpoints)
     return weights
 
 
@@ -100,9 +112,9 @@ def _stays_in_cluster(name: NameFacts) -> bool:
     """Return whether no call of the hostname goes to a peer, whatever the weights are.
 
     That is so with `internalTrafficPolicy: Local`, and for a global name that local Pods serve, unless it is
-    mixed. Without a waypoint, ztunnels then also need the way through our own gateway.
+    mixed. Without a waypoint, ztunnels then also need the way through our own gateway, or our Pods' entries.
     """
-    mixes = name.is_mixed and (name.has_waypoint or (name.in_local_mirror and name.istiod_has_local_mirror))
+    mixes = name.is_mixed and (name.has_waypoint or _has_detour(name) or name.local_weights.replaces_pods)
     return name.preference.stays_on_node or (name.serves_locally and not name.is_ordinary and not mixes)
 
 
@@ -128,11 +140,13 @@ def _effective_routes(
 
 
 def _with_fraction(route: Route, fraction: float) -> Route:
-    """Return the route with its real *fraction* of the calls, if steering annotations set one.
+    """Return the route with its real *fraction* of the calls, if steering or a partial drain sets one.
 
     Other routes stay without a number, because it would change the status with each Pod.
     """
-    return route if route.part is None else replace(route, share=route.share or WHOLE, part=fraction)
+    if route.part is None and (route.reason is not Reason.DRAINED or route.last):
+        return route
+    return replace(route, share=route.share or WHOLE, part=fraction)
 
 
 def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> Route:
@@ -146,10 +160,10 @@ def _route_without_calls(name: NameFacts, peer: PeerAssignment) -> Route:
     if _effective_weight(name, peer):
         is_taken = peer.facts.sync_gap is not Reason.NOT_TAKEN  # otherwise the next rule gives the reason
         return Route(Reason.FARTHER, peer.route.share) if is_taken else peer.route
-    is_rounded_away = (
-        peer.has_room and peer.pods and not peer.weight and name.local_endpoints and peer.route.part
-    )
-    return Route(Reason.SMALL_SHARE if is_rounded_away else Reason.LEFT_OUT, 0)
+    is_rounded_away = peer.has_room and peer.pods and not peer.weight and name.local_endpoints
+    if is_rounded_away and peer.route.reason is Reason.DRAINED:
+        return Route(Reason.DRAINED, 0, part=0)
+    return Route(Reason.SMALL_SHARE if is_rounded_away and peer.route.part else Reason.LEFT_OUT, 0)
 
 
 def _mark_unsynced_mirrors(

@@ -7,7 +7,7 @@ docs/internals/architecture.md lists the rules in their order.
 Each step takes the peers' assignments and returns them with some fields changed.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from math import ceil
 
 from msgspec.structs import replace
@@ -27,18 +27,16 @@ from peerd.derive.routing.hop_assignment import route_through_hop
 from peerd.derive.routing.pod_counts import (
     counts_for_standbys,
     counts_with_local_pods,
-    counts_without_local_pods,
     max_mirrored_pods,
 )
 from peerd.derive.routing.real_shares import with_real_shares
 from peerd.derive.routing.traffic_distribution import (
     fits_mirror,
-    localities_of,
     lower_priority_peers,
     lower_priority_than_local,
 )
 from peerd.derive.routing.weights import ALL_PEERS, split_weight, weight_of
-from peerd.limits import MIRROR_WEIGHT
+from peerd.derive.routing.whole_weights import splitting_rule, total_weight, whole_weights
 from peerd.model.address import IPFamilies, Locality, Workload
 from peerd.model.bridge import Way
 from peerd.model.federation import count_healthy
@@ -201,50 +199,9 @@ def _apply_traffic_distribution(name: NameFacts, peers: list[PeerAssignment]) ->
 
 
 def _round_weights_to_pods(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
-    """Give each peer its weight as a whole number of mirrored Pods, in proportion to its part of the calls.
-
-    istiod gives each Pod the weight 1, so a mirror cannot express a fraction.
-    """
-    local_pods, plan = count_healthy(name.local_endpoints), name.plan
-    called = [peer for peer in peers if peer.pods and not peer.has_lower_priority]
-    exact = {peer.link: _total_weight(peer.pods) for peer in called}
-    wanted_weights: Mapping[str, float] = exact
-    if plan is not None and plan.weighted:
-        whole = plan.whole_weight(local_pods) or MIRROR_WEIGHT.value
-        wanted_weights = {peer.link: whole * (peer.route.part or 0) for peer in called}
-        exact = {peer.link: round(ALL_PEERS * (peer.route.part or 0)) for peer in called}
-    mirrored = [peer for peer in called if (peer.is_mirrored or name.is_mixed) and wanted_weights[peer.link]]
-    wanted_weights = {peer.link: wanted_weights[peer.link] for peer in mirrored}
-    if local_pods:
-        real = sum(len(peer.pods) for peer in called if peer.is_direct)
-        weights = exact | counts_with_local_pods(wanted_weights, max_mirrored_pods(local_pods) + real)
-    else:
-        weights = exact | counts_without_local_pods(wanted_weights, _minimum_weights(name, peers, mirrored))
+    """Give each peer its weight as a whole number of mirrored Pods, in proportion to its calls."""
+    weights = whole_weights(name, peers, name.local_weight)
     return [replace(peer, weight=weights.get(peer.link, 0)) for peer in peers]
-
-
-def _minimum_weights(
-    name: NameFacts, peers: list[PeerAssignment], mirrored: list[PeerAssignment]
-) -> dict[str, int]:
-    """Return the smallest weight that each mirrored peer may get, by link.
-
-    A peer needs one Pod for each identity. It keeps its real size if Pods with sidecars compete with it, if
-    a rule must find each of its localities, or if subsets or a renewal must split its weight.
-    """
-    has_sidecars = any(peer.envoy.sidecar_pods for peer in peers)
-
-    def size_to_keep(peer: PeerAssignment) -> int:
-        """Return the number of Pods below which the peer must not shrink, or 0 if it may."""
-        return (
-            min(_total_weight(peer.pods), max_mirrored_pods(0))
-            if has_sidecars
-            or name.subsets
-            or _splitting_rule(name, peer)
-            or (name.is_ordinary and peer.facts.imported.service.renewed_parts)
-            else 0
-        )
-
-    return {peer.link: max(peer.min_pods, size_to_keep(peer)) for peer in mirrored}
 
 
 def _keep_out_of_local_subset(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
@@ -289,11 +246,19 @@ def _set_envoy_weights(name: NameFacts, peers: list[PeerAssignment]) -> list[Pee
         peer for peer in peers if peer.envoy.sidecar_pods and (may_eject or not peer.has_lower_priority)
     )
     sidecars = counts_with_local_pods(
-        {peer.link: _total_weight(peer.envoy.sidecar_pods) for peer in in_use}, max_mirrored_pods(local_pods)
+        {peer.link: total_weight(peer.envoy.sidecar_pods) for peer in in_use},
+        local_pods,
+        max_mirrored_pods(local_pods),
     )
+    weights, in_envoys = {peer.link: peer.weight for peer in peers}, local_pods + name.local_weights.in_envoys
+    if in_envoys != name.local_weight:
+        weights |= whole_weights(name, peers, in_envoys)
     return [
         peer.with_envoy(
-            weight=peer.weight * factor or int(peer.link in standbys),
+            weight=weights[peer.link] * factor or int(peer.link in standbys),
+            # Envoys get the same Pods of a direct peer as ztunnels, or none.
+            is_eligible=peer.envoy.is_eligible
+            and not (peer.is_direct and peer.weight and not weights[peer.link]),
             sidecar_weight=sidecars.get(peer.link, 0),
             keeps_locality=peer.envoy.keeps_locality and not (plan and (standbys or plan.weighted)),
         )
@@ -340,21 +305,8 @@ def _keep_localities(name: NameFacts, peer: PeerAssignment) -> PeerAssignment:
     """
     if peer.is_direct or not name.selected_localities:
         return peer
-    status = replace(peer.status, splitting_rule=_splitting_rule(name, peer))
+    status = replace(peer.status, splitting_rule=splitting_rule(name, peer))
     return replace(peer, status=status).with_envoy(keeps_locality=True)
-
-
-def _splitting_rule(name: NameFacts, peer: PeerAssignment) -> str:
-    """Return the name of a rule that selects only some of the localities behind a peer's gateway, or ""."""
-    if peer.is_direct or not name.selected_localities:
-        return ""
-    where, localities = (peer.cluster, peer.facts.imported.origin.network), localities_of(peer.facts.imported)
-    rules = (
-        rule
-        for rule, to in name.selected_localities
-        if len({to.has(locality, *where) for locality in localities}) > 1
-    )
-    return next(rules, "")
 
 
 def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> list[PeerAssignment]:
@@ -377,7 +329,7 @@ def _assign_workload_entries(name: NameFacts, peers: list[PeerAssignment]) -> li
         """Return the weight of a peer's WorkloadEntry if the peer has this *route*."""
         if peer.hop.balances:
             return 1
-        if name.is_mixed:  # each local Pod has the weight 1
+        if name.is_mixed:  # the weight is relative to the local Pods
             return peer.envoy.weight if route == peer.route else route.weight(peer.ready_pods)
         if plan is not None:
             weight = weight_of(peer.facts.imported, route)
@@ -414,8 +366,3 @@ def _limit_mirrors_of_unused_detour(name: NameFacts, peers: list[PeerAssignment]
     working = [peer for peer in mirrored if peer.weight]
     kept = {peer.link for peer in (*mirrored[:_IN_UNUSED_DETOUR], *working[:1])}
     return [peer if peer.link in kept else replace(peer, is_mirrored=False) for peer in peers]
-
-
-def _total_weight(workloads: Sequence[Workload]) -> int:
-    """Return the sum of the weights of *workloads*."""
-    return sum(workload.weight for workload in workloads)

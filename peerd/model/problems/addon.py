@@ -153,7 +153,8 @@ class AddonProblem(Area):
     )
     DistributionBeforeSteering = Warn[str](
         "calls to {host} prefer near endpoints, because istiod applies the traffic distribution first",
-        "remove the traffic distribution from the Service and its Namespace",
+        "remove the traffic distribution from the Service and its Namespace. Without weights, the annotation"
+        " peering.peerd.io/failover then keeps calls in this cluster while it has enough Pods",
     )
     WaypointsInSeries = Warn[str](
         "requests from {clusters} pass a waypoint there and ours, so routes run twice",

@@ -23,6 +23,20 @@ class SteeringProblem(Area):
         "run more Pods here, or choose shares that are multiples of one Pod's share",
         means="the shares differ from the weights, because istiod gives each local Pod the weight 1",
     )
+    WeightsAreRounded = Warn[str](
+        "the weights do not hold exactly, because our Pods cannot get WorkloadEntries: {cause}",
+        "remove that cause, or choose shares that are multiples of one Pod's share",
+        means="the local Pods cannot get the WorkloadEntries that exact weights need",
+    )
+    SharesAcrossNetworks = Warn[str, str](
+        "calls to {host} do not go to {clusters}: by a global name, ztunnels reach either the peers on our"
+        " network or those behind gateways",
+        "label the Service istio.io/global=true and call its ordinary name, or give it a waypoint",
+    )
+    OutlierDetectionBeforeSteering = Warn[str](
+        "waypoints and gateways prefer their own zone, because {rule} has outlier detection",
+        "set trafficPolicy.loadBalancer.localityLbSetting.enabled to false in that rule",
+    )
     WeightsSharePods = Warn[str, str](
         "istiod cannot steer {callers} so: {service}",
         "give each Service Pods of its own",

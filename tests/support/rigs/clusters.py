@@ -21,6 +21,7 @@ from peerd.model.kube.attached import ATTACHED_KINDS, ISTIO_GATEWAY
 from peerd.model.kube.kinds import KINDS_BY_NAME
 from peerd.model.kube.meta import ObjectKey
 from peerd.model.mesh import Settings
+from peerd.publish.generated_manifests import manifest, written_weight
 from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_rules import world_violations
 from tests.support.rigs.worlds import Seen, finish
@@ -39,6 +40,7 @@ class Cluster(Seen):
         self.inputs: list[Change] = []  # every change that was ever applied
         self.changed: set[str] = set()  # the services and workloads that the last `apply` changed
         self._allocations: dict[str, Allocation] = {}
+        self.writes = True  # the API server takes the generated objects
         self._recorded: dict[str, Any] = {}
         self._imported: dict[str, Exports] = {}
         self.apply(objects)
@@ -53,7 +55,7 @@ class Cluster(Seen):
             commit = finish(self.world)
             self.changed |= {name for name, _ in commit.addresses}
             self.take(commit)
-            queue = [*(self._allocate() if allocate else ()), *self._record()]
+            queue = [*(self._allocate() if allocate else ()), *self._record(), *self._write(commit)]
             if not queue and self.world.idle:
                 break
         assert not self.violations(), self.violations()
@@ -69,6 +71,11 @@ class Cluster(Seen):
         gone = [TakeoverChange(name, None) for name in before.keys() - self.takeovers.keys()]
         new = [item for item in sorted(self.takeovers.items()) if before.get(item[0]) != item[1]]
         return gone + [TakeoverChange(name, takeover) for name, takeover in new]
+
+    def _write(self, commit):
+        """Return what a running peerd would read back of the objects that it has written."""
+        read = (written_weight(key, record and manifest(record)) for key, record in commit.generated)
+        return filter(None, read) if self.writes else ()
 
     def _allocate(self):
         known, wanted = self._allocations, self.wanted_hosts

@@ -15,6 +15,7 @@ from peerd.model.changes import (
     ProbeChange,
     TakeoverChange,
     TrustChange,
+    WrittenWeightChange,
 )
 from peerd.model.mesh import Settings
 
@@ -37,6 +38,8 @@ class Inputs:
                     name, gone = ("workload", (peer, uid)), workload is None
                 case TakeoverChange(service, takeover):
                     name, gone = ("takeover", service), takeover is None
+                case WrittenWeightChange(key, weight):
+                    name, gone = ("weight", key), weight is None
                 case PeerChange(peer, view):
                     name, gone = ("view", peer), view is None
                 case GatewayHistoryChange(peer, history):
@@ -78,6 +81,8 @@ def _gone(change):
             return TakeoverChange(service, None)
         case PeerChange(peer, _) | GatewayHistoryChange(peer, _) | ProbeChange(peer, _):
             return type(change)(peer, None)
+        case WrittenWeightChange(key, _):
+            return WrittenWeightChange(key, None)
         case AllocationChange(host, _):
             return AllocationChange(host, None)
         case IstiodChange():

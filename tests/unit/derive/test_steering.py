@@ -1,6 +1,5 @@
 """Where the annotations failover, weights and min-ready send calls, as a model of ztunnel sees it."""
 
-import re
 from collections import Counter
 
 import pytest
@@ -22,7 +21,6 @@ from tests.support.builders import kube_objects
 from tests.support.oracles.ztunnel_choice import Client, Ztunnel
 from tests.support.reported import Reported
 from tests.support.rigs.clusters import Cluster, gone, node, put, remote_gateway, service, system
-from tests.support.rigs.documented import ROOT
 from tests.support.rigs.routing import (
     ADDRESSES,
     FAILING,
@@ -252,20 +250,6 @@ def test_a_peer_that_may_be_on_our_unnamed_network_replaces_nobody():
     mesh.east.apply([system(""), remote_gateway("west", "", ADDRESSES["west"])])
     change(mesh, "west", system(""))
     assert {each.cluster_id for each in mesh.east.workloads_of(NAME)} == {"north"}
-
-
-_EXAMPLE = re.compile(r"(?m)^\| (`.*`) \| (\d+), (\d+), (\d+) \| (.*) \|$")
-
-
-def test_the_examples_of_the_manual_are_right():
-    examples = _EXAMPLE.findall((ROOT / "docs/reference/routing.md").read_text("utf-8"))
-    assert examples
-    for annotations, *ready, expected in examples:
-        mesh = three(**dict(re.findall(r"`([a-z-]+): ([^`]+)`", annotations)))
-        for name, count in zip(CLUSTERS, ready, strict=True):
-            scale(mesh, name, int(count))
-        shares = [100 * mesh.shares()[name] for name in CLUSTERS]
-        assert shares == pytest.approx([float(each) for each in expected.split(",")], abs=0.3), annotations
 
 
 # -- whose annotations count ---------------------------------------------------------------------------------

@@ -64,7 +64,7 @@ class Envoys:
     def preferred(self, records, service, port, place, subset=None):
         """Return the endpoints of the best priority, for a waypoint or an ingress gateway in *place*."""
         host = service.hostname
-        every = (*self._ours(records, service, host, port), *self._endpoints[host, port])
+        every = (*self._endpoints[host, port], *self._ours(records, service, host, port))  # entries first
         endpoints = [endpoint for endpoint in every if endpoint.has(subset or {})]
 
         def closeness(endpoint):
@@ -107,8 +107,7 @@ class Envoys:
 
 
 def _text(locality):
-    place = locality or Locality()
-    return f"{place.region}/{place.zone}"
+    return locality.path if locality and locality != Locality() else ""
 
 
 def _of_entries(held, remotes):

@@ -122,13 +122,18 @@ class RemoteCluster:
         for service, entry in product(self.all("Service"), entries):
             namespace, selector = service["metadata"]["namespace"], service["spec"]["selector"]
             if entry.key.namespace == namespace and selector.items() <= entry.metadata.labels.items():
+                spec, targets = entry.spec, {to["port"]: to["targetPort"] for to in service["spec"]["ports"]}
+                ports = tuple(Port(port, spec.ports[to]) for port, to in targets.items() if to in spec.ports)
                 yield Workload(
                     uid=f"{self.name}/networking.istio.io/WorkloadEntry/{entry.key}",
                     name=entry.key.name,
                     namespace=namespace,
-                    network=entry.spec.network,
+                    addresses=(parse_ip(spec.address),) if spec.address else (),
+                    network=spec.network or self.network,
+                    tunnel_protocol=TunnelProtocol.HBONE,
+                    locality=Locality(*spec.locality.split("/")),
                     service_account=entry.spec.service_account,
-                    services=(ServicePorts(f"{namespace}/{host_of(service)}", ()),),
+                    services=(ServicePorts(f"{namespace}/{host_of(service)}", ports),),
                     capacity=entry.spec.weight,
                 )
 

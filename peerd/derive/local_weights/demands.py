@@ -1,0 +1,203 @@
+"""Finds the hostnames whose local Pods need a weight, and decides which entries may give it to them.
+
+Only the annotation `weights` and the numbers of Pods count. So a fault or a drain of a peer causes no write.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from peerd.derive.exports.given_workloads import GivenWorkloads
+from peerd.derive.global_entries.service_entries import EntrySelector
+from peerd.derive.imports.imported_services import Import
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.services import SERVICE, ServiceInfo
+from peerd.derive.local_weights.entries import Demand, LocalPod, Selector, entry_labels
+from peerd.derive.local_weights.pod_weight import WeightedPeer, pod_weight
+from peerd.derive.routing.assignment import NameFacts
+from peerd.derive.routing.steering_policies import SteeringPolicy
+from peerd.derive.routing.tables import RoutingTables
+from peerd.derive.workloads.endpoints import by_service
+from peerd.model.address import Mode, WorkloadStatus
+from peerd.model.federation import count_healthy
+
+_MOST_VERSIONS = 3
+
+
+class Demands:
+    """Keeps a `Demand` in `table` for each hostname whose weights whole Pods cannot follow.
+
+    *service_entries* has the ports of the global names. All tables are keyed by `<namespace>/<host>`.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenWorkloads,
+        tables: RoutingTables,
+        facts: Collection[str, NameFacts],
+        *,
+        called_by_envoys: Collection[str, bool],
+        service_entries: Collection[str, EntrySelector],
+    ) -> None:
+        self._given, self._facts, self._merged = given, facts, tables.mixed.merged
+        self._called_by_envoys, self._service_entries = called_by_envoys, service_entries
+        weighted = engine.filter(
+            "names with weights",
+            (tables.steering.table,),
+            lambda to: to.binds_us and bool(to.steering.weights),
+        )
+        services = engine.derive_many(
+            "services with weights", weighted, self._service, joined=(self._merged,)
+        )
+        self._endpoints = engine.index_parts(
+            "local endpoints of services with weights",
+            given.workloads,
+            lambda _uid, to: [entry.service for entry in to.services if to.status is WorkloadStatus.HEALTHY],
+            by_service,
+            wanted=services,
+        )
+        joined = facts, self._merged, called_by_envoys, service_entries
+        self.table = engine.derive("demands for local weights", weighted, self._demand, joined=joined)
+
+    def _service(self, ctx: Context, _key: str, _policy: SteeringPolicy) -> dict[str, bool]:
+        """Return the key of the local Service whose Pods share the calls of a hostname with peers."""
+        return {info.key: True} if (info := ctx.same(self._merged)) else {}
+
+    def _demand(self, ctx: Context, key: str, policy: SteeringPolicy) -> Demand | None:
+        """Return what the local Pods of a hostname need for its weights to hold, or None."""
+        name, info = ctx.same(self._facts), ctx.same(self._merged)
+        if name is None or info is None or not _can_be_weighted(name, info):
+            return None
+        weights, imports = dict(policy.steering.weights), self._given.global_services.imports_of(ctx, key)
+        weighted = [to for to in imports if weights.get(to.origin.cluster)]
+        peers = (WeightedPeer(weights[to.origin.cluster], _least(name, to, imports)) for to in weighted)
+        weight = pod_weight(count_healthy(name.local_endpoints), weights.get(name.cluster, 0), tuple(peers))
+        if weight > 1 and name.subsets:  # a peer's weight is divided among its versions
+            weight *= min(len(name.subsets), _MOST_VERSIONS)
+        # A global name can give ztunnels a peer on our network only if all its endpoints are entries.
+        has_direct = any(to.is_direct for to in weighted)
+        is_flat_name = name.is_mixed and not name.has_waypoint and has_direct
+        if weight == 1 and not is_flat_name:
+            return None
+        host, endpoints = key.partition("/")[2], ctx.find(self._endpoints, info.key)
+        pods = [LocalPod(pod, to) for to in endpoints if (pod := ctx.get(self._given.inputs.pods, to.uid))]
+        # Sidecars need no route to call a peer on our network, or one with a bridge.
+        for_envoys = ctx.same(self._called_by_envoys) or has_direct or any(to.bridged for to in weighted)
+        demand = Demand(
+            host=host,
+            service=info,
+            target=name.target,
+            pods=tuple(pods),
+            weight=weight,
+            selectors=(Selector.SERVICE_ENTRY,) if for_envoys else (),
+            entry_ports=self._entry_ports(ctx, name, info),
+            subset_keys=self._subset_keys(ctx, name, host),
+            by_detour=name.is_mixed and not name.has_waypoint and not has_direct,
+        )
+        if name.is_ordinary and not name.has_waypoint:
+            demand = replace(demand, selectors=(self._selector_for_ztunnels(ctx, demand), *demand.selectors))
+        return self._if_safe(ctx, name, demand, has_only_pods=len(pods) == len(endpoints))
+
+    def _if_safe(self, ctx: Context, name: NameFacts, demand: Demand, *, has_only_pods: bool) -> Demand:
+        """Return the demand without the entries that would not work, or would do more than add weight."""
+        if not demand.selectors:
+            return demand
+        if not has_only_pods or not all(_is_plain_ambient(demand, pod) for pod in demand.pods):
+            return demand.refused("not all its endpoints here are its namespace's Pods in ambient mode")
+        found = ((to, next(self._obstacles(ctx, name, demand, to), "")) for to in demand.selectors)
+        obstacles = dict(found)
+        usable = tuple(selector for selector, obstacle in obstacles.items() if not obstacle)
+        return replace(demand, selectors=usable, obstacle=max(obstacles.values()))
+
+    def _obstacles(self, ctx: Context, name: NameFacts, demand: Demand, selector: Selector) -> Iterator[str]:
+        """Yield each reason why *selector* must get no entries."""
+        if selector is not Selector.SERVICE_ENTRY:
+            if not name.selects_entries:
+                yield "istiod has PILOT_ENABLE_K8S_SELECT_WORKLOAD_ENTRIES=false"
+        elif not all(port_name for _, port_name in demand.entry_ports):
+            yield "its port has no name, which waypoints and gateways need for weights"
+        elif not _can_share_ports(demand):
+            yield "its Pods here do not all have the same ports"
+        # Behind a waypoint, our own Service gives the entry to no ztunnel, and Envoy drops it as a duplicate.
+        is_harmless = selector is Selector.SERVICE or (
+            name.has_waypoint and not self._has_global_names(ctx, demand)
+        )
+        if others := self._selecting(ctx, demand, selector) - {demand.service.where if is_harmless else ""}:
+            yield f"{min(others)} selects the labels that its subsets or metrics need"
+
+    def _selector_for_ztunnels(self, ctx: Context, demand: Demand) -> Selector:
+        """Prefer our own Service, because ztunnels' metrics name the cluster of the selecting Service."""
+        info = demand.service
+        is_alone = self._selecting(ctx, demand, Selector.SERVICE) == {
+            info.where
+        } and not self._has_global_names(ctx, demand)
+        # For a numeric target port, istiod looks up the name of the Service's port in the entry.
+        named = {target for _, target in info.port_names if target}
+        has_clash = any(port in named for port, target in info.port_names if not target)
+        return Selector.SERVICE if is_alone and not has_clash else Selector.MIRROR
+
+    def _has_global_names(self, ctx: Context, demand: Demand) -> bool:
+        """Return whether generated ServiceEntries may have the same selector as the Service."""
+        scoped = ctx.get(self._given.global_services.scoped, str(demand.service.object))
+        return scoped is None or scoped.has_global_names
+
+    def _selecting(self, ctx: Context, demand: Demand, selector: Selector) -> set[str]:
+        """Return the users' Services and ServiceEntries that would select the entries for *selector*."""
+        index, namespace = self._given.hostnames.selecting, demand.service.object.namespace
+        kinds = {pod.facts.shape: pod for pod in demand.pods}.values()
+        return {
+            to.where
+            for pod in kinds
+            for to in index.find(ctx, namespace, entry_labels(demand, pod, selector))
+        }
+
+    def _entry_ports(self, ctx: Context, name: NameFacts, info: ServiceInfo) -> tuple[tuple[int, str], ...]:
+        """Return the number and name of each port of the ServiceEntry that would select the entries."""
+        if name.is_ordinary:
+            ports = zip(info.service.ports, info.port_names, strict=True)
+            return tuple((port.service_port, port_name) for port, (port_name, _) in ports)
+        entry = ctx.same(self._service_entries)
+        return tuple((port.number, port.name) for port in entry.ports) if entry else ()
+
+    def _subset_keys(self, ctx: Context, name: NameFacts, host: str) -> tuple[str, ...]:
+        """Return the labels that subsets use. The Pods leave a global name, so there any rule counts."""
+        given = self._given
+        if name.is_ordinary:
+            root = given.mesh.of(ctx).config.root_namespace
+            rules = [rule for rule in name.traffic_rules if name.is_from_owner(rule, root)]
+        else:
+            rules = [*name.attached_rules, *given.global_services.traffic.of_ingresses(ctx, host)]
+        objects = (ctx.get(given.inputs.attached, f"{to.kind}/{to.key}") for to in rules if to.subsets)
+        subsets = (subset for obj in objects if obj for subset in obj.spec["subsets"])
+        return tuple(sorted({key for subset in subsets for key in subset.get("labels", ())}))
+
+
+def _can_be_weighted(name: NameFacts, info: ServiceInfo) -> bool:
+    """Return whether proxies choose between ready local Pods and peers by their weights."""
+    if info.source != SERVICE or not name.local_endpoints or not name.istiod_has_flags:
+        return False
+    balancing = info.service.load_balancing
+    has_preference = balancing is not None and balancing.mode is not Mode.UNSPECIFIED
+    return name.is_mixed or (bool(info.service.addresses) and not has_preference)
+
+
+def _least(name: NameFacts, peer: Import, imports: Sequence[Import]) -> int:
+    """Return a peer's smallest weight. ztunnels count each identity behind a gateway as one Pod."""
+    if peer.is_direct or name.has_waypoint:
+        return 1
+    if name.hop is None:
+        return len(peer.service.identities)
+    return len({who for to in imports for who in to.service.identities}.union(name.hop.identities))
+
+
+def _is_plain_ambient(demand: Demand, pod: LocalPod) -> bool:
+    """Return whether an entry with this Pod's address would stand for it alone, and be called like it."""
+    is_beside_service = pod.workload.namespace == demand.service.object.namespace
+    return pod.facts.captured and is_beside_service and not (pod.facts.host_network or pod.workload.sidecar)
+
+
+def _can_share_ports(demand: Demand) -> bool:
+    """Return whether each Pod has all ports of the ServiceEntry, and for a global name the same ones."""
+    kinds = {tuple(pod.target_ports.get(number) for number, _ in demand.entry_ports) for pod in demand.pods}
+    return all(map(all, kinds)) and (demand.is_ordinary or len(kinds) <= 1)

@@ -1,0 +1,50 @@
+"""Chooses the weight of each local Pod, so that whole weights give all clusters their shares."""
+
+from functools import lru_cache
+from typing import NamedTuple
+
+from peerd.derive.routing.pod_counts import counts_with_local_pods, max_mirrored_pods
+from peerd.limits import MIRROR_WEIGHT
+
+_HEAVIEST = 400  # beside one Pod, that gives 1 % to a peer with four service accounts
+_TOLERANCE = 0.05  # of each cluster's share
+_NEGLIGIBLE = 0.002  # of all calls. Such an error is not worth an entry for each Pod
+_MANY_PODS = 8
+
+
+class WeightedPeer(NamedTuple):
+    """A peer's weight in the annotation, and the smallest weight that proxies can give it."""
+
+    weight: int
+    least: int
+
+
+@lru_cache(maxsize=1024)
+def pod_weight(pods: int, own: int, peers: tuple[WeightedPeer, ...]) -> int:
+    """Return the weight for each of our *pods*, if the annotation gives this cluster the weight *own*.
+
+    It is the smallest that works. The peers' weights then stay small too, which matters if the entries go
+    while peerd is away. With many Pods, it also works for similar numbers, so a rollout does not change it.
+    """
+    if not own or not peers or _error(pods, own, peers, _NEGLIGIBLE) <= 1:
+        return 1
+    fewest = 1 << (pods.bit_length() - 1)
+    counts = range(fewest, 2 * fewest) if pods >= _MANY_PODS else (pods,)
+    heaviest = max(1, min(_HEAVIEST, MIRROR_WEIGHT.value // counts[-1]))
+    for weight in range(2, heaviest + 1):
+        if all(_error(count * weight, own, peers) <= 1 for count in counts):
+            return weight
+    return min((1, heaviest), key=lambda weight: _error(pods * weight, own, peers))
+
+
+def _error(local: int, own: int, peers: tuple[WeightedPeer, ...], negligible: float = 0) -> float:
+    """Return the worst error of a share if our Pods together weigh *local*. Up to 1 is good enough."""
+    exact = {str(number): local * peer.weight / own for number, peer in enumerate(peers)}
+    counts = counts_with_local_pods(exact, local, max_mirrored_pods(local)).values()
+    real = [local, *(count and max(count, peer.least) for count, peer in zip(counts, peers, strict=True))]
+    wanted = [own, *(peer.weight for peer in peers)]
+    all_real, all_wanted = sum(real), sum(wanted)
+    return max(
+        abs(got / all_real - asked / all_wanted) / max(negligible, _TOLERANCE * asked / all_wanted)
+        for got, asked in zip(real, wanted, strict=True)
+    )

@@ -1,0 +1,118 @@
+"""Keeps the entries of local Pods within their limit, and tells routing which weights they have by now."""
+
+from collections import Counter
+from collections.abc import Sequence
+from math import ceil
+
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.local.mesh import ONLY
+from peerd.derive.local_weights.entries import Demand, Selector, entry_key, mirrored_service, weight_entries
+from peerd.derive.names.generated_names import LOCAL, service_entry_name
+from peerd.derive.routing.assignment import LocalWeights
+from peerd.limits import LOCAL_WEIGHT_ENTRIES
+from peerd.model.mirror import WEIGHTED
+
+_ADDRESSES_PER_ENTRY = 10  # a detour's weight consists of addresses in a mirror, which cost less
+_LINKS_PER_ENTRY = 10  # istiod computes each entry again for each mirror
+
+
+class WeightedPods:
+    """Derives the `entries` for the *demands* that fit, and keeps their effect in `table`, by hostname.
+
+    `hidden_entries` has the ordinary names that need a ServiceEntry. `objects` and `network` make up the
+    mirror whose Services select entries.
+    """
+
+    def __init__(self, engine: Engine, given: GivenNames, demands: Collection[str, Demand]) -> None:
+        self._inputs, self._mesh = given.inputs, given.mesh
+        self._links = engine.aggregate(
+            "links that copy entries", (given.gateways.remote,), lambda *_: [(ONLY, 1)]
+        )
+        costs = engine.derive("costs of local weights", demands, lambda _ctx, key, to: (_cost(to), key))
+        every = engine.index("all costs of local weights", costs, lambda _key, _cost: (ONLY,))
+        self._excess = engine.derive_many("local weights over the limit", every, self._over_limit)
+        granted = engine.derive("granted local weights", demands, self._within_limit, joined=(self._excess,))
+        self.entries = engine.derive_many("entries of local Pods", granted, weight_entries)
+        self.hidden_entries = engine.filter(
+            "ordinary names with weights for Envoys",
+            (granted,),
+            lambda to: to.is_ordinary and Selector.SERVICE_ENTRY in to.selectors,
+        )
+        self.objects = engine.derive_many("Services that select local entries", granted, mirrored_service)
+        # istiod keeps the mirror when it is empty, and would complain for each entry if it had no network.
+        in_use = engine.union(
+            "mirror of local weights",
+            engine.distinct("mirror that local weights need", (self.objects,), lambda _: [WEIGHTED]),
+            engine.distinct("mirror that local weights had", (given.inputs.taken,), {WEIGHTED}.intersection),
+        )
+        self.network = engine.derive(
+            "network of local weights", in_use, lambda ctx, *_: self._mesh.of(ctx).network
+        )
+        self.table = engine.derive("local weights", granted, self._in_effect)
+
+    def _over_limit(self, ctx: Context, _key: str, costs: Sequence[tuple[int, str]]) -> dict[str, bool]:
+        """Return the hostnames that do not fit: the largest of the namespaces that need most."""
+        used, queue = Counter[str](), []
+        for cost, key in sorted(costs):
+            namespace = key.partition("/")[0]
+            used[namespace] += cost
+            queue.append((used[namespace], key, cost))
+        links = ctx.get(self._links, ONLY)
+        left = LOCAL_WEIGHT_ENTRIES.value // (ceil(links.amount / _LINKS_PER_ENTRY) if links else 1)
+        excess = {}
+        for _, key, cost in sorted(queue):
+            if cost <= left:
+                left -= cost
+            else:
+                excess[key] = True
+        return excess
+
+    def _within_limit(self, ctx: Context, _key: str, demand: Demand) -> Demand:
+        """Return the demand, or its refusal if it is over the limit."""
+        obstacle = f"this cluster has reached the limit {LOCAL_WEIGHT_ENTRIES.name}"
+        return demand.refused(obstacle) if ctx.same(self._excess) else demand
+
+    def _in_effect(self, ctx: Context, _key: str, demand: Demand) -> LocalWeights:
+        """Return the weight that the written entries add to the local Pods.
+
+        It is never more than they will add. So a peer's weight falls before ours does.
+        """
+        most = len(demand.pods) * (demand.weight - 1)
+        written = {selector: self._written(ctx, demand, selector) for selector in demand.selectors}
+        of_entry = written.pop(Selector.SERVICE_ENTRY, [])
+        in_ztunnels, in_envoys = sum(map(sum, written.values())), sum(of_entry) - len(of_entry)
+        # If all Pods had to have their entry, each new Pod would switch the ServiceEntry twice.
+        replaces_pods = not demand.is_ordinary and 0 < len(demand.pods) <= 2 * len(of_entry)
+        if not demand.is_ordinary:
+            in_envoys = sum(of_entry) - len(demand.pods) if replaces_pods else 0
+            in_ztunnels = most if demand.by_detour else in_envoys
+        return LocalWeights(
+            in_ztunnels=min(most, in_ztunnels),
+            in_envoys=min(most, in_envoys),
+            replaces_pods=replaces_pods,
+            target_ports=tuple(demand.pods[0].target_ports.items()) if replaces_pods else (),
+            is_granted=not demand.obstacle,
+            obstacle=demand.obstacle,
+        )
+
+    def _written(self, ctx: Context, demand: Demand, selector: Selector) -> list[int]:
+        """Return the weight of each entry that the API server has, if istiod also has their *selector*."""
+        written, service = self._inputs.written_weights, demand.service.object
+        if selector is Selector.MIRROR:
+            taken = ctx.get(self._inputs.taken, ONLY)
+            if taken is not None and WEIGHTED not in taken:
+                return []
+        elif selector is Selector.SERVICE_ENTRY and demand.is_ordinary:
+            name = service_entry_name(service.namespace, service.name, LOCAL)
+            if ctx.get(written, f"ServiceEntry/{service.namespace}/{name}") is None:
+                return []
+        return [
+            weight for pod in demand.pods if (weight := ctx.get(written, entry_key(demand, pod, selector)))
+        ]
+
+
+def _cost(demand: Demand) -> int:
+    """Return as how many entries a demand counts."""
+    addresses = len(demand.pods) * demand.weight if demand.by_detour else 0
+    return len(demand.pods) * len(demand.selectors) + ceil(addresses / _ADDRESSES_PER_ENTRY)

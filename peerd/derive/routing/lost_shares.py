@@ -1,0 +1,91 @@
+"""Reports the steering annotations that istiod's proxies cannot follow (`--mode=addon`)."""
+
+from collections.abc import Iterator
+
+from peerd.derive.combined.given_names import GivenNames
+from peerd.derive.incremental.engine import Collection, Context, Engine
+from peerd.derive.problems import keyed, some_of
+from peerd.derive.routing.assignment import LoadAssignment, NameFacts
+from peerd.derive.routing.steering_plan import SteeringPlan
+from peerd.derive.routing.steering_policies import SteeringPolicy
+from peerd.model.address import Locality
+from peerd.model.diagnostic import Diagnostic
+from peerd.model.problems.routing import SteeringProblem
+from peerd.model.routing import Reason
+
+_TOLERANCE = 0.03
+
+
+class LostShares:
+    """Keeps at most one warning for each steered hostname in `diagnostics`."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        given: GivenNames,
+        steering: Collection[str, SteeringPolicy],
+        assignments: Collection[str, LoadAssignment],
+    ) -> None:
+        self._given, self._assignments = given, assignments
+        self.diagnostics = engine.derive_many(
+            "shares that do not hold", steering, self._check, joined=(assignments,)
+        )
+
+    def _check(self, ctx: Context, key: str, policy: SteeringPolicy) -> dict[str, Diagnostic]:
+        """Return the first reason why the real shares of a hostname differ from its annotations."""
+        assignment = ctx.same(self._assignments)
+        if assignment is None or (plan := assignment.name.plan) is None or not plan.weighted:
+            return {}
+        problem = next(self._problems(ctx, key.partition("/")[2], policy, assignment, plan), None)
+        return keyed([problem], problem.code) if problem else {}
+
+    def _problems(
+        self, ctx: Context, host: str, policy: SteeringPolicy, assignment: LoadAssignment, plan: SteeringPlan
+    ) -> Iterator[Diagnostic]:
+        """Yield the reasons, the strongest first. addon_limits.py reports a traffic distribution."""
+        name, scoped = assignment.name, ctx.get(self._given.global_services.scoped, policy.service)
+        place = scoped.info.where if scoped else f"Service/{policy.service}", policy.steering.field
+        if rule := self._prefers_zone(ctx, name):
+            yield SteeringProblem.OutlierDetectionBeforeSteering(*place, rule)
+        if left_out := _on_other_kind_of_network(assignment):
+            yield SteeringProblem.SharesAcrossNetworks(*place, host, some_of(left_out))
+        if name.local_weights.obstacle:
+            yield SteeringProblem.WeightsAreRounded(*place, name.local_weights.obstacle)
+        if policy.steering.weights and not name.local_weights.is_granted and _is_coarse(assignment, plan):
+            text = "it gives each Pod of this cluster the weight 1, so shares are more than 3 points off"
+            yield SteeringProblem.WeightsTooCoarse(*place, "its proxies", text)
+
+    def _prefers_zone(self, ctx: Context, name: NameFacts) -> str:
+        """Return the DestinationRule whose outlier detection keeps Envoys with our Pods, or ""."""
+        if name.preference.levels or all(pods.locality == Locality() for pods in name.local_endpoints):
+            return ""
+        usual = self._given.mesh.of(ctx).config.locality_lb_setting.prefers_own_zone
+        for rule in name.attached_rules:
+            if rule.detects_outliers and (usual if rule.prefers_own_zone is None else rule.prefers_own_zone):
+                return str(rule)
+        return ""
+
+
+def _on_other_kind_of_network(assignment: LoadAssignment) -> list[str]:
+    """Return the peers that lose their share of a global name to those that ztunnels reach another way."""
+    name = assignment.name
+    if name.is_ordinary or name.has_waypoint:
+        return []
+    called = {peer.is_direct for peer in assignment.peers if peer.cluster in assignment.fractions}
+    return [to.cluster for to in assignment.peers if to.route.part and called == {not to.is_direct}]
+
+
+def _is_coarse(assignment: LoadAssignment, plan: SteeringPlan) -> bool:
+    """Return whether rounding alone takes the shares far from the weights.
+
+    A drain and `min-ready` are always rounded, and a peer that is left out has a reason of its own.
+    """
+    plain = Reason.SERVING, Reason.SMALL_SHARE, Reason.NO_WEIGHT
+    routes = *plan.routes.values(), *(to for to in assignment.routes if to.peer in plan.routes)
+    if (
+        not assignment.fractions
+        or assignment.name.preference.levels
+        or any(to.route.reason not in plain for to in routes)
+    ):
+        return False
+    return any(abs(assignment.fractions.get(to, 0) - part) > _TOLERANCE for to, part in plan.parts.items())

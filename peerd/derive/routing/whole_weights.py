@@ -1,0 +1,95 @@
+"""The step of `assign_load` (rules.py) that turns each peer's share of the calls into a whole weight."""
+
+from collections.abc import Mapping, Sequence
+
+from peerd.derive.routing.assignment import NameFacts, PeerAssignment
+from peerd.derive.routing.pod_counts import (
+    counts_with_local_pods,
+    counts_without_local_pods,
+    max_mirrored_pods,
+)
+from peerd.derive.routing.traffic_distribution import localities_of
+from peerd.derive.routing.weights import ALL_PEERS
+from peerd.limits import MIRROR_WEIGHT
+from peerd.model.address import Workload
+from peerd.model.routing import WHOLE
+
+
+def whole_weights(name: NameFacts, peers: list[PeerAssignment], local: int) -> dict[str, int]:
+    """Return the weight of each peer that may get calls, by link, if the local Pods together weigh *local*.
+
+    A mirror cannot express a fraction, because istiod gives each of its addresses the weight 1.
+    """
+    plan = name.plan
+    called = [peer for peer in peers if peer.pods and not peer.has_lower_priority]
+    exact = {peer.link: total_weight(peer.pods) for peer in called}
+    wanted: Mapping[str, float] = exact
+    if plan is not None and plan.weighted:
+        whole = plan.whole_weight(local) or MIRROR_WEIGHT.value
+        wanted = {peer.link: whole * (peer.route.part or 0) for peer in called}
+        exact = {peer.link: round(ALL_PEERS * (peer.route.part or 0)) for peer in called}
+    elif local:
+        wanted = {peer.link: _after_draining(name, peer) for peer in called}
+    mirrored = [peer for peer in called if (peer.is_mirrored or name.is_mixed) and wanted[peer.link]]
+    wanted = {peer.link: wanted[peer.link] for peer in mirrored}
+    if not local:
+        return exact | counts_without_local_pods(wanted, _minimum_weights(name, peers, mirrored))
+    most = max_mirrored_pods(local) + sum(len(peer.pods) for peer in called if peer.is_direct)
+    is_reduced = (to for to in mirrored if to.route.share < WHOLE or (plan and plan.weighted))
+    least = {
+        to.link: to.min_pods
+        for to in is_reduced
+        if not (to.is_direct or name.has_waypoint or name.preference.levels)
+    }
+    return exact | counts_with_local_pods(wanted, local, most, least)
+
+
+def _after_draining(name: NameFacts, peer: PeerAssignment) -> float:
+    """Return a peer's weight beside local Pods. A partial drain can leave it less than one Pod."""
+    if peer.route.share == WHOLE:
+        return total_weight(peer.pods)
+    weight = (total_weight(peer.pods) if peer.is_direct else peer.ready_pods) * peer.route.share / WHOLE
+    # A peer that only stands by stays in its mirror, so that istiod can fail over by itself.
+    return max(1, weight) if name.preference.levels and not peer.is_direct else weight
+
+
+def _minimum_weights(
+    name: NameFacts, peers: list[PeerAssignment], mirrored: list[PeerAssignment]
+) -> dict[str, int]:
+    """Return the smallest weight that each mirrored peer may get, by link.
+
+    A peer needs one Pod for each identity. It keeps its real size if Pods with sidecars compete with it, if
+    a rule must find each of its localities, or if subsets or a renewal must split its weight.
+    """
+    has_sidecars = any(peer.envoy.sidecar_pods for peer in peers)
+
+    def size_to_keep(peer: PeerAssignment) -> int:
+        """Return the number of Pods below which the peer must not shrink, or 0 if it may."""
+        return (
+            min(total_weight(peer.pods), max_mirrored_pods(0))
+            if has_sidecars
+            or name.subsets
+            or splitting_rule(name, peer)
+            or (name.is_ordinary and peer.facts.imported.service.renewed_parts)
+            else 0
+        )
+
+    return {peer.link: max(peer.min_pods, size_to_keep(peer)) for peer in mirrored}
+
+
+def splitting_rule(name: NameFacts, peer: PeerAssignment) -> str:
+    """Return the name of a rule that selects only some of the localities behind a peer's gateway, or ""."""
+    if peer.is_direct or not name.selected_localities:
+        return ""
+    where, localities = (peer.cluster, peer.facts.imported.origin.network), localities_of(peer.facts.imported)
+    rules = (
+        rule
+        for rule, to in name.selected_localities
+        if len({to.has(locality, *where) for locality in localities}) > 1
+    )
+    return next(rules, "")
+
+
+def total_weight(workloads: Sequence[Workload]) -> int:
+    """Return the sum of the weights of *workloads*."""
+    return sum(workload.weight for workload in workloads)

@@ -1,0 +1,283 @@
+"""In mode addon, WorkloadEntries give our own Pods the weight that small shares need."""
+
+import re
+from collections import Counter
+from functools import partial
+
+import pytest
+
+from peerd.derive.local_weights import weighted_pods
+from peerd.limits import LOCAL_WEIGHT_ENTRIES
+from peerd.model.address import Locality
+from peerd.model.changes import MirrorSyncChange, WrittenWeightChange
+from peerd.model.generated import LOCAL_WEIGHT_PREFIX
+from peerd.model.mirror import WEIGHTED
+from peerd.publish.service_conditions import ROUTED, service_conditions
+from tests.support.builders import kube_objects
+from tests.support.builders.attached import attached
+from tests.support.builders.drafts import running_gateway
+from tests.support.builders.kube_objects import GLOBAL
+from tests.support.oracles.beside import manifests, objects
+from tests.support.oracles.istiod_model.envoys import Envoys
+from tests.support.reported import Reported
+from tests.support.rigs.addon import (
+    BY_RULE,
+    HTTP,
+    ORDINARY,
+    TWIN,
+    for_ztunnels,
+    mesh_of,
+    mirrors,
+    of_users,
+    ours,
+    routed,
+    twin,
+)
+from tests.support.rigs.clusters import node, pod, put, put_all, remote_gateway, service, sidecar, system
+from tests.support.rigs.documented import ROOT
+from tests.support.rigs.routing import ADDRESSES, FAILING, HOST, SERVICE, change, notes, pods, reviews, scale
+
+FIVE = notes(weights="east=95,west=5")
+DISTRIBUTION = "networking.istio.io/traffic-distribution"
+BOTH_NAMES = BY_RULE | GLOBAL
+everywhere = pytest.mark.parametrize("flat", [False, True], ids=["two networks", "one network"])
+
+
+def weighted(*more, count=3, annotations=FIVE, labels=BY_RULE, ports=(HTTP,), flat=False):
+    east = (
+        node("n", "east", "a"),
+        ours(labels, ports, annotations=annotations),
+        *pods("east", count, node="n"),
+    )
+    of_peers = partial(
+        reviews,
+        labels=labels,
+        annotations={DISTRIBUTION: annotations[DISTRIBUTION]} if DISTRIBUTION in annotations else {},
+    )
+    return mesh_of(
+        *east, *put_all(*running_gateway()), *more, flat=flat, objects=of_peers, only_asked_names=True
+    )
+
+
+def entries(mesh):
+    return {key: tree for key, tree in manifests(mesh.east.generated).items() if LOCAL_WEIGHT_PREFIX in key}
+
+
+def of_ingress(mesh, host=ORDINARY):
+    """Return west's share in an ingress gateway, in per cent."""
+    records, weights = for_ztunnels(mesh.east), Counter()
+    envoys = Envoys([*of_users(mesh.east).values(), *objects(mesh.east.generated)], mirrors(mesh.east))
+    for address, weight in envoys.preferred(records, records[f"shop/{host}"], 80, Locality()).items():
+        weights[mesh._owner(address.partition(":")[0])] += weight
+    return float(100 * weights["west"] / weights.total())
+
+
+def status(mesh):
+    found = service_conditions("east", [mesh.east.federation[f"shop/{ORDINARY}"]], ())
+    return next(condition.message for condition in found if condition.type == ROUTED)
+
+
+def rule(**spec):
+    return put("DestinationRule", attached("DestinationRule", "reviews", host="reviews", **spec))
+
+
+def drain(mesh, name, weight):
+    mesh.link(name, ADDRESSES[name], annotations={"solo.io/draining-weight": str(weight)})
+
+
+@everywhere
+@pytest.mark.parametrize("count", [1, 2, 5, 13])
+def test_each_share_holds_by_both_names_for_ztunnels_and_envoys(count, flat):
+    mesh = weighted(routed(HOST), routed(ORDINARY), count=count, labels=BOTH_NAMES, flat=flat)
+    for share in (1, 5, 10, 33, 50, 70, 99):
+        mesh.east.apply([ours(BOTH_NAMES, annotations=notes(weights=f"east={100 - share},west={share}"))])
+        for host in (ORDINARY, HOST):
+            assert mesh.percent(host)["west"] == pytest.approx(share, rel=0.1)
+            assert of_ingress(mesh, host) == pytest.approx(share, rel=0.05, abs=0.2)
+        assert mesh.east.codes(SERVICE) == []
+
+
+def test_the_examples_of_the_manual_are_right():
+    page = (ROOT / "docs/reference/routing.md").read_text("utf-8")
+    examples = re.findall(r"(?m)^\| (`.*`) \| (\d+), (\d+), (\d+) \| (.*) \|$", page)
+    assert examples
+    for text, *ready, expected in examples:
+        mesh = weighted(count=2, annotations=notes(**dict(re.findall(r"`([a-z-]+): ([^`]+)`", text))))
+        for name, count in zip(("east", *ADDRESSES), ready, strict=True):
+            scale(mesh, name, int(count))
+        shares = mesh.percent()
+        assert ", ".join(str(shares.get(name, 0)) for name in ("east", *ADDRESSES)) == expected, text
+
+
+@pytest.mark.parametrize(
+    ("count", "annotations"),
+    [
+        (9, notes(weights="east=90,west=10")),
+        (3, notes(weights="east=50,west=50")),
+        (3, notes(weights="east=0,west=100")),
+        (3, notes(weights="east=100,west=0")),
+        (3, notes(failover="west", min_ready="7")),
+        (3, FIVE | {DISTRIBUTION: "PreferClose"}),
+    ],
+)
+def test_no_entry_is_written_without_need_even_in_a_partial_drain(count, annotations):
+    mesh = weighted(count=count, annotations=annotations)
+    drain(mesh, "west", 90)
+    assert mesh.east.generated == {}
+
+
+def test_an_entry_belongs_to_its_ready_pod_and_has_its_names_for_metrics():
+    tree = kube_objects.pod("one", "reviews", "10.9.0.1", account="books", node="n")
+    tree["metadata"] |= {"uid": "1234", "labels": {"app": "reviews", "version": "v2"}}
+    mesh = weighted(put("Pod", tree), pod("two", "reviews", "10.9.0.2", ready=False), count=0)
+    (entry,) = entries(mesh).values()
+    assert entry["metadata"]["ownerReferences"] == [
+        {"apiVersion": "v1", "kind": "Pod", "name": "one", "uid": "1234"}
+    ]
+    names = ("workload-name", "canonical-name", "canonical-revision")
+    assert [entry["metadata"]["labels"][f"service.istio.io/{name}"] for name in names] == [
+        "one",
+        "reviews",
+        "v2",
+    ]
+    local = {
+        (to.workload.cluster_id, to.workload.service_account)
+        for to in mesh.targets()
+        if to.workload.addresses
+    }
+    assert (local, mesh.percent()["west"]) == ({("east", "books")}, 5)
+
+
+def test_the_peer_gets_its_weight_only_while_the_entries_exist():
+    mesh = weighted(annotations={})
+    mesh.east.writes = False
+    mesh.east.apply([ours(annotations=FIVE)])
+    assert (mesh.percent(), "west gets no calls" in status(mesh)) == ({"east": 100}, True)
+    mesh.east.apply(WrittenWeightChange(key, tree["spec"]["weight"]) for key, tree in entries(mesh).items())
+    assert (mesh.percent()["west"], "west gets 4.88 %" in status(mesh)) == (5, True)
+    mesh.east.apply([ours(annotations=notes(weights="east=50,west=50"))])
+    assert (mesh.percent()["west"], entries(mesh)) == (50, {})
+
+
+def test_a_fault_of_the_peer_changes_no_entry_and_one_more_of_many_pods_only_its_own():
+    mesh = weighted(count=10)
+    before = entries(mesh)
+    mesh.probed("west", FAILING)
+    assert (entries(mesh), mesh.percent()) == (before, {"east": 100})
+    scale(mesh, "east", 11)
+    assert sum(tree != before.get(key) for key, tree in entries(mesh).items()) == 1
+
+
+def test_another_service_of_the_same_pods_gets_no_entry():
+    mesh = weighted(twin(), MirrorSyncChange({"west": True}))
+    assert mesh.percent() == {"east": 100}
+    mesh.east.apply([MirrorSyncChange({"west": True, WEIGHTED: True})])
+    assert (mesh.percent()["west"], len(mesh.targets(TWIN))) == (5, 3)
+
+
+@pytest.mark.parametrize("labels", [BY_RULE, BOTH_NAMES])
+def test_entries_lead_to_a_named_target_port(labels):
+    named = pods("east", ports={"web": 9090})
+    mesh = weighted(*named, count=0, labels=labels, ports=[HTTP | {"targetPort": "web"}], flat=True)
+    assert {port for tree in entries(mesh).values() for port in tree["spec"]["ports"].values()} == {9090}
+    assert mesh.percent()["west"] == 5
+    if labels == BOTH_NAMES:  # ztunnel takes this port for a peer's call, now that the name lacks the Pods
+        assert [port.target_port for port in for_ztunnels(mesh.east)[f"shop/{HOST}"].ports] == [9090]
+
+
+def test_entries_for_envoys_have_the_labels_of_subsets_unless_a_service_selects_those():
+    tree = kube_objects.pod("one", "reviews", "10.9.0.1")
+    tree["metadata"]["labels"] |= {"version": "v1"}
+    mesh = weighted(put("Pod", tree), rule(subsets=[{"name": "v1", "labels": {"version": "v1"}}]), count=0)
+    assert {to["metadata"]["labels"].get("version") for to in entries(mesh).values()} == {None, "v1"}
+    mesh.east.apply([service("all-v1", selector={"version": "v1"})])
+    assert (len(entries(mesh)), of_ingress(mesh), "WeightsAreRounded" in mesh.east.codes(SERVICE)) == (
+        1,
+        0,
+        True,
+    )
+
+
+@everywhere
+@pytest.mark.provokes("WeightsAreRounded")
+def test_without_a_port_name_only_envoys_get_rounded_shares(flat):
+    mesh = weighted(routed(ORDINARY), ports=[{"port": 80}], flat=flat)
+    assert (mesh.percent()["west"], of_ingress(mesh), mesh.east.codes(SERVICE)) == (
+        5,
+        0,
+        ["WeightsAreRounded"],
+    )
+
+
+def test_a_pod_with_a_sidecar_keeps_the_shares_rounded():
+    mesh = weighted(sidecar("old", "reviews", "10.9.0.1"))
+    assert (entries(mesh), mesh.percent()) == ({}, {"east": 100})
+    assert "WeightsAreRounded" in mesh.east.codes(SERVICE)
+
+
+def test_over_the_limit_the_namespace_that_needs_most_is_rounded(monkeypatch):
+    monkeypatch.setattr(weighted_pods, "LOCAL_WEIGHT_ENTRIES", LOCAL_WEIGHT_ENTRIES._replace(value=7))
+    mesh, names = weighted(), [f"app{number}" for number in range(6)]
+    for number, name in enumerate(names):
+        tenant = (
+            service(name, BY_RULE, namespace="greedy", annotations=FIVE),
+            pod(name, name, f"10.9.0.{number + 1}", namespace="greedy"),
+        )
+        mesh.east.apply(tenant)
+        change(mesh, "west", *tenant)
+    assert (len(entries(mesh)), mesh.percent()["west"]) == (7, 5)
+    assert sum("WeightsAreRounded" in mesh.east.codes(f"Service/greedy/{name}") for name in names) == 2
+
+
+# -- other settings ------------------------------------------------------------------------------------------
+
+
+@everywhere
+@pytest.mark.parametrize(("weight", "share"), [(99, 0), (75, 0), (50, 20), (10, 33)])
+def test_a_partial_drain_rounds_to_the_nearest_share_and_the_status_shows_it(weight, share, flat):
+    mesh = weighted(count=2, annotations={}, flat=flat)
+    drain(mesh, "north", weight)
+    assert (mesh.percent().get("north", 0), mesh.east.generated) == (share, {})
+    assert f"north is drained and gets {share}" in status(mesh)
+
+
+@pytest.mark.parametrize("distribution", ["PreferNetwork", "PreferRegion"])
+def test_min_ready_keeps_a_preference_until_pods_are_missing(distribution):
+    mesh = weighted(count=4, annotations=notes(min_ready="4") | {DISTRIBUTION: distribution})
+    assert (mesh.percent(), mesh.east.codes(SERVICE)) == ({"east": 100}, [])
+    mesh.east.apply(pods("east", 2, ready=False))
+    assert mesh.percent() == {"east": 50, "west": 25, "north": 25}
+
+
+@pytest.mark.parametrize(
+    ("steering", "more", "here"),
+    [({"weights": "east=0,west=100"}, {}, 0), ({"min_ready": "4"}, {"failover": "west"}, 25)],
+)
+def test_steering_that_loses_to_prefer_close_gets_one_problem_whose_edit_works(steering, more, here):
+    mesh = weighted(count=1, annotations=notes(**steering) | {DISTRIBUTION: "PreferClose"})
+    scale(mesh, "west", 4)
+    assert mesh.east.codes(SERVICE) == ["DistributionBeforeSteering"]
+    mesh.east.apply([ours(annotations=notes(**steering, **more))])
+    for name in ADDRESSES:
+        change(mesh, name, service("reviews", BY_RULE))
+    assert (mesh.percent().get("east", 0), mesh.east.codes(SERVICE)) == (here, [])
+
+
+@pytest.mark.provokes("OutlierDetectionBeforeSteering")
+def test_weights_that_lose_to_outlier_detection_are_reported_until_locality_is_off():
+    policy = {"outlierDetection": {"consecutive5xxErrors": 3}}
+    mesh = weighted(rule(trafficPolicy=policy))
+    assert mesh.east.codes(SERVICE) == ["OutlierDetectionBeforeSteering"]
+    mesh.east.apply(
+        [rule(trafficPolicy=policy | {"loadBalancer": {"localityLbSetting": {"enabled": False}}})]
+    )
+    assert mesh.east.codes(SERVICE) == []
+
+
+@pytest.mark.provokes("SharesAcrossNetworks")
+def test_a_global_name_with_weights_for_both_kinds_of_peer_names_the_one_that_loses():
+    mesh = weighted(count=0, annotations=notes(weights="west=20,north=80"), labels=BOTH_NAMES, flat=True)
+    mesh.east.apply([remote_gateway("north", "north", ADDRESSES["north"])])
+    change(mesh, "north", system("north"))
+    assert (mesh.percent(HOST), mesh.percent()) == ({"west": 100}, {"west": 20, "north": 80})
+    assert mesh.east.problems(SERVICE) == [Reported("SharesAcrossNetworks", "north")]
