@@ -25,8 +25,6 @@ class Situation:
 
     draft: Draft
     subset: dict[str, str]
-    is_plain: bool  # nothing but the numbers of Pods decides
-    is_mixed: bool  # it asks that its global name spreads over our Pods and the peers like its ordinary name
 
 
 class RandomMesh:
@@ -44,7 +42,7 @@ class RandomMesh:
             site: random.choice([*[Health.GOOD] * 5, Health.RECOVERING, Health.FAILING])
             for site in self.peers
         }
-        self._drained = {site: random.choice([0, 0, 0, 0, 0, 30, 75, 100]) for site in self.peers}
+        self.drained = {site: random.choice([0, 0, 0, 0, 0, 0, 0, 30, 75, 99, 100]) for site in self.peers}
         self.situations = [self._situation(f"s{seed}-{number}", number) for number in range(SERVICES)]
         self.drafts = [situation.draft for situation in self.situations]
 
@@ -66,7 +64,7 @@ class RandomMesh:
 
     def _link(self, site):
         more = [f"198.51.100.{tens}{site.number}" for tens in range(1, self._random.randint(1, 3))]
-        wishes = {"solo.io/draining-weight": str(self._drained[site])}
+        wishes = {"solo.io/draining-weight": str(self.drained[site])}
         if self._random.random() < 0.2:
             wishes |= notes(local_hop="false")
         return site.link(*more, annotations=wishes)
@@ -88,20 +86,16 @@ class RandomMesh:
         for site in sites:
             behind = {"istio.io/use-waypoint": "waypoint"} if site in guarded else {}
             draft.service(site, labels=labels | behind, annotations=wish | (steering if site == EAST else {}))
-            for _ in range(random.choice([0, 0, 1, 3] if site == EAST else [0, 1, 2, 3, 3, 5])):
+            for _ in range(random.choice([0, 0, 1, 2, 3, 5] if site == EAST else [0, 1, 2, 3, 3, 5])):
                 draft.pods(site, zone=random.choice("abc"))
             if behind:
                 draft.waypoint(site)
-        is_troubled = any(self._drained[site] or self.health[site] is not Health.GOOD for site in sites[1:])
         subset = self._subset(draft, random.choice(sites)) if random.random() < 0.3 else {}
-        spreads = distribution == "Any" or (not wish and "peering.peerd.io/weights" in steering)
-        has_pods = bool(draft.selected(EAST, "app"))
-        is_mixed = spreads and has_pods and labels != BY_RULE and not subset
-        return Situation(draft, subset, not (is_troubled or guarded or steering or wish), is_mixed)
+        return Situation(draft, subset)
 
     def _steering(self, sites):
         random, names = self._random, [site.name for site in sites]
-        weights = [1, *(random.choice([0, 1, 3, 9]) for _ in sites[1:])]
+        weights = [1, *(random.choice([0, 1, 3, 9, 32]) for _ in sites[1:])]
         random.shuffle(weights)
         wishes = {
             "weights": ",".join(f"{name}={weight}" for name, weight in zip(names, weights, strict=True)),

@@ -1,4 +1,4 @@
-"""The status tells each cluster's share of the calls, as the models of istiod and ztunnel make them.
+"""By the models of istiod and ztunnel, calls go where the user wants them, and the status tells the shares.
 
 A real istiod confirms the model. `PEERD_TEST_SITUATIONS=2000` draws more situations than `make test` does.
 """
@@ -8,11 +8,15 @@ from collections import Counter, defaultdict
 from fractions import Fraction
 
 import pytest
+from msgspec.structs import replace
 
+from peerd.derive.routing import steering_policies
 from peerd.model.address import Locality, ip_text
 from peerd.model.routing import Health
+from peerd.model.steering import read_steering
 from peerd.publish.service_conditions import ROUTED, service_conditions
 from tests.conformance.addon.situations import CLUSTER, SERVICES, RandomMesh
+from tests.conformance.addon.wanted import Wish
 from tests.support.builders.drafts import EAST
 from tests.support.builders.kube_objects import SYSTEM
 from tests.support.oracles.beside import sent_by_istiod
@@ -120,24 +124,22 @@ def wrong_shares(mesh, key, real):
         yield f"{key}: Routed names {called}, but calls go to {real}"
 
 
+def unwanted_shares(mesh, draft, host, real):
+    wish = Wish(mesh, draft, is_ordinary=host == draft.host("app"))
+    wanted = wish.shares()
+    if all(abs(real.get(to, 0) - wanted.get(to, 0)) <= wish.tolerance(to) for to in {*real, *wanted}):
+        return
+    excuse, problems = wish.exception(), mesh.east.codes(f"Service/{draft.name}/app")
+    if excuse is None or (excuse.problems and set(excuse.problems).isdisjoint(problems)):
+        yield f"{host}: the user wants {wanted}, but calls go to {real}; {excuse=}, {problems=}"
+
+
 def faults(mesh, callers, situation):
     draft = situation.draft
     for host in hosts(draft):
-        yield from wrong_shares(mesh, f"{draft.name}/{host}", callers.of_pods(draft, host))
-    if situation.is_mixed:
-        ordinary, mixed = (callers.of_pods(draft, host) for host in hosts(draft))
-        is_flat = any(not site.is_far for site in draft.services if site != EAST)
-        is_excused = "waypoint" not in draft.services[EAST] and (is_flat or not mesh.has_gateway)
-        says_why = "GlobalNameStaysHere" in mesh.east.codes(f"Service/{draft.name}/app")
-        if differ(ordinary, mixed, 2) and not (is_excused and says_why):
-            yield f"{draft.name}: the ordinary name has {ordinary}, but the global name {mixed}"
-    if situation.is_plain:
-        pods, real = (
-            Counter({site.name: len(members) for site, members in draft.members.items()}),
-            callers.of_pods(draft, draft.host("app")),
-        )
-        if differ({cluster: 100 * pods[cluster] / pods.total() for cluster in +pods}, real, 2):
-            yield f"{draft.name}: the Pods are {pods}, but calls go to {real}"
+        real = callers.of_pods(draft, host)
+        yield from wrong_shares(mesh, f"{draft.name}/{host}", real)
+        yield from unwanted_shares(mesh, draft, host, real)
     if situation.subset:
         dead = {site.name for site, health in mesh.health.items() if health is Health.FAILING}
         conditions = service_conditions(
@@ -153,11 +155,36 @@ def faults(mesh, callers, situation):
             yield f"{draft.name}: the subset {situation.subset} has other clusters: {real}"
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_the_status_tells_where_calls_go(seed):
+def faults_of(seed):
     mesh = RandomMesh(seed)
     callers = Callers(mesh)
-    assert [fault for situation in mesh.situations for fault in faults(mesh, callers, situation)] == []
+    return [fault for situation in mesh.situations for fault in faults(mesh, callers, situation)]
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_calls_go_where_the_user_wants_and_the_status_tells_so(seed):
+    assert faults_of(seed) == []
+
+
+def _reversed_weights(steering):
+    weights = dict(steering.weights)
+    return replace(steering, weights=tuple(zip(weights, reversed(weights.values()), strict=True)))
+
+
+MISREADINGS = {
+    "reversed weights": _reversed_weights,
+    "reversed failover": lambda steering: replace(steering, failover=steering.failover[::-1]),
+    "no min-ready": lambda steering: replace(steering, min_ready=0),
+}
+
+
+@pytest.mark.parametrize("misreading", MISREADINGS)
+def test_the_judge_notices_a_peerd_that_misreads_an_annotation(misreading, monkeypatch):
+    def misread(*objects):
+        return (steering := read_steering(*objects)) and MISREADINGS[misreading](steering)
+
+    monkeypatch.setattr(steering_policies, "read_steering", misread)
+    assert any("the user wants" in fault for seed in CONFIRMED for fault in faults_of(seed))
 
 
 @needs_istiod
