@@ -41,6 +41,16 @@ RUN_BY = {
         ("docs/platform/standalone-tutorial.md", heading): "tests/real/test_from_nothing.py"
         for heading in _STANDALONE
     },
+    **{
+        ("docs/platform/replace-a-cluster.md", heading): "tests/real/joined/test_replace_cluster.py"
+        for heading in (
+            "Join the new cluster drained",
+            "Take over in steps",
+            "Give the calls back",
+            "Drain the old cluster",
+            "Remove the old cluster",
+        )
+    },
     ("docs/start/add-to-istio.md", "Check first"): "tests/real/test_join.py",
     ("docs/start/add-to-istio.md", "Join the clusters"): "tests/real/test_join.py",
     ("docs/start/add-to-istio.md", "Share a Service"): "tests/real/test_join.py",
